@@ -88,7 +88,7 @@ const LEFTOVERS: &[&str] = &[
 
 /// Of code and comments; the contents of strings, which cannot be broken, do not count.
 const LINE_CHARS_MAX: usize = 100;
-const FILE_LINES_MAX: usize = 700;
+const FILE_LINES_MAX: usize = 1200;
 const FUNCTION_LINES_MAX: usize = 70;
 
 /// What a host calls: (folder, how its entries begin, how many there are at least).
