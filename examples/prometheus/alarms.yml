@@ -18,6 +18,15 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} reaches no receiver; its records wait in the spool"
+      - alert: LogQueueBlocked
+        expr: logdrive_queue_blocked_seconds > 60
+        annotations:
+          summary: "{{ $labels.instance }} cannot deliver to {{ $labels.topic }}: {{ $labels.cause }}"
+      - alert: LogDeliveryStopped
+        expr: logdrive_problem{kind=~"silent|errors|stalled"} == 1
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} is in state {{ $labels.kind }}; see its status page"
       - alert: LogSourceDown
         expr: logdrive_source_up == 0
         for: 1m

@@ -24,7 +24,23 @@ tests:
         values: "10x20 4x15"
       - series: 'logdrive_disk_size_bytes{instance="logs1"}'
         values: "100x35"
+      - series: 'logdrive_queue_blocked_seconds{instance="web3", topic="audit", cause="no leader"}'
+        values: "10+60x35"
+      - series: 'logdrive_problem{instance="web4", kind="stalled"}'
+        values: "1x35"
     alert_rule_test:
+      - eval_time: 2m
+        alertname: LogQueueBlocked
+        exp_alerts:
+          - exp_labels: {instance: web3, topic: audit, cause: no leader}
+            exp_annotations:
+              summary: "web3 cannot deliver to audit: no leader"
+      - eval_time: 11m
+        alertname: LogDeliveryStopped
+        exp_alerts:
+          - exp_labels: {instance: web4, kind: stalled}
+            exp_annotations:
+              summary: "web4 is in state stalled; see its status page"
       - eval_time: 10m
         alertname: LogRecordsLate
       - eval_time: 16m

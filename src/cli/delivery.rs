@@ -178,8 +178,7 @@ impl Delivery {
         if is_limited || !is_due || self.stalled_for(waiting_since) < STALL {
             return;
         }
-        let cause = self.client.stats().sender.obstacles();
-        if !cause.is_empty() {
+        if let Some(cause) = self.client.health().obstacles() {
             self.stall_warned_at = Some(now);
             self.warn(&format!(
                 "still waiting for {cause}. A failed record is retried until the server accepts \

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::cli::processes;
 use crate::common::clock::Clock;
 use crate::common::loss::DropReason;
 use crate::pipeline;
@@ -11,6 +10,7 @@ use crate::pipeline::intake::Unread;
 use crate::receiver::Refusal;
 use crate::receiver::Stats;
 use crate::stats::ANSWER_SECONDS;
+use crate::stats::problem::{Problem, ProblemKind};
 use crate::sys::file::FileSystem;
 use serde_json::Value;
 
@@ -33,6 +33,7 @@ pub(crate) struct Series<'a> {
     pub ended: Vec<&'a Value>,
     /// When the oldest record was logged that waits, in milliseconds since 1970; 0 where none does.
     pub oldest_ms: u64,
+    pub problems: Vec<&'a Problem>,
 }
 
 /// How several clients' figures become one.
@@ -180,14 +181,42 @@ pub(crate) fn of_clients(series: &[Series<'_>]) -> Page {
     }
     add_answers(&mut page, series);
     add_receivers(&mut page, series);
-    page.outages.extend(series.iter().filter_map(|one| {
-        let cause = one.running.iter().find_map(|stats| processes::outage(stats))?;
-        Some(match one.label.1 {
-            "" => format!("destination unreachable: {cause}"),
-            name => format!("{name}: destination unreachable: {cause}"),
-        })
-    }));
+    let problems = series.iter().map(|one| (Some(one.label), one.problems.as_slice()));
+    add_problems(&mut page, &problems.collect::<Vec<_>>());
     page
+}
+
+/// The problems of a series, with its label. A receiver has none.
+type Problems<'a> = (Option<(&'static str, &'a str)>, &'a [&'a Problem]);
+
+/// Adds each problem to both the metrics and the status page.
+fn add_problems(page: &mut Page, series: &[Problems<'_>]) {
+    let mut kinds = Vec::new();
+    // Processes of one name can report the same queue, and labels must be unique.
+    let mut queues = BTreeMap::new();
+    for (label, problems) in series {
+        kinds.extend(ProblemKind::ALL.map(|kind| Sample {
+            labels: label.iter().copied().chain([("kind", kind.name())]).collect(),
+            value: problems.iter().any(|problem| problem.kind == kind).into(),
+        }));
+        for queue in problems.iter().filter_map(|problem| problem.queue.as_ref()) {
+            let partition = queue.partition.map(|number| number.to_string()).unwrap_or_default();
+            let longest =
+                queues.entry((*label, &queue.topic, partition, &queue.cause)).or_default();
+            *longest = queue.blocked_for.as_secs().max(*longest);
+        }
+        page.problems.extend(problems.iter().map(|problem| match label {
+            None | Some((_, "")) => (problem.kind, problem.sentence()),
+            Some((_, name)) => (problem.kind, format!("{name}: {}", problem.sentence())),
+        }));
+    }
+    page.add("problem", Gauge, "Whether there is a problem of this kind.", kinds);
+    let queues = queues.iter().map(|((label, topic, partition, cause), seconds)| {
+        let queue = [("topic", topic.as_str()), ("partition", partition), ("cause", cause)];
+        Sample { labels: label.iter().copied().chain(queue).collect(), value: *seconds as f64 }
+    });
+    let help = "Time for which a topic or partition has been blocked.";
+    page.add("queue_blocked_seconds", Gauge, help, queues);
 }
 
 /// What sidecars have to read.
@@ -281,8 +310,9 @@ pub(crate) fn add_ended(sum: &mut Value, ended: &Value) {
 }
 
 /// Figures of a receiver that stores in `dir`.
-pub(crate) fn of_receiver(stats: &Stats, dir: &Path) -> Page {
+pub(crate) fn of_receiver(stats: &Stats, problems: &[Problem], dir: &Path) -> Page {
     let mut page = Page::default();
+    add_problems(&mut page, &[(None, &Vec::from_iter(problems))]);
     let mut add = |name, kind, help, value: u64| {
         page.add(name, kind, help, [Sample { labels: Vec::new(), value: value as f64 }]);
     };

@@ -8,6 +8,7 @@ mod dead_letters;
 mod delivery;
 mod figures;
 mod filter;
+mod health;
 mod input;
 mod json;
 mod metrics;

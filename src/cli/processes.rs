@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::InstanceId;
+use crate::cli::health;
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
 use crate::inspect::spool;
@@ -19,6 +20,8 @@ use crate::slots;
 use crate::slots::FiguresReader;
 use crate::slots::FoundSlot;
 use crate::slots::Owner;
+use crate::stats::health::{HealthCheck, Observation};
+use crate::stats::problem::Problem;
 use crate::sys::file::effective_user;
 use serde_json::Value;
 
@@ -65,6 +68,8 @@ pub(crate) struct Process {
     pub unread: Value,
     /// When that was said, in milliseconds since 1970.
     pub written_ms: u64,
+    /// Most serious first.
+    pub problems: Vec<Problem>,
 }
 
 /// The device and inode of a ring directory. The path of a container's changes with its processes.
@@ -90,6 +95,8 @@ struct Said {
     written_ms: u64,
     figures: Value,
     unread: Value,
+    /// `None` if its version publishes none.
+    problems: Option<Vec<Problem>>,
 }
 
 /// See the module's head.
@@ -101,6 +108,8 @@ pub(crate) struct Processes {
     pub roots: BTreeMap<RootId, PathBuf>,
     /// What was read of spools, and when: of the dead, and of programs that say nothing.
     spools: HashMap<InstanceId, (Waiting, Moment)>,
+    /// For the processes that publish no problems.
+    health_checks: HashMap<InstanceId, HealthCheck>,
     clock: Clock,
 }
 
@@ -113,6 +122,7 @@ impl Processes {
             readers,
             roots: BTreeMap::new(),
             spools,
+            health_checks: HashMap::new(),
             clock: Clock::start(),
         }
     }
@@ -130,7 +140,9 @@ impl Processes {
         slots.sort_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
         slots.dedup_by_key(|slot| slot.instance);
         let processes: Vec<Process> = slots.iter().map(|slot| self.process(slot)).collect();
-        self.spools.retain(|instance, _| processes.iter().any(|one| one.instance == *instance));
+        let listed: BTreeSet<InstanceId> = processes.iter().map(|one| one.instance).collect();
+        self.spools.retain(|instance, _| listed.contains(instance));
+        self.health_checks.retain(|instance, _| listed.contains(instance));
         // A second client of a program, or what an older version had left to it.
         let speaks = |one: &Process| one.state == State::Running && !one.figures.is_null();
         let speakers: BTreeSet<_> = processes.iter().filter(|one| speaks(one)).map(owner).collect();
@@ -190,6 +202,11 @@ impl Processes {
                 oldest_ms: number(figures, "oldest_ms"),
             },
         };
+        let problems = match state {
+            State::Running => self.problems_of(*instance, &said),
+            State::Left => vec![health::exited(waiting.records)],
+            State::Adopted => Vec::new(),
+        };
         let named = if said.owner.is_empty() { &owner } else { &said.owner };
         Process {
             name: name.clone(),
@@ -201,7 +218,22 @@ impl Processes {
             figures: said.figures,
             unread: said.unread,
             written_ms: said.written_ms,
+            problems,
         }
+    }
+
+    fn problems_of(&mut self, instance: InstanceId, said: &Said) -> Vec<Problem> {
+        // A client starts its threads, and publishes, at its first record.
+        if said.figures.is_null() {
+            return Vec::new();
+        }
+        let problems = said.problems.clone().unwrap_or_else(|| {
+            let stats = health::snapshot(&said.figures);
+            let observed = Observation { stats: &stats, blocked: &[], failed_sources: &[] };
+            self.health_checks.entry(instance).or_default().assess(&observed, self.clock.moment())
+        });
+        let age_ms = (Clock::start().wall_nanos() / 1_000_000).saturating_sub(said.written_ms);
+        health::silent(age_ms).into_iter().chain(problems).collect()
     }
 }
 
@@ -215,22 +247,6 @@ fn waiting_in(slot: &FoundSlot) -> Waiting {
 /// A figure that is a number; 0 where there is none.
 pub(crate) fn number(figures: &Value, name: &str) -> u64 {
     figures[name].as_u64().unwrap_or_default()
-}
-
-/// Why a client with these statistics reaches none of its receivers, if it does not.
-pub(crate) fn outage(stats: &Value) -> Option<String> {
-    let receivers = stats["receivers"].as_array()?;
-    if receivers.iter().any(|one| one["is_connected"] == true) {
-        return None;
-    }
-    let text = |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
-    let failure =
-        |one: &Value| Some(format!("{}: {}", text(&one["address"])?, text(&one["last_failure"])?));
-    receivers
-        .iter()
-        .find_map(failure)
-        .or_else(|| text(&stats["discovery_failure"]))
-        .or_else(|| text(&stats["credentials_failure"]))
 }
 
 /// Fails if a `--dir` cannot be listed, which would otherwise look like an idle host.
@@ -254,6 +270,7 @@ fn said(reader: &FiguresReader) -> Said {
         written_ms: number(&said, "written_ms"),
         figures: said.get_mut("figures").map(Value::take).unwrap_or_default(),
         unread: said.get_mut("unread").map(Value::take).unwrap_or_default(),
+        problems: said["problems"].as_array().map(|problems| health::parse(problems)),
     }
 }
 

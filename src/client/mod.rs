@@ -37,6 +37,7 @@ use crate::pipeline::intake::Intake;
 use crate::pipeline::stop::FlushRequest;
 use crate::record::Severity;
 use crate::ring::Consumer;
+use crate::stats::Health;
 use crate::stats::Snapshot;
 use crate::stats::monitor::Check;
 use crate::sys::mutex::Mutex;
@@ -274,10 +275,15 @@ impl Client {
     /// The deadline has passed; with why, as far as is known.
     fn overdue(&self) -> Error {
         let code = Code::DeadlineExceeded;
-        match self.stats().sender.obstacles() {
-            nothing if nothing.is_empty() => code.into(),
-            obstacles => Error::new(code, format!("{code}: {obstacles}")),
+        match self.health().obstacles() {
+            None => code.into(),
+            Some(obstacles) => Error::new(code, format!("{code}: {obstacles}")),
         }
+    }
+
+    /// Returns the current statistics and problems.
+    pub(crate) fn health(&self) -> Health {
+        self.account().map(|account| account.health()).unwrap_or_default()
     }
 
     /// How long the end of a process may wait for this client.
@@ -311,7 +317,7 @@ impl Client {
         }
     }
 
-    fn account(&self) -> Option<Account> {
+    pub(crate) fn account(&self) -> Option<Account> {
         Some(self.node()?.pipeline()?.account())
     }
 

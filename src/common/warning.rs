@@ -25,7 +25,7 @@ pub struct Warning {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WarningKind {
-    /// The destination is not accepting records. They wait in the spool.
+    /// The destination, or one of its topics, is not accepting records. They wait in the spool.
     Outage,
     /// Accepted records were lost: rejected by the destination, evicted or corrupted.
     Dropped,
@@ -37,6 +37,8 @@ pub enum WarningKind {
     CrashSafety,
     /// Part of the configuration was ignored, or the URL seems to lead to a web page.
     Configuration,
+    /// A topic that an [`Outage`](Self::Outage) warning named is no longer blocked.
+    Resumed,
 }
 
 impl WarningKind {
@@ -49,6 +51,7 @@ impl WarningKind {
             Self::Undelivered => "undelivered",
             Self::CrashSafety => "crash_safety",
             Self::Configuration => "configuration",
+            Self::Resumed => "resumed",
         }
     }
 }

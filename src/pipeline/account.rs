@@ -16,7 +16,9 @@ use crate::ring::Refusal;
 use crate::slots::FiguresWriter;
 use crate::slots::Roots;
 use crate::spool;
+use crate::stats::Health;
 use crate::stats::Snapshot;
+use crate::stats::json::problems_to_json;
 use crate::stats::monitor::Check;
 use crate::sys::file;
 use crate::sys::process;
@@ -65,7 +67,18 @@ impl Account {
 
     /// Issues the warnings that are due.
     pub(crate) fn warn(&self, check: Check) {
-        self.warnings.check(&self.read(), self.shared.clock.moment(), check);
+        self.warnings.check(&self.health(), self.shared.clock.moment(), check);
+    }
+
+    /// Returns the current statistics and problems.
+    pub(crate) fn health(&self) -> Health {
+        self.shared.counters.assess(self.read(), self.shared.clock.moment())
+    }
+
+    /// Replaces the list of a sidecar's sources that cannot work.
+    #[cfg(feature = "cli")]
+    pub(crate) fn set_failed_sources(&self, failures: Vec<String>) {
+        *self.shared.counters.failed_sources.lock() = failures;
     }
 
     /// The figures as they are now.
@@ -155,23 +168,25 @@ impl Notice {
 
     /// Writes them now, with what is left to read where that is known.
     pub(crate) fn write(&mut self, unread: Option<Unread>) {
-        let (mut snapshot, unread) = (self.account.read(), unread.map(as_json));
+        let (mut health, unread) = (self.account.health(), unread.map(as_json));
         let unread = unread.as_deref().unwrap_or("null");
-        if let Err(error) = self.writer.write(&self.text(&snapshot, unread))
+        if let Err(error) = self.writer.write(&self.text(&health, unread))
             && error.kind() == io::ErrorKind::FileTooLarge
         {
             // Hundreds of receivers; the rest is worth more.
-            snapshot.sender.receivers.clear();
+            health.stats.sender.receivers.clear();
             // Nobody depends on it: where there is no room now there may be a second later.
-            let _older_stays = self.writer.write(&self.text(&snapshot, unread));
+            let _older_stays = self.writer.write(&self.text(&health, unread));
         }
     }
 
-    fn text(&self, snapshot: &Snapshot, unread: &str) -> String {
+    fn text(&self, health: &Health, unread: &str) -> String {
         let now_ms = self.account.shared.clock.wall_nanos() / 1_000_000;
-        let (owner, figures) = (&self.owner, snapshot.to_json());
+        let (owner, figures) = (&self.owner, health.stats.to_json());
+        let problems = problems_to_json(&health.problems);
         format!(
-            "{{\"owner\":\"{owner}\",\"written_ms\":{now_ms},\"figures\":{figures},\"unread\":{unread}}}"
+            "{{\"owner\":\"{owner}\",\"written_ms\":{now_ms},\"figures\":{figures},\
+             \"problems\":{problems},\"unread\":{unread}}}"
         )
     }
 }

@@ -14,7 +14,7 @@ use crate::common::ids::Moment;
 use crate::common::warning::{Warning, WarningKind, WarningSink};
 use crate::config::ClientSettings;
 use crate::stats::monitor::{Check, Monitor};
-use crate::stats::{Counters, Snapshot};
+use crate::stats::{Counters, Health};
 use crate::sys::mutex::Mutex;
 use crate::sys::{signals, stderr, thread};
 
@@ -55,10 +55,10 @@ impl Warnings {
     }
 
     /// Issues the warnings that are due. A final check waits until they are written.
-    pub(super) fn check(self: &Arc<Self>, stats: &Snapshot, now: Moment, check: Check) {
+    pub(super) fn check(self: &Arc<Self>, health: &Health, now: Moment, check: Check) {
         let mut state = self.state.lock();
         if self.is_enabled && (state.pending.len() < PENDING_MAX || check != Check::Periodic) {
-            let due = state.monitor.check(stats, now, check);
+            let due = state.monitor.check(health, now, check);
             state.pending.extend(due);
         }
         self.notify(&mut state);

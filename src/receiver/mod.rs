@@ -132,6 +132,7 @@ pub struct Receiver {
 pub struct Observer {
     counters: Arc<Counters>,
     forwarding: Option<Arc<SendCounters>>,
+    clock: Clock,
 }
 
 impl Observer {
@@ -140,6 +141,19 @@ impl Observer {
         let forwarding = self.forwarding.as_ref();
         let forwarded = forwarding.map(|counters| Forwarded::of(&counters.sender()));
         Stats { forwarded, ..self.counters.snapshot() }
+    }
+
+    /// Returns the current problems, including those of a relay's next hop.
+    #[cfg(feature = "cli")]
+    pub(crate) fn problems(&self) -> Vec<crate::stats::problem::Problem> {
+        let now = self.clock.moment();
+        let mut problems = self.counters.problems(now);
+        if let Some(counters) = &self.forwarding {
+            let sender = counters.sender().clone();
+            let stats = crate::stats::Snapshot { sender, ..Default::default() };
+            problems.extend(counters.assess(stats, now).problems);
+        }
+        problems
     }
 }
 
@@ -203,7 +217,7 @@ impl Receiver {
         let thread = std::thread::Builder::new()
             .name("logdrive-recv".to_owned())
             .spawn(move || event_loop.run_supervised())?;
-        let observer = Observer { counters, forwarding };
+        let observer = Observer { counters, forwarding, clock };
         Ok(Self { local_addr, observer, stopper, thread: Some(thread), _keeper: keeper })
     }
 

@@ -6,8 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
 
+use crate::common::ids::Moment;
 use crate::receiver::reports::Reports;
 use crate::stats::SenderStats;
+use crate::stats::health::RecentCounts;
+use crate::stats::problem::{Problem, ProblemKind};
 use crate::sys::mutex::Mutex;
 
 /// Topics whose newest record is known; a relay may meet more.
@@ -89,6 +92,7 @@ pub(crate) struct Counters {
     pub panics: AtomicU64,
     pub credentials_failures: AtomicU64,
     refused: [AtomicU64; Refusal::ALL.len()],
+    recent: Mutex<RecentCounts>,
 }
 
 impl Counters {
@@ -116,6 +120,22 @@ impl Counters {
     pub(crate) fn set_connections_open(&self, count: u64) {
         // Relaxed: counters stand alone, they publish nothing.
         self.connections_open.store(count, Ordering::Relaxed);
+    }
+
+    /// Returns a problem for each reason for which batches were recently refused. Connections do
+    /// not count, since port scans and health probes are refused too.
+    pub(crate) fn problems(&self, now: Moment) -> Vec<Problem> {
+        use Refusal::{Corrupt, InvalidRecord, InvalidTopic, OldFormat, Storage, TooLarge};
+        use Refusal::{TooManyTopics, UnknownPartition};
+        let (stats, mut recent) = (self.snapshot(), self.recent.lock());
+        let of_producer = [OldFormat, Corrupt, InvalidRecord, TooLarge, InvalidTopic];
+        let reasons = of_producer.into_iter().chain([UnknownPartition, TooManyTopics, Storage]);
+        let problems = reasons.filter_map(|reason| {
+            let (name, total) = (reason.name(), stats.refused_for(reason));
+            let message = format!("batches refused ({name}): {total}; see the receiver's log");
+            recent.has_risen(name, total, now).then(|| Problem::new(ProblemKind::Errors, message))
+        });
+        problems.collect()
     }
 
     /// The counters as they are.

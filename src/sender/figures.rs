@@ -20,6 +20,7 @@ use crate::spool::Totals;
 use crate::stats::ANSWER_SECONDS;
 use crate::stats::ReceiverStats;
 use crate::stats::SenderStats;
+use crate::stats::blocked::SenderSnapshot;
 use crate::transport::host::authority;
 
 /// How often it is looked for the oldest record that waits.
@@ -34,7 +35,8 @@ impl Sender {
         let mut stats = self.figures();
         stats.oldest_ms = self.oldest_ms(stats.stored > 0);
         self.announcer.announce_receivers(&stats.receivers);
-        *self.carrier.counters.sender() = stats;
+        let taken_at = self.carrier.lanes.now();
+        self.carrier.counters.publish(SenderSnapshot { stats, blocked: Vec::new(), taken_at });
         let flights = &mut self.carrier.flights;
         let (through, taken) = (flights.resolved_through(), flights.own_taken());
         self.gate.resolve(through, taken, flights.take_changes());

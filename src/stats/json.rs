@@ -3,6 +3,7 @@
 use crate::record::json::write_string;
 use crate::stats::Figure;
 use crate::stats::Snapshot;
+use crate::stats::problem::Problem;
 
 impl Snapshot {
     /// Every figure by its name, as one object; reasons are an object each, receivers a list.
@@ -11,6 +12,26 @@ impl Snapshot {
         write(&mut out, &self.figures());
         String::from_utf8_lossy(&out).into_owned()
     }
+}
+
+/// Returns `problems` as a JSON array of objects.
+pub(crate) fn problems_to_json(problems: &[Problem]) -> String {
+    let mut out = vec![b'['];
+    for (index, Problem { kind, message, delay, queue }) in problems.iter().enumerate() {
+        let mut members =
+            vec![("kind", Figure::Text(kind.name())), ("message", Figure::Text(message))];
+        members.extend(delay.map(|delay| ("delay_ms", Figure::Number(delay.as_millis() as u64))));
+        if let Some(queue) = queue {
+            let partition = queue.partition.and_then(|number| number.try_into().ok());
+            members.push(("topic", Figure::Text(&queue.topic)));
+            members.extend(partition.map(|number| ("partition", Figure::Number(number))));
+            members.push(("cause", Figure::Text(&queue.cause)));
+        }
+        out.extend_from_slice(if index > 0 { b"," } else { b"" });
+        write(&mut out, &members);
+    }
+    out.push(b']');
+    String::from_utf8_lossy(&out).into_owned()
 }
 
 fn write(out: &mut Vec<u8>, figures: &[(&'static str, Figure<'_>)]) {

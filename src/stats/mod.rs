@@ -9,13 +9,20 @@ use std::sync::MutexGuard;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
 
+use crate::common::ids::Moment;
 use crate::common::warning::WEB_PAGE_WARNING;
+use crate::stats::blocked::{BlockedQueue, BlockedQueues, SenderSnapshot};
+use crate::stats::health::{HealthCheck, Observation};
+use crate::stats::problem::Problem;
 use crate::sys::mutex::Mutex;
 
+pub(crate) mod blocked;
+pub(crate) mod health;
 #[cfg(feature = "cli")]
 mod inputs;
-mod json;
+pub(crate) mod json;
 pub(crate) mod monitor;
+pub(crate) mod problem;
 
 /// One event counter; any thread may count.
 #[doc(hidden)]
@@ -220,13 +227,22 @@ impl SenderStats {
     /// Describes why delivery is stalled: discovery and credential errors, then `ADDRESS (REASON)`
     /// for failing servers. Empty if no error is known.
     pub fn obstacles(&self) -> String {
-        let of_all = [&self.discovery_failure, &self.credentials_failure];
-        let of_all = of_all.into_iter().filter(|text| !text.is_empty()).cloned();
+        let servers = self.failing_servers();
+        let servers = servers.map(|one| format!("{} ({})", one.address, one.last_failure));
+        let errors = self.global_failures().cloned().chain(servers);
+        errors.take(OBSTACLES_MAX).collect::<Vec<_>>().join(", ")
+    }
+
+    fn global_failures(&self) -> impl Iterator<Item = &String> {
+        let errors = [&self.discovery_failure, &self.credentials_failure];
+        errors.into_iter().filter(|text| !text.is_empty())
+    }
+
+    /// The servers with an error; only the disconnected ones, if there are any.
+    fn failing_servers(&self) -> impl Iterator<Item = &ReceiverStats> {
         let failing = self.receivers.iter().filter(|one| !one.last_failure.is_empty());
-        let is_anybody_away = failing.clone().any(|one| !one.is_connected);
-        let failing = failing.filter(|one| !(is_anybody_away && one.is_connected));
-        let failing = failing.map(|one| format!("{} ({})", one.address, one.last_failure));
-        of_all.chain(failing).take(OBSTACLES_MAX).collect::<Vec<_>>().join(", ")
+        let is_any_down = failing.clone().any(|one| !one.is_connected);
+        failing.filter(move |one| !(is_any_down && one.is_connected))
     }
 }
 
@@ -239,6 +255,10 @@ pub struct Counters {
     /// Of the event callback.
     pub events: EventCounters,
     sender: Mutex<SenderStats>,
+    blocked: Mutex<BlockedQueues>,
+    health_check: Mutex<HealthCheck>,
+    /// A sidecar's sources that cannot work, each with its cause.
+    pub(crate) failed_sources: Mutex<Vec<String>>,
     /// Input that a sidecar refused or dropped.
     #[cfg(feature = "cli")]
     pub(crate) inputs: inputs::InputCounters,
@@ -248,6 +268,43 @@ impl Counters {
     /// The sender's latest figures, to be replaced or copied; held for a copy's time only.
     pub fn sender(&self) -> MutexGuard<'_, SenderStats> {
         self.sender.lock()
+    }
+
+    /// Replaces the sender's statistics and blocked queues.
+    pub(crate) fn publish(&self, SenderSnapshot { stats, blocked, taken_at }: SenderSnapshot) {
+        *self.blocked.lock() = BlockedQueues::new(blocked, taken_at);
+        *self.sender() = stats;
+    }
+
+    /// Runs the client's health check on `stats`.
+    pub(crate) fn assess(&self, stats: Snapshot, now: Moment) -> Health {
+        let (blocked, failed_sources) =
+            (self.blocked.lock().at(now), self.failed_sources.lock().clone());
+        let observed =
+            Observation { stats: &stats, blocked: &blocked, failed_sources: &failed_sources };
+        let problems = self.health_check.lock().assess(&observed, now);
+        Health { stats, blocked, problems }
+    }
+}
+
+/// A client's statistics and the problems that they show.
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    pub stats: Snapshot,
+    /// Includes queues that have not been blocked for long enough to be a problem.
+    pub blocked: Vec<BlockedQueue>,
+    /// Most serious first. Empty if the client is healthy.
+    pub problems: Vec<Problem>,
+}
+
+impl Health {
+    /// Explains why a flush has not finished: the errors of servers, then the blocked queues.
+    pub(crate) fn obstacles(&self) -> Option<String> {
+        let errors = self.stats.sender.obstacles();
+        let queues = self.blocked.iter().filter(|queue| !errors.contains(&queue.cause));
+        let queues = queues.take(OBSTACLES_MAX).map(|queue| Problem::blocked(queue).message);
+        let all = Some(errors.clone()).filter(|text| !text.is_empty()).into_iter().chain(queues);
+        all.reduce(|all, next| format!("{all}, {next}"))
     }
 }
 

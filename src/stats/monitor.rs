@@ -1,4 +1,4 @@
-//! Derives rate-limited warnings from successive metric snapshots.
+//! Turns a client's health into rate-limited warnings.
 //!
 //! Losses come from cumulative counters, so the counts in the warnings add up to the totals.
 
@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use crate::common::ids::Moment;
 use crate::common::warning::{Warning, WarningKind};
-use crate::stats::Snapshot;
+use crate::stats::Health;
+use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
+use crate::stats::health::{self, records};
+use crate::stats::problem::{Problem, ProblemKind};
 
 /// The minimum time between two warnings with the same cause.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// A backlog that does not move for this long is an outage, even with open connections.
-const STALL: Duration = Duration::from_secs(15);
+/// A shorter delay causes no warning, unless no server is reachable.
+const DELAY_MIN: Duration = Duration::from_secs(10);
 
 /// The occasion of a check.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,183 +31,239 @@ pub(crate) enum Check {
 pub(crate) struct Monitor {
     /// By cause: the time of the last warning, and the total reported so far.
     reported: BTreeMap<&'static str, (Moment, u64)>,
-    /// The number of records sent, and since when a backlog has waited at that number.
-    progress: Option<(u64, Moment)>,
-    /// The timestamp of the oldest record, since when it is the oldest, and the retries until then.
-    oldest: (u64, Moment, u64),
+    /// The topics with a blocked queue that were warned of, at most [`BLOCKED_QUEUES_MAX`].
+    topics: BTreeMap<String, WarnedTopic>,
+}
+
+struct WarnedTopic {
+    warned_at: Moment,
+    has_resumed: bool,
 }
 
 impl Monitor {
     /// Returns the warnings that are due.
-    pub(crate) fn check(&mut self, stats: &Snapshot, now: Moment, check: Check) -> Vec<Warning> {
-        let mut warnings = Vec::new();
-        let stored = stats.sender.stored;
-        if check == Check::Periodic && self.is_outage(stats, now) && self.is_due("outage", now) {
-            self.reported.insert("outage", (now, 0));
-            let (cause, records) = (cause(stats), records(stored));
-            let message = format!("cannot deliver: {cause}; retrying, with {records} in the spool");
-            warnings.push(Warning { kind: WarningKind::Outage, count: stored, message });
-        }
+    pub(crate) fn check(&mut self, health: &Health, now: Moment, check: Check) -> Vec<Warning> {
+        let stats = &health.stats;
+        let mut warnings = match check {
+            Check::Periodic => self.check_delivery(health, now),
+            Check::Final { .. } => Vec::new(),
+        };
+        let mut warn = |kind, count, message| warnings.push(Warning { kind, count, message });
         if let Some(message) = stats.sender.web_page_warning()
             && self.reported.insert("web_page", (now, 0)).is_none()
         {
-            warnings.push(Warning { kind: WarningKind::Configuration, count: 0, message });
+            warn(WarningKind::Configuration, 0, message);
         }
-        for (kind, reason, total) in counters(stats) {
-            let count = total.saturating_sub(self.reported.get(reason).map_or(0, |it| it.1));
-            if count > 0 && (check != Check::Periodic || self.is_due(reason, now)) {
-                self.reported.insert(reason, (now, total));
-                let (verb, records, advice) = (kind.name(), records(count), advice(reason));
-                let error = match (reason, stats.sender.obstacles()) {
-                    ("rejected" | "too_large", error) if !error.is_empty() => {
-                        format!("; last error: {error}")
-                    }
-                    _ => String::new(),
-                };
-                warnings.push(match kind {
-                    WarningKind::CrashSafety => Warning { kind, count: 0, message: advice.into() },
-                    _ => Warning {
-                        kind,
-                        count,
-                        message: format!("{verb} {records} ({reason}): {advice}{error}"),
-                    },
-                });
+        for hazard in health::hazards(stats) {
+            if self.take_unreported(hazard.message, hazard.total, now, check) > 0 {
+                warn(WarningKind::CrashSafety, 0, hazard.message.to_owned());
             }
         }
+        for loss in health::losses(stats) {
+            let count = self.take_unreported(loss.reason, loss.total, now, check);
+            if count > 0 {
+                warn(loss.kind, count, loss.describe(count, &stats.sender));
+            }
+        }
+        let stored = stats.sender.stored;
         if check == (Check::Final { has_backlog: true })
             && stored > 0
             && self.reported.insert("undelivered", (now, 0)).is_none()
         {
-            let (cause, records) = (cause(stats), records(stored));
+            let cause = health.obstacles().unwrap_or_else(|| health::NO_ACKNOWLEDGEMENT.to_owned());
             let message = format!(
-                "left {records} in the spool: {cause}; start a process with the same name, or run `logdrive drain`"
+                "left {} in the spool: {cause}; start a process with the same name, or run \
+                 `logdrive drain`",
+                records(stored)
             );
-            warnings.push(Warning { kind: WarningKind::Undelivered, count: stored, message });
+            warn(WarningKind::Undelivered, stored, message);
         }
         warnings
+    }
+
+    /// Returns the due warnings about delayed delivery, and about topics that have resumed.
+    pub(crate) fn check_delivery(&mut self, health: &Health, now: Moment) -> Vec<Warning> {
+        let stored = health.stats.sender.stored;
+        let is_lasting = |problem: &&Problem| {
+            stored > 0 && (problem.kind == ProblemKind::Offline || problem.delay >= Some(DELAY_MIN))
+        };
+        let lasting = || health.problems.iter().filter(is_lasting);
+        let mut warnings = self.check_resumed(health, now);
+        let queues: Vec<_> = lasting().filter_map(|problem| problem.queue.as_ref()).collect();
+        let mut messages = self.check_blocked(&queues, now);
+        // A full spool is the consequence if there is another problem.
+        let general = lasting().min_by_key(|problem| problem.kind == ProblemKind::Full);
+        if let Some(Problem { kind, message, queue: None, .. }) = general
+            && self.is_due("outage", now)
+        {
+            self.reported.insert("outage", (now, 0));
+            let verdict = if *kind == ProblemKind::Full { "keep up" } else { "deliver" };
+            messages.push(format!("cannot {verdict}: {message}"));
+        }
+        warnings.extend(messages.into_iter().map(|message| Warning {
+            kind: WarningKind::Outage,
+            count: stored,
+            message: format!("{message}; retrying, with {} in the spool", records(stored)),
+        }));
+        warnings
+    }
+
+    /// One message per topic, since a failed broker blocks many partitions at once.
+    fn check_blocked(&mut self, queues: &[&BlockedQueue], now: Moment) -> Vec<String> {
+        let mut messages = Vec::new();
+        for queue in queues {
+            let is_due = match self.topics.get(&queue.topic) {
+                Some(topic) => now.since(topic.warned_at) >= INTERVAL,
+                None => self.topics.len() < BLOCKED_QUEUES_MAX,
+            };
+            if !is_due {
+                continue;
+            }
+            let warned = WarnedTopic { warned_at: now, has_resumed: false };
+            self.topics.insert(queue.topic.clone(), warned);
+            let of_topic = queues.iter().filter(|other| other.topic == queue.topic).count();
+            let others = if of_topic > 1 { " and other partitions" } else { "" };
+            let (seconds, cause) = (queue.blocked_for.as_secs(), &queue.cause);
+            messages.push(format!("cannot deliver to {queue}{others} for {seconds} s: {cause}"));
+        }
+        messages
+    }
+
+    fn check_resumed(&mut self, health: &Health, now: Moment) -> Vec<Warning> {
+        self.topics.retain(|_, topic| !topic.has_resumed || now.since(topic.warned_at) < INTERVAL);
+        // A topic is also missing from the list if the list is full, or if nothing is delivered.
+        let is_stopped =
+            |problem: &Problem| matches!(problem.kind, ProblemKind::Offline | ProblemKind::Stalled);
+        if health.blocked.len() >= BLOCKED_QUEUES_MAX || health.problems.iter().any(is_stopped) {
+            return Vec::new();
+        }
+        let mut warnings = Vec::new();
+        for (name, topic) in &mut self.topics {
+            if !topic.has_resumed && health.blocked.iter().all(|queue| queue.topic != *name) {
+                topic.has_resumed = true;
+                let message = format!("topic {name} is no longer blocked");
+                warnings.push(Warning { kind: WarningKind::Resumed, count: 0, message });
+            }
+        }
+        warnings
+    }
+
+    /// Returns by how much `total` has risen since its last warning, or 0 if none is due.
+    fn take_unreported(&mut self, cause: &'static str, total: u64, now: Moment, at: Check) -> u64 {
+        let count = total.saturating_sub(self.reported.get(cause).map_or(0, |it| it.1));
+        if count == 0 || (at == Check::Periodic && !self.is_due(cause, now)) {
+            return 0;
+        }
+        self.reported.insert(cause, (now, total));
+        count
     }
 
     fn is_due(&self, cause: &str, now: Moment) -> bool {
         self.reported.get(cause).is_none_or(|(at, _)| now.since(*at) >= INTERVAL)
     }
-
-    fn is_outage(&mut self, stats: &Snapshot, now: Moment) -> bool {
-        let sender = &stats.sender;
-        let sent = sender.delivered + sender.unconfirmed + sender.adopted_delivered;
-        let since = self.progress.filter(|(before, _)| *before == sent).map_or(now, |it| it.1);
-        self.progress = (sender.stored > 0).then_some((sent, since));
-        let is_unreachable = !sender.obstacles().is_empty()
-            && sender.receivers.iter().all(|it| !it.is_connected && it.failures > 0);
-        if sender.oldest_ms != self.oldest.0 || sender.oldest_ms == 0 {
-            self.oldest = (sender.oldest_ms, now, sender.retries);
-        }
-        // One topic can be blocked while the others flow.
-        let is_blocked = now.since(self.oldest.1) >= STALL && sender.retries > self.oldest.2;
-        sender.stored > 0 && (is_unreachable || is_blocked || now.since(since) >= STALL)
-    }
-}
-
-fn counters(stats: &Snapshot) -> Vec<(WarningKind, &'static str, u64)> {
-    use WarningKind::{CrashSafety, Dropped, Refused};
-    let mut counters = vec![
-        (Dropped, "damaged", stats.sender.damaged),
-        (Dropped, "adopted_dropped", stats.sender.adopted_dropped),
-        (Dropped, "lost_at_close", stats.lost_at_close),
-        (CrashSafety, "spool_memory_mode", stats.spool_memory_entries),
-        (CrashSafety, "arena_is_private", stats.arena_is_private.into()),
-        (CrashSafety, "arena_is_lost", stats.arena_is_lost.into()),
-        (CrashSafety, "place_is_passing", stats.place_is_passing.into()),
-    ];
-    counters.extend(stats.sender.dropped.iter().map(|(reason, total)| (Dropped, *reason, *total)));
-    counters.extend(stats.refused.iter().map(|(reason, total)| (Refused, *reason, *total)));
-    counters
-}
-
-fn advice(reason: &str) -> &'static str {
-    match reason {
-        "quota" | "in_doubt" | "spool_full" => "the spool is full; raise spool.bytes_max",
-        "rejected" | "too_large" => {
-            "the destination rejected them; see `logdrive spool --dead-letters`"
-        }
-        "damaged" | "unreadable" => "spool files are corrupt; check the disk",
-        "adopted_dropped" => "records of an earlier process were rejected or evicted",
-        "lost_at_close" => "they were only in memory; check ring.dir and spool.dir",
-        "ring_full" => "the ring buffers are full; raise ring.bytes_max or set ring.full=block",
-        "record_too_large" => "raise record.bytes_max or set record.truncate=true",
-        "too_many_threads" => "raise ring.threads_max",
-        "closed" => "the client is closed",
-        "reentrant" => "they were logged from inside another log call",
-        "invalid" => "a call had an invalid argument or attribute name, or its formatter failed",
-        "starting" => "the background threads could not be started; check the thread limit",
-        "spool_memory_mode" => {
-            "cannot write the spool, so a crash would lose records; free space or set spool.dir"
-        }
-        "arena_is_private" => {
-            "cannot create the ring file, so a crash would lose recent records; enlarge /dev/shm or set ring.dir"
-        }
-        "arena_is_lost" => {
-            "the ring file was truncated, and an unknown number of recent records was lost"
-        }
-        "place_is_passing" => {
-            "systemd deletes the spool of a dynamic user when the service stops; set spool.dir"
-        }
-        _ => "see the client's metrics",
-    }
-}
-
-fn cause(stats: &Snapshot) -> String {
-    Some(stats.sender.obstacles())
-        .filter(|cause| !cause.is_empty())
-        .unwrap_or_else(|| "no acknowledgement from the destination".to_owned())
-}
-
-fn records(count: u64) -> String {
-    format!("{count} record{}", if count == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::stats::blocked::SenderSnapshot;
+    use crate::stats::{Counters, Snapshot};
 
-    fn check(
-        monitor: &mut Monitor,
-        stats: &Snapshot,
-        second: u64,
-        check: Check,
-    ) -> Vec<(&'static str, u64)> {
-        let warnings = monitor.check(stats, Moment(0).after(Duration::from_secs(second)), check);
-        warnings.iter().map(|warning| (warning.kind.name(), warning.count)).collect()
+    /// A client whose sender publishes `stats` and `blocked` before each check.
+    #[derive(Default)]
+    struct Client {
+        counters: Counters,
+        monitor: Monitor,
+        stats: Snapshot,
+        blocked: Vec<BlockedQueue>,
+    }
+
+    impl Client {
+        fn warnings(&mut self, second: u64, check: Check) -> Vec<Warning> {
+            let now = Moment(0).after(Duration::from_secs(second));
+            let (stats, blocked) = (self.stats.sender.clone(), self.blocked.clone());
+            self.counters.publish(SenderSnapshot { stats, blocked, taken_at: now });
+            self.monitor.check(&self.counters.assess(self.stats.clone(), now), now, check)
+        }
+
+        fn kinds(&mut self, second: u64, check: Check) -> Vec<(&'static str, u64)> {
+            let warnings = self.warnings(second, check);
+            warnings.iter().map(|warning| (warning.kind.name(), warning.count)).collect()
+        }
+
+        /// The warnings of 200 seconds in which healthy topics flow without retries.
+        fn run(mut self, blocked: impl Fn(u64) -> Vec<BlockedQueue>) -> Vec<(u64, String)> {
+            let mut seen = Vec::new();
+            for second in 0..200 {
+                (self.stats.sender.stored, self.stats.sender.delivered) = (1, second);
+                self.blocked = blocked(second);
+                let warnings = self.warnings(second, Check::Periodic);
+                seen.extend(warnings.into_iter().map(|warning| (second, warning.message)));
+            }
+            seen
+        }
+    }
+
+    fn queue(topic: &str, partition: Option<i32>, seconds: u64) -> BlockedQueue {
+        let (topic, cause) = (topic.to_owned(), "no leader".to_owned());
+        BlockedQueue { topic, partition, cause, blocked_for: Duration::from_secs(seconds) }
     }
 
     #[test]
     fn losses_are_rate_limited_and_add_up() {
-        let (mut monitor, mut stats, mut seen) = (Monitor::default(), Snapshot::default(), vec![]);
-        stats.arena_is_private = true;
+        let (mut client, mut seen) = (Client::default(), vec![]);
+        client.stats.arena_is_private = true;
         for second in 1..=100 {
-            stats.sender.dropped = vec![("quota", second)];
-            seen.extend(check(&mut monitor, &stats, second, Check::Periodic));
+            client.stats.sender.dropped = vec![("quota", second)];
+            seen.extend(client.kinds(second, Check::Periodic));
         }
-        seen.extend(check(&mut monitor, &stats, 100, Check::Final { has_backlog: false }));
+        seen.extend(client.kinds(100, Check::Final { has_backlog: false }));
         assert_eq!(seen, [("crash_safety", 0), ("dropped", 1), ("dropped", 60), ("dropped", 39)]);
     }
 
     #[test]
     fn only_a_backlog_that_stops_moving_is_an_outage() {
-        let (mut monitor, mut stats) = (Monitor::default(), Snapshot::default());
+        let mut client = Client::default();
         let warned = (0..300).filter(|&second| {
-            stats.sender.stored = u64::from(second >= 100);
-            stats.sender.delivered = second.clamp(100, 200);
-            check(&mut monitor, &stats, second, Check::Periodic) == [("outage", 1)]
+            client.stats.sender.stored = u64::from(second >= 100);
+            client.stats.sender.delivered = second.clamp(100, 200);
+            client.kinds(second, Check::Periodic) == [("outage", 1)]
         });
         assert_eq!(warned.collect::<Vec<_>>(), [215, 275]);
     }
 
     #[test]
-    fn a_blocked_topic_is_an_outage_although_others_flow() {
-        let (mut monitor, mut stats) = (Monitor::default(), Snapshot::default());
-        (stats.sender.stored, stats.sender.oldest_ms) = (1, 1);
-        assert!(!monitor.is_outage(&stats, Moment(0)));
-        (stats.sender.delivered, stats.sender.retries) = (9, 3);
-        assert!(monitor.is_outage(&stats, Moment(0).after(STALL)));
+    fn a_blocked_topic_is_named_while_others_flow_and_when_it_resumes() {
+        let seen = Client::default()
+            .run(|second| Vec::from_iter((second < 90).then(|| queue("audit", None, second))));
+        let blocked = |seconds: u64| {
+            let cause = "no leader; retrying, with 1 record in the spool";
+            (seconds, format!("cannot deliver to topic audit for {seconds} s: {cause}"))
+        };
+        let resumed = (90, "topic audit is no longer blocked".to_owned());
+        assert_eq!(seen, [blocked(10), blocked(70), resumed]);
+    }
+
+    #[test]
+    fn short_blocks_are_silent_and_repeated_ones_are_rate_limited() {
+        let every = |period: u64| {
+            let queue = move |age| (age < period - 1).then(|| queue("audit", None, age));
+            let seen = Client::default().run(|second| Vec::from_iter(queue(second % period)));
+            seen.into_iter().map(|(second, _)| second).collect::<Vec<_>>()
+        };
+        assert_eq!(every(10), [0; 0]);
+        assert_eq!(every(20), [10, 19, 70, 79, 130, 139, 190, 199]);
+    }
+
+    #[test]
+    fn many_blocked_partitions_cause_one_warning_and_no_false_all_clear() {
+        let seen = Client::default().run(|second| {
+            // From second 20, they push the other topic out of the list.
+            let partitions = (0..1_000).filter(|_| second >= 20);
+            let partitions = partitions.map(|number| queue("orders", Some(number), second + 1));
+            partitions.chain([queue("audit", None, second)]).collect()
+        });
+        assert_eq!(seen.iter().map(|(second, _)| *second).collect::<Vec<_>>(), [10, 20, 80, 140]);
+        assert!(seen[1].1.contains("topic orders partition 0 and other partitions"), "{seen:?}");
     }
 }

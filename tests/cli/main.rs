@@ -7,6 +7,7 @@ mod support;
 
 mod doctor;
 mod endpoints;
+mod health;
 mod manual;
 mod messages;
 mod monitoring;

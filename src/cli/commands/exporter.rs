@@ -211,6 +211,7 @@ impl Exporter {
             running: running.into_iter().map(|one| &one.figures).collect(),
             ended: dead.into_iter().map(|one| &one.figures).chain(ended).collect(),
             oldest_ms: oldest.unwrap_or_default(),
+            problems: processes.iter().flat_map(|one| &one.problems).collect(),
         }
     }
 }

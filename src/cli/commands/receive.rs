@@ -189,7 +189,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     obey(signals, receiver.stopper())?;
     if let Some(address) = arguments.metrics {
         let (observer, dir) = (receiver.observer(), arguments.dir);
-        let read = move || figures::of_receiver(&observer.stats(), &dir);
+        let read = move || figures::of_receiver(&observer.stats(), &observer.problems(), &dir);
         metrics::serve_beside(address, read)?;
     }
     let observer = receiver.observer();

@@ -1,6 +1,9 @@
 //! Figures with their names, labels and values: as Prometheus reads them, and for our own page.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
+
+use crate::stats::problem::ProblemKind;
 
 /// What every name begins with.
 const PREFIX: &str = "logdrive_";
@@ -33,8 +36,8 @@ pub(crate) struct Page {
     families: Vec<Family>,
     /// Sources that cannot work, with the cause. Any entry fails `/ready`.
     pub failed_sources: Vec<String>,
-    /// Unreachable destinations, with the cause. These do not affect `/ready`.
-    pub outages: Vec<String>,
+    /// The banners of the status page, most serious first. These do not affect `/ready`.
+    pub problems: BTreeSet<(ProblemKind, String)>,
 }
 
 /// A figure under its labels: their names and values.

@@ -15,6 +15,8 @@ use crate::cli::metrics::history::History;
 
 /// Lines of one chart; the largest are drawn.
 const LINES_MAX: usize = 8;
+/// Banners on the page; the most serious are shown.
+const BANNERS_MAX: usize = 20;
 const OF_RECEIVERS: &str = "receiver_bytes_total";
 const STYLE: &str = include_str!("web.css");
 
@@ -131,9 +133,10 @@ pub(crate) fn render(history: &History, page: &Page, wall_nanos: u64) -> String 
 
 /// A banner for each problem, and the state of each receiver and source.
 fn status(page: &Page) -> String {
-    let problems = page.failed_sources.iter().chain(&page.outages);
-    let mut html: String =
-        problems.map(|text| format!("<p role=\"alert\">{}</p>", escaped(text))).collect();
+    let problems = page.problems.iter().take(BANNERS_MAX).map(|(_, text)| escaped(text));
+    let omitted = page.problems.len().saturating_sub(BANNERS_MAX);
+    let banners = problems.chain((omitted > 0).then(|| format!("and {omitted} more problems")));
+    let mut html: String = banners.map(|text| format!("<p role=\"alert\">{text}</p>")).collect();
     for family in page.families() {
         let (title, up, down) = match family.name.as_str() {
             "receiver_up" => ("Receivers", "connected", "not connected"),
@@ -231,6 +234,7 @@ mod tests {
     use super::*;
     use crate::cli::metrics::Kind;
     use crate::cli::metrics::Sample;
+    use crate::stats::problem::ProblemKind;
 
     #[test]
     fn a_rate_begins_anew_with_its_count() {
@@ -274,7 +278,7 @@ mod tests {
             history.add(Moment(second), &page, line_of);
         }
         let mut page = Page::default();
-        page.outages.push(name.to_owned());
+        page.problems.insert((ProblemKind::Errors, name.to_owned()));
         let html = render(&history, &page, 0);
         assert!(!html.contains("<script"), "{html}");
         let escaped = "&lt;script&gt;alert(&quot;1&quot;)&lt;/script&gt;&amp;amp;";

@@ -16,18 +16,19 @@ use std::time::Duration;
 
 use self::servers::Check;
 use crate::Client;
-use crate::Snapshot;
 use crate::common::clock::Clock;
 use crate::config::Settings;
-use crate::config::{Api, Config};
+use crate::config::{Api, Config, Destination};
 use crate::pipeline::intake::Silence;
 use crate::record::line;
 use crate::slots::{self, Roots};
+use crate::stats::problem::{Problem, ProblemKind};
 use crate::sys::file::FileSystem;
 use crate::sys::wall_clock;
 
 use crate::cli::Outcome;
 use crate::cli::delivery;
+use crate::cli::processes::Processes;
 use crate::cli::target::Defaults;
 use crate::cli::target::Target;
 use crate::common::stdio;
@@ -47,6 +48,9 @@ const MEBIBYTE: u64 = 1 << 20;
 /// Checks the clock and the ring and spool directories. With a URL, also makes an authenticated
 /// request to every server, including standbys and advertised brokers. Stores nothing there without
 /// --send, and leaves no files behind. Suggests fixes for common failures.
+///
+/// Also lists the problems of the processes on this host, as `top` shows them; with a URL, of those
+/// that send there. One that cannot deliver there fails the check.
 ///
 /// Exits with 1 if a check fails.
 #[derive(clap::Args)]
@@ -124,6 +128,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
             findings.note("no record was written; add --send to test write permission");
         }
     }
+    look_at_processes(&mut findings, &settings, arguments.url.is_some());
     let configs = match findings.doubted.is_empty() {
         true => vec![Ok(config)],
         false => findings.doubted.iter().map(|host| config.for_host(host.clone())).collect(),
@@ -160,7 +165,7 @@ fn check_client(
     let missing: BTreeSet<&Path> =
         ring.ancestors().chain(spool.ancestors()).filter(|dir| !dir.exists()).collect();
     let opened = Client::start_with(&config, vec![Box::new(Silence)]).map(|client| {
-        look_at_promises(findings, &client.stats());
+        look_at_crash_safety(findings, &client.health().problems);
         if arguments.send {
             send(findings, &client, arguments.within, is_stopping);
         }
@@ -248,21 +253,30 @@ fn file_system(dir: &Path) -> Option<FileSystem> {
     dir.ancestors().find_map(|dir| FileSystem::of(dir).ok())
 }
 
-fn look_at_promises(findings: &mut Findings, stats: &Snapshot) {
-    if stats.arena_is_private {
-        findings.bad(
-            "rings are in private memory, so a crash loses records; free space in the ring \
-             directory or set ring.dir",
-        );
-    }
-    if stats.place_is_passing {
-        findings.bad(
-            "systemd deletes this dynamic user's spool when the service stops; set \
-             StateDirectory= in the unit and point spool.dir into it",
-        );
-    }
-    if !stats.arena_is_private && !stats.place_is_passing {
+fn look_at_crash_safety(findings: &mut Findings, problems: &[Problem]) {
+    let is_hazard = |kind| matches!(kind, ProblemKind::Unsafe | ProblemKind::NoDisk);
+    let hazards: Vec<_> = problems.iter().filter(|problem| is_hazard(problem.kind)).collect();
+    if hazards.is_empty() {
         findings.good("accepted records survive kill -9");
+    }
+    hazards.iter().for_each(|problem| findings.bad(&problem.message));
+}
+
+/// Reports what a new connection cannot show, such as another topic that is blocked.
+fn look_at_processes(findings: &mut Findings, settings: &Settings, has_url: bool) {
+    let destination = has_url.then(|| Destination::of(settings).to_string());
+    for process in Processes::new(settings.ring.dir.as_slice()).look() {
+        if has_url && process.destination != destination {
+            continue;
+        }
+        let pid = process.pid.map(|pid| format!(" (PID {pid})")).unwrap_or_default();
+        for problem in &process.problems {
+            let text = format!("process {}{pid}: {}", process.name, problem.sentence());
+            match has_url && problem.delay.is_some() {
+                true => findings.bad(text),
+                false => findings.note(text),
+            }
+        }
     }
 }
 
@@ -283,9 +297,8 @@ fn send(findings: &mut Findings, client: &Client, timeout: Duration, is_stopping
         Ok(()) if stats.accepted == 0 => findings.bad("the test record was not logged"),
         Ok(()) => findings.good("the test record was acknowledged"),
         Err(_) => {
-            let cause = stats.sender.obstacles();
-            let cause =
-                if cause.is_empty() { "no response; try a longer --within" } else { &cause };
+            let cause = client.health().obstacles();
+            let cause = cause.as_deref().unwrap_or("no response; try a longer --within");
             findings.bad(format!("the test record was not acknowledged in {timeout:?}: {cause}"));
         }
     }

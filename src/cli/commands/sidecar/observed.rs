@@ -35,6 +35,13 @@ impl Observed {
         serde_json::from_str(&stats.to_json()).unwrap_or_default()
     }
 
+    /// The sources that cannot work, each with its cause.
+    pub(super) fn failed_sources(&self) -> Vec<String> {
+        self.sources()
+            .filter_map(|(name, problem, _)| Some(format!("{name}: {}", problem?)))
+            .collect()
+    }
+
     /// For each source: its name, its problem, and how many records it has filtered out.
     fn sources(&self) -> impl Iterator<Item = (&str, Option<String>, u64)> {
         let files = self.has_files.then(|| ("files", self.files.problem(), self.files.filtered()));
@@ -48,11 +55,13 @@ impl Observed {
 /// The metrics of all destinations.
 pub(super) fn page(observed: &[Observed]) -> Page {
     let stats: Vec<Value> = observed.iter().map(Observed::stats).collect();
-    let series = observed.iter().zip(&stats).map(|(one, stats)| Series {
+    let health: Vec<_> = observed.iter().map(|one| one.client.health()).collect();
+    let series = observed.iter().zip(&stats).zip(&health).map(|((one, stats), health)| Series {
         label: one.label(),
         running: vec![stats],
         ended: Vec::new(),
         oldest_ms: stats["oldest_ms"].as_u64().unwrap_or_default(),
+        problems: health.problems.iter().collect(),
     });
     let mut page = figures::of_clients(&series.collect::<Vec<_>>());
     let unread = observed.iter().map(|one| (one.label(), one.files.unread()));
@@ -64,8 +73,8 @@ pub(super) fn page(observed: &[Observed]) -> Page {
             let labels = vec![one.label(), ("source", name)];
             up.push(Sample { labels: labels.clone(), value: problem.is_none().into() });
             filtered.push(Sample { labels, value: count as f64 });
-            page.failed_sources.extend(problem.map(|problem| format!("{name}: {problem}")));
         }
+        page.failed_sources.extend(one.failed_sources());
     }
     page.add("source_up", Kind::Gauge, "Whether the source is working.", up);
     page.add(

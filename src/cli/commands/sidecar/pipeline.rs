@@ -19,7 +19,9 @@ use crate::sidecar::admission::{Queue, RecordLimits, Source};
 use crate::sidecar::files::{Files, Link};
 use crate::sidecar::journal::Reading;
 use crate::sidecar::listen::Listeners;
-use crate::{Client, Event};
+use crate::stats::monitor::Monitor;
+use crate::stats::problem::ProblemKind;
+use crate::{Client, Event, WarningKind};
 
 /// Events that may wait for the main loop. Further ones are logged at once, with less detail.
 const EVENTS_MAX: usize = 256;
@@ -43,6 +45,7 @@ pub(super) struct Pipeline {
     queue: Arc<Queue>,
     listeners: Listeners,
     journal: Option<Reading>,
+    monitor: Monitor,
 }
 
 impl Pipeline {
@@ -81,6 +84,7 @@ impl Pipeline {
             has_files: false,
             queue,
             journal: None,
+            monitor: Monitor::default(),
         };
         pipeline.configure(destination)?;
         Ok(pipeline)
@@ -117,7 +121,7 @@ impl Pipeline {
     }
 
     /// Logs and counts what has happened since the last call.
-    pub(crate) fn poll(&self) {
+    pub(crate) fn poll(&mut self) {
         self.events.try_iter().for_each(|event| {
             events::log(&event, Some(&self.client.stats()), self.spool_dir.as_deref())
         });
@@ -125,6 +129,23 @@ impl Pipeline {
         self.files.take_remarks().iter().for_each(|text| service::warn(text));
         // The number of lines in a lost file is unknown, so each file counts as one record.
         self.queue.count_dropped(DropReason::Unreadable, self.files.take_losses());
+        self.check_health();
+    }
+
+    /// Publishes the state of the sources, and logs delays that no event reports.
+    fn check_health(&mut self) {
+        if let Some(account) = self.client.account() {
+            account.set_failed_sources(self.observed().failed_sources());
+        }
+        let health = self.client.health();
+        if health.problems.iter().any(|problem| problem.kind == ProblemKind::Offline) {
+            return;
+        }
+        for warning in self.monitor.check_delivery(&health, self.clock.moment()) {
+            let log =
+                if warning.kind == WarningKind::Resumed { service::info } else { service::warn };
+            log(&warning.message);
+        }
     }
 
     /// Reads files to their end for a limited time. Returns false if a drain was cut short.

@@ -44,7 +44,7 @@ pub(super) fn run(plan: Plan, arguments: &Arguments) -> Result<Outcome, Box<dyn 
     // Relaxed: signal flags publish no other data.
     while !stop.load(Ordering::Relaxed) {
         thread::sleep(POLL_INTERVAL);
-        running.pipelines.iter().for_each(Pipeline::poll);
+        running.pipelines.iter_mut().for_each(Pipeline::poll);
         let plans: Vec<&ClientPlan> = running.pipelines.iter().map(|one| &one.plan).collect();
         heirs.look(&plans);
         let current = arguments.config.as_deref().and_then(modified);

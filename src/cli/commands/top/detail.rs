@@ -26,6 +26,7 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
             units::count(process.waiting.bytes as f64),
         ),
     ];
+    lines.extend(process.problems.iter().map(|problem| format!("problem: {}", problem.sentence())));
     for (title, name) in
         [("refused", "refused"), ("dropped", "dropped"), ("unrecovered spools", "slots_left")]
     {

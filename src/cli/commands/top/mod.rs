@@ -15,7 +15,9 @@ use std::time::Duration;
 use crate::cli::processes;
 use crate::common::clock::Clock;
 use crate::common::clock::UtcMillis;
-use serde_json::json;
+use crate::stats::json::problems_to_json;
+use crate::stats::problem::ProblemKind;
+use serde_json::{Value, json};
 
 use crate::cli::Outcome;
 use crate::cli::commands::top::row::Row;
@@ -33,9 +35,9 @@ const RATE_INTERVAL: Duration = Duration::from_millis(2_100);
 /// Lists your own processes; root sees those of all users and containers. On a terminal the table
 /// refreshes every second, and Enter shows a process's details.
 ///
-/// STATE is "ok", "offline" (no receiver is reachable), "full" (the spool is at least 90 % full),
-/// "no disk" (the spool fell back to memory), "errors" (the server rejects records) or
-/// "exited" (the process left its spool behind).
+/// STATE is "ok" or the most serious problem, such as "offline" (no server is reachable), "blocked"
+/// (a topic or partition cannot be delivered) or "exited" (the process left its spool behind). The
+/// lines above the table give the causes.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive top
@@ -81,18 +83,22 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
 }
 
 fn as_json(rows: &[&Row]) -> String {
-    let processes = rows.iter().map(|Row { process, rates, outage, .. }| {
+    let processes = rows.iter().map(|Row { process, rates, .. }| {
         let state = match process.state {
             State::Running => "running",
             State::Left | State::Adopted => "left",
         };
+        let offline = process.problems.iter().find(|problem| problem.kind == ProblemKind::Offline);
+        let problems: Value =
+            serde_json::from_str(&problems_to_json(&process.problems)).unwrap_or_default();
         json!({
             "name": process.name,
             "instance": process.instance.to_string(),
             "pid": process.pid,
             "state": state,
             "destination": process.destination,
-            "unreachable": outage,
+            "unreachable": offline.map(|problem| &problem.message),
+            "problems": problems,
             "accepted_per_second": rates.map(|rates| rates.accepted),
             "delivered_per_second": rates.map(|rates| rates.delivered),
             "waiting_records": process.waiting.records,

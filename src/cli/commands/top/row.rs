@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 
 use crate::InstanceId;
-use crate::cli::processes::outage;
 
 use crate::cli::processes::Process;
 use crate::cli::processes::Processes;
@@ -24,10 +23,6 @@ pub(crate) struct Row {
     pub rates: Option<Rates>,
     pub refused: u64,
     pub dropped: u64,
-    /// Why the running process reaches no receiver, if it does not.
-    pub outage: Option<String>,
-    /// The last error response, if records were rejected or are overdue.
-    pub error: Option<String>,
 }
 
 /// What a program had counted, and when.
@@ -80,27 +75,11 @@ impl Rows {
                     rates: rates.filter(|_| process.state == State::Running),
                     refused: lost("refused"),
                     dropped: lost("dropped") + number(&process.figures, "damaged"),
-                    error: server_error(&process),
-                    outage: outage(&process.figures).filter(|_| process.state == State::Running),
                     process,
                 }
             })
             .collect();
     }
-}
-
-/// The age of the oldest undelivered record from which a server's error is shown.
-const OVERDUE_MS: u64 = 2_000;
-
-fn server_error(process: &Process) -> Option<String> {
-    let (stats, oldest_ms) = (&process.figures, process.waiting.oldest_ms);
-    let is_affected = oldest_ms > 0 && process.written_ms >= oldest_ms + OVERDUE_MS
-        || ["rejected", "too_large"].iter().any(|reason| number(&stats["dropped"], reason) > 0);
-    let is_shown = is_affected && process.state == State::Running && outage(stats).is_none();
-    stats["receivers"].as_array().filter(|_| is_shown)?.iter().find_map(|server| {
-        let reason = server["last_failure"].as_str().filter(|it| it.starts_with("topic "))?;
-        Some(format!("{}: {reason}", server["address"].as_str()?))
-    })
 }
 
 impl Counted {

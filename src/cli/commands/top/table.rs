@@ -5,18 +5,16 @@ use std::collections::BTreeSet;
 use crate::common::clock::Clock;
 use crate::common::clock::UtcMillis;
 use crate::record::line;
+use crate::stats::problem::{Problem, ProblemKind};
 
 use crate::cli::commands::top::row::Row;
-use crate::cli::processes::State;
 use crate::cli::processes::number;
 use crate::cli::units;
 
 /// Columns of a name at least.
 const NAME_WIDTH_MIN: usize = 12;
-/// Unreachable destinations listed above the table.
-const OUTAGES_MAX: usize = 3;
-/// From here on, the rest of a spool is reserved for WARN and above.
-const FULL_PERCENT: f64 = 90.0;
+/// Problems listed above the table.
+const PROBLEMS_MAX: usize = 6;
 
 /// A column behind the name.
 struct Column {
@@ -90,14 +88,32 @@ pub(crate) fn lines(
         line
     });
     let mut head = totals(rows, now_ms).to_vec();
-    let causes: BTreeSet<&String> = rows.iter().filter_map(|row| row.outage.as_ref()).collect();
-    let causes = causes.into_iter().take(OUTAGES_MAX);
-    head.extend(causes.map(|cause| format!("UNREACHABLE {}", line::plain(cause.as_bytes()))));
-    let errors: BTreeSet<&String> = rows.iter().filter_map(|row| row.error.as_ref()).collect();
-    let errors = errors.into_iter().take(OUTAGES_MAX);
-    head.extend(errors.map(|error| format!("LAST ERROR {}", line::plain(error.as_bytes()))));
+    head.extend(problems(rows));
     head.extend([String::new(), titles]);
     (head, lines.collect())
+}
+
+/// The most serious problems. Processes with the same destination share a line.
+fn problems(rows: &[&Row]) -> Vec<String> {
+    let mut problems = BTreeSet::new();
+    for Row { process, .. } in rows {
+        problems.extend(process.problems.iter().map(|Problem { kind, message, .. }| {
+            let text = match kind {
+                ProblemKind::Offline => format!("UNREACHABLE {message}"),
+                ProblemKind::Errors => format!("LAST ERROR {message}"),
+                ProblemKind::Blocked => format!("BLOCKED {message}"),
+                _ => format!("{} {}: {message}", label(*kind).to_uppercase(), process.name),
+            };
+            (*kind, line::plain(text.as_bytes()))
+        }));
+    }
+    let omitted = problems.len().saturating_sub(PROBLEMS_MAX);
+    let listed = problems.into_iter().take(PROBLEMS_MAX).map(|(_, text)| text);
+    listed.chain((omitted > 0).then(|| format!("and {omitted} more problems"))).collect()
+}
+
+fn label(kind: ProblemKind) -> String {
+    kind.name().replace('_', " ")
 }
 
 /// All of it in two lines.
@@ -164,15 +180,11 @@ fn spool(row: &Row, _now_ms: u64) -> (String, f64) {
     }
 }
 
-fn state(row: &Row, now_ms: u64) -> (String, f64) {
-    let is_in_memory = row.process.figures["spool_memory_mode"].as_bool().unwrap_or_default();
-    let (text, place) = match row.process.state {
-        State::Left | State::Adopted => ("exited", 4.0),
-        State::Running if row.outage.is_some() => ("offline", 3.0),
-        State::Running if spool(row, now_ms).1 >= FULL_PERCENT => ("full", 2.0),
-        State::Running if is_in_memory => ("no disk", 1.0),
-        State::Running if row.error.is_some() => ("errors", 0.5),
-        State::Running => ("ok", 0.0),
-    };
-    (text.to_owned(), place)
+fn state(row: &Row, _now_ms: u64) -> (String, f64) {
+    match row.process.problems.first() {
+        Some(Problem { kind, .. }) => {
+            (label(*kind), (ProblemKind::ALL.len() - *kind as usize) as f64)
+        }
+        None => ("ok".to_owned(), 0.0),
+    }
 }

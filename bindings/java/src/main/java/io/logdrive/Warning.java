@@ -12,7 +12,7 @@ public final class Warning {
     this.message = message;
   }
 
-  /** Returns outage, dropped, refused, undelivered, crash_safety or configuration. */
+  /** Returns outage, resumed, dropped, refused, undelivered, crash_safety or configuration. */
   public String kind() {
     return kind;
   }

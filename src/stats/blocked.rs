@@ -1,0 +1,88 @@
+//! Queues that the sender cannot send from, and the snapshot that carries them.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::common::ids::Moment;
+use crate::stats::SenderStats;
+
+/// The number of blocked queues that are reported. Those blocked longest are kept.
+pub(crate) const BLOCKED_QUEUES_MAX: usize = 16;
+/// Longer causes are truncated, since they contain a server's text and become metric labels.
+const CAUSE_BYTES_MAX: usize = 256;
+
+/// A topic or partition whose records cannot be delivered, although others may be.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct BlockedQueue {
+    pub topic: String,
+    /// `None` if the whole topic is blocked, or if the output has no partitions.
+    pub partition: Option<i32>,
+    /// Such as "the topic does not exist". Never contains secrets.
+    pub cause: String,
+    pub blocked_for: Duration,
+}
+
+impl fmt::Display for BlockedQueue {
+    /// Writes the queue's name.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "topic {}", self.topic)?;
+        self.partition.map_or(Ok(()), |partition| write!(f, " partition {partition}"))
+    }
+}
+
+/// What the sender publishes. [`SenderStats`] is an exhaustive public type and cannot grow.
+#[derive(Debug)]
+pub(crate) struct SenderSnapshot {
+    pub stats: SenderStats,
+    /// In any order and of any length; [`BLOCKED_QUEUES_MAX`] are kept.
+    pub blocked: Vec<BlockedQueue>,
+    /// The time that `blocked_for` refers to.
+    pub taken_at: Moment,
+}
+
+/// The blocked queues of the sender's latest snapshot.
+#[derive(Debug, Default)]
+pub(super) struct BlockedQueues {
+    queues: Vec<BlockedQueue>,
+    taken_at: Moment,
+}
+
+impl BlockedQueues {
+    pub(super) fn new(mut queues: Vec<BlockedQueue>, taken_at: Moment) -> Self {
+        queues.sort_by_key(|queue| std::cmp::Reverse(queue.blocked_for));
+        queues.truncate(BLOCKED_QUEUES_MAX);
+        for BlockedQueue { cause, .. } in &mut queues {
+            cause.truncate(cause.floor_char_boundary(CAUSE_BYTES_MAX));
+        }
+        Self { queues, taken_at }
+    }
+
+    /// Returns the queues as of `now`. A sender with nothing to send may sleep without publishing.
+    pub(super) fn at(&self, now: Moment) -> Vec<BlockedQueue> {
+        let mut queues = self.queues.clone();
+        for BlockedQueue { blocked_for, .. } in &mut queues {
+            *blocked_for = blocked_for.saturating_add(now.since(self.taken_at));
+        }
+        queues
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longest_blocked_queues_are_kept_and_keep_ageing() {
+        let queues = (0..100).map(|partition| BlockedQueue {
+            topic: "orders".to_owned(),
+            partition: Some(partition),
+            cause: "€".repeat(1_000),
+            blocked_for: Duration::from_secs(partition.unsigned_abs().into()),
+        });
+        let later = Moment(7).after(Duration::from_secs(5));
+        let kept = BlockedQueues::new(queues.collect(), Moment(7)).at(later);
+        assert_eq!(kept.len(), BLOCKED_QUEUES_MAX);
+        assert_eq!(kept[0].to_string(), "topic orders partition 99");
+        assert_eq!((kept[0].blocked_for.as_secs(), kept[0].cause.len()), (104, 255));
+    }
+}

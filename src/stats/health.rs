@@ -1,0 +1,390 @@
+//! Decides what is wrong with a client.
+//!
+//! [`HealthCheck::assess`] is the only place that does. Warnings, `top`, the status page, `doctor`
+//! and the metrics present its result, so they cannot disagree.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::common::ids::Moment;
+use crate::common::warning::WarningKind;
+use crate::stats::blocked::BlockedQueue;
+use crate::stats::problem::{Problem, ProblemKind};
+use crate::stats::{OBSTACLES_MAX, ReceiverStats, SenderStats, Snapshot};
+
+/// Shorter interruptions are routine: reconnects, leader elections, metadata requests.
+const GRACE: Duration = Duration::from_secs(2);
+/// A backlog that does not move for this long is a problem, even without an error.
+const STALL: Duration = Duration::from_secs(15);
+/// How long a loss remains a problem.
+const LOSS_WINDOW: Duration = Duration::from_secs(300);
+/// From here on, the rest of a spool is reserved for WARN and above.
+const FULL_PERCENT: u128 = 90;
+
+/// What a health check looks at.
+pub(crate) struct Observation<'a> {
+    pub stats: &'a Snapshot,
+    pub blocked: &'a [BlockedQueue],
+    /// A sidecar's sources that cannot work, each with its cause.
+    pub failed_sources: &'a [String],
+}
+
+/// The history that tells a lasting problem from a passing one.
+#[derive(Debug, Default)]
+pub(crate) struct HealthCheck {
+    /// The number of records sent at the previous check.
+    sent: u64,
+    /// The number of retries at the previous check.
+    retries: u64,
+    /// Whether a server has ever been reached.
+    has_connected: bool,
+    /// Since when no server was connected and nothing was sent.
+    disconnected: Onset,
+    /// Since when a backlog has waited and nothing was sent.
+    stalled: Onset,
+    full: Onset,
+    oldest: Oldest,
+    losses: RecentCounts,
+}
+
+/// When a condition became true.
+#[derive(Debug, Default)]
+struct Onset(Option<Moment>);
+
+impl Onset {
+    /// Returns for how long the condition has held, if it does.
+    fn update(&mut self, holds: bool, now: Moment) -> Option<Duration> {
+        self.0 = holds.then(|| self.0.unwrap_or(now));
+        self.0.map(|since| now.since(since))
+    }
+}
+
+/// The oldest record of the backlog. Its timestamp is the event's, so it only identifies it.
+#[derive(Debug, Default)]
+struct Oldest {
+    timestamp_ms: u64,
+    since: Moment,
+    /// The number of retries before it became the oldest.
+    retries: u64,
+}
+
+/// Tells which cumulative counters have risen within [`LOSS_WINDOW`].
+#[derive(Debug, Default)]
+pub(crate) struct RecentCounts(BTreeMap<&'static str, (u64, Moment)>);
+
+impl RecentCounts {
+    pub(crate) fn has_risen(&mut self, name: &'static str, total: u64, now: Moment) -> bool {
+        let (known, risen_at) = self.0.entry(name).or_insert((0, now));
+        if total > *known {
+            (*known, *risen_at) = (total, now);
+        }
+        total > 0 && now.since(*risen_at) < LOSS_WINDOW
+    }
+}
+
+impl HealthCheck {
+    /// Returns the current problems, most serious first. Call it about once a second.
+    pub(crate) fn assess(&mut self, observed: &Observation<'_>, now: Moment) -> Vec<Problem> {
+        let stats = observed.stats;
+        let mut problems = self.delivery(&stats.sender, observed.blocked, now);
+        problems.extend(self.spool_usage(stats, now));
+        for loss in losses(stats) {
+            if self.losses.has_risen(loss.reason, loss.total, now) {
+                problems.push(loss.problem(&stats.sender));
+            }
+        }
+        let hazards = hazards(stats).into_iter().filter(|hazard| hazard.is_current);
+        problems.extend(hazards.map(|hazard| Problem::new(hazard.kind, hazard.message)));
+        let web_page = stats.sender.web_page_warning();
+        problems.extend(web_page.map(|message| Problem::new(ProblemKind::Errors, message)));
+        let sources = observed.failed_sources.iter();
+        problems.extend(sources.map(|message| Problem::new(ProblemKind::Source, message)));
+        problems.sort_by_key(|problem| problem.kind);
+        problems
+    }
+
+    /// Why records are not being delivered. Only the most specific explanation is returned.
+    fn delivery(
+        &mut self,
+        sender: &SenderStats,
+        blocked: &[BlockedQueue],
+        now: Moment,
+    ) -> Vec<Problem> {
+        let sent = sender.delivered + sender.unconfirmed + sender.adopted_delivered;
+        if std::mem::replace(&mut self.sent, sent) != sent {
+            self.has_connected = true;
+            (self.disconnected, self.stalled) = Default::default();
+        }
+        let is_connected = sender.receivers.iter().any(|server| server.is_connected);
+        self.has_connected |= is_connected;
+        let disconnected_for = self.disconnected.update(!is_connected, now);
+        let stalled_for = self.stalled.update(sender.stored > 0, now);
+        let retried_for = self.retried_for(sender, now);
+        let cause = cause(sender);
+
+        let has_never_worked =
+            !self.has_connected && sender.receivers.iter().all(|server| server.failures > 0);
+        if let (Some(delay), Some(cause)) = (disconnected_for, &cause)
+            && (delay >= GRACE || has_never_worked)
+        {
+            return vec![Problem::delaying(ProblemKind::Offline, cause.clone(), delay)];
+        }
+        let blocked = blocked.iter().filter(|queue| queue.blocked_for >= GRACE);
+        let blocked: Vec<Problem> = blocked.map(Problem::blocked).collect();
+        if !blocked.is_empty() {
+            return blocked;
+        }
+        let problem = match (retried_for, error_responses(sender), retried_for.max(stalled_for)) {
+            (Some(delay), Some(errors), _) if delay >= GRACE => {
+                Problem::delaying(ProblemKind::Errors, errors, delay)
+            }
+            (_, _, Some(delay)) if delay >= STALL => {
+                let cause = cause.unwrap_or_else(|| NO_ACKNOWLEDGEMENT.to_owned());
+                Problem::delaying(ProblemKind::Stalled, cause, delay)
+            }
+            _ => return Vec::new(),
+        };
+        vec![problem]
+    }
+
+    /// For how long the oldest record has stayed, if there were retries meanwhile. Newer records
+    /// may flow past it.
+    fn retried_for(&mut self, sender: &SenderStats, now: Moment) -> Option<Duration> {
+        let retries = std::mem::replace(&mut self.retries, sender.retries);
+        if sender.oldest_ms != self.oldest.timestamp_ms {
+            self.oldest = Oldest { timestamp_ms: sender.oldest_ms, since: now, retries };
+        }
+        let is_waiting = sender.stored > 0 && sender.oldest_ms != 0;
+        (is_waiting && sender.retries > self.oldest.retries).then(|| now.since(self.oldest.since))
+    }
+
+    fn spool_usage(&mut self, stats: &Snapshot, now: Moment) -> Option<Problem> {
+        let used = u128::from(stats.sender.stored_bytes) * 100;
+        let percent = used.checked_div(stats.spool_bytes_max.into()).unwrap_or(0);
+        let delay = self.full.update(percent >= FULL_PERCENT, now)?;
+        let message = format!(
+            "the spool is {percent} % full; check the destination or raise spool.bytes_max"
+        );
+        Some(Problem::delaying(ProblemKind::Full, message, delay))
+    }
+}
+
+pub(super) const NO_ACKNOWLEDGEMENT: &str = "no acknowledgement from the destination";
+
+/// The known errors of discovery, credentials and servers.
+fn cause(sender: &SenderStats) -> Option<String> {
+    let errors = sender.global_failures().cloned().chain(sender.failing_servers().map(failure));
+    join(errors)
+}
+
+/// The servers' latest responses to records, if those were errors.
+fn error_responses(sender: &SenderStats) -> Option<String> {
+    let servers = sender.receivers.iter();
+    join(servers.filter(|server| server.last_failure.starts_with("topic ")).map(failure))
+}
+
+fn failure(server: &ReceiverStats) -> String {
+    format!("{}: {}", server.address, server.last_failure)
+}
+
+fn join(errors: impl Iterator<Item = String>) -> Option<String> {
+    errors.take(OBSTACLES_MAX).reduce(|all, next| format!("{all}, {next}"))
+}
+
+/// The records that were lost for one reason since the client started.
+pub(super) struct LossTotal {
+    /// `Dropped` or `Refused`.
+    pub kind: WarningKind,
+    pub reason: &'static str,
+    pub total: u64,
+}
+
+pub(super) fn losses(stats: &Snapshot) -> impl Iterator<Item = LossTotal> {
+    let others = [
+        ("damaged", stats.sender.damaged),
+        ("adopted_dropped", stats.sender.adopted_dropped),
+        ("lost_at_close", stats.lost_at_close),
+    ];
+    let dropped = others.into_iter().chain(stats.sender.dropped.iter().copied());
+    let dropped = dropped.map(|count| (WarningKind::Dropped, count));
+    let refused = stats.refused.iter().map(|count| (WarningKind::Refused, *count));
+    dropped.chain(refused).map(|(kind, (reason, total))| LossTotal { kind, reason, total })
+}
+
+impl LossTotal {
+    fn is_rejection(&self) -> bool {
+        self.kind == WarningKind::Dropped && matches!(self.reason, "rejected" | "too_large")
+    }
+
+    /// Describes `count` of these records.
+    pub(super) fn describe(&self, count: u64, sender: &SenderStats) -> String {
+        let Self { kind, reason, .. } = self;
+        let text = format!("{} {} ({reason}): {}", kind.name(), records(count), advice(reason));
+        match error_responses(sender).or_else(|| cause(sender)).filter(|_| self.is_rejection()) {
+            Some(error) => format!("{text}; last error: {error}"),
+            None => text,
+        }
+    }
+
+    fn problem(&self, sender: &SenderStats) -> Problem {
+        match error_responses(sender).filter(|_| self.is_rejection()) {
+            // The server's text comes first, because `top` cuts lines at the terminal's width.
+            Some(error) => {
+                let (records, reason) = (records(self.total), self.reason);
+                Problem::new(ProblemKind::Errors, format!("{error}; dropped {records} ({reason})"))
+            }
+            None => Problem::new(ProblemKind::Losing, self.describe(self.total, sender)),
+        }
+    }
+}
+
+fn advice(reason: &str) -> &'static str {
+    match reason {
+        "quota" | "in_doubt" | "spool_full" => "the spool is full; raise spool.bytes_max",
+        "rejected" | "too_large" => {
+            "the destination rejected them; see `logdrive spool --dead-letters`"
+        }
+        "damaged" | "unreadable" => "spool files are corrupt; check the disk",
+        "adopted_dropped" => "records of an earlier process were rejected or evicted",
+        "lost_at_close" => "they were only in memory; check ring.dir and spool.dir",
+        "ring_full" => "the ring buffers are full; raise ring.bytes_max or set ring.full=block",
+        "record_too_large" => "raise record.bytes_max or set record.truncate=true",
+        "too_many_threads" => "raise ring.threads_max",
+        "closed" => "the client is closed",
+        "reentrant" => "they were logged from inside another log call",
+        "invalid" => "a call had an invalid argument or attribute name, or its formatter failed",
+        "starting" => "the background threads could not be started; check the thread limit",
+        _ => "see the client's metrics",
+    }
+}
+
+/// A way in which crash safety can be reduced.
+pub(super) struct Hazard {
+    kind: ProblemKind,
+    pub message: &'static str,
+    /// How often it has occurred.
+    pub total: u64,
+    is_current: bool,
+}
+
+pub(super) fn hazards(stats: &Snapshot) -> [Hazard; 4] {
+    let lasting = |is_current: bool, message| Hazard {
+        kind: ProblemKind::Unsafe,
+        message,
+        total: is_current.into(),
+        is_current,
+    };
+    [
+        Hazard {
+            kind: ProblemKind::NoDisk,
+            message: "cannot write the spool, so a crash would lose records; free space or set \
+                      spool.dir",
+            total: stats.spool_memory_entries,
+            is_current: stats.spool_memory_mode,
+        },
+        lasting(
+            stats.arena_is_private,
+            "cannot create the ring file, so a crash would lose recent records; enlarge /dev/shm \
+             or set ring.dir",
+        ),
+        lasting(
+            stats.arena_is_lost,
+            "the ring file was truncated, and an unknown number of recent records was lost",
+        ),
+        lasting(
+            stats.place_is_passing,
+            "systemd deletes the spool of a dynamic user when the service stops; set \
+             StateDirectory= in the unit and point spool.dir into it",
+        ),
+    ]
+}
+
+pub(crate) fn records(count: u64) -> String {
+    format!("{count} record{}", if count == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs a check in each of 400 seconds. Returns when the most serious problem changed, and to
+    /// what.
+    fn states(mut change: impl FnMut(u64, &mut Snapshot)) -> Vec<(u64, &'static str)> {
+        let (mut check, mut stats) = (HealthCheck::default(), Snapshot::default());
+        let server = ReceiverStats { is_connected: true, ..ReceiverStats::default() };
+        stats.sender.receivers.push(server);
+        let mut states = vec![(0, "ok")];
+        for second in 0..400 {
+            change(second, &mut stats);
+            let observed = Observation { stats: &stats, blocked: &[], failed_sources: &[] };
+            let problems = check.assess(&observed, Moment(0).after(Duration::from_secs(second)));
+            let state = problems.first().map_or("ok", |problem| problem.kind.name());
+            if states.last().unwrap().1 != state {
+                states.push((second, state));
+            }
+        }
+        states.split_off(1)
+    }
+
+    #[test]
+    fn a_moving_backlog_is_healthy_despite_old_errors_and_reconnects() {
+        let states = states(|second, Snapshot { sender, .. }| {
+            (sender.stored, sender.delivered, sender.retries) = (9, second + 1, second);
+            sender.oldest_ms = second + 1;
+            let server = &mut sender.receivers[0];
+            (server.is_connected, server.failures) = (false, 1);
+            server.last_failure = "topic a: HTTP 429".to_owned();
+        });
+        assert_eq!(states, []);
+    }
+
+    #[test]
+    fn error_responses_are_a_problem_until_the_backlog_moves() {
+        let states = states(|second, Snapshot { sender, .. }| {
+            let is_waiting = (10..50).contains(&second);
+            (sender.stored, sender.oldest_ms) = (is_waiting.into(), is_waiting.into());
+            // A single retry, as with a long Retry-After.
+            sender.retries = (second >= 10).into();
+            sender.receivers[0].last_failure = "topic a: HTTP 429".to_owned();
+        });
+        assert_eq!(states, [(12, "errors"), (50, "ok")]);
+    }
+
+    #[test]
+    fn a_silent_server_stalls_and_a_dead_one_is_offline() {
+        let states = states(|second, Snapshot { sender, .. }| {
+            sender.stored = (second >= 10).into();
+            let server = &mut sender.receivers[0];
+            if second >= 100 {
+                (server.is_connected, server.last_failure) = (false, "refused".to_owned());
+            }
+        });
+        assert_eq!(states, [(25, "stalled"), (102, "offline")]);
+    }
+
+    #[test]
+    fn a_retried_record_that_others_overtake_stalls() {
+        let states = states(|second, Snapshot { sender, .. }| {
+            (sender.stored, sender.oldest_ms) = (1, 1);
+            (sender.delivered, sender.retries) = (second, second);
+        });
+        assert_eq!(states, [(15, "stalled")]);
+    }
+
+    #[test]
+    fn a_loss_is_a_problem_for_five_minutes() {
+        let states =
+            states(|second, stats| stats.refused = vec![("ring_full", second.min(20) / 10)]);
+        assert_eq!(states, [(10, "losing"), (320, "ok")]);
+    }
+
+    #[test]
+    fn the_most_serious_problem_comes_first() {
+        let states = states(|second, stats| {
+            stats.arena_is_private = second >= 1;
+            stats.spool_memory_mode = second >= 2;
+            (stats.spool_bytes_max, stats.sender.stored_bytes) = (100, second);
+        });
+        assert_eq!(states, [(1, "unsafe"), (2, "no_disk"), (90, "full")]);
+    }
+}

@@ -1,0 +1,106 @@
+//! One thing that is wrong with a process, as every warning and tool reports it.
+
+use std::time::Duration;
+
+use crate::stats::blocked::BlockedQueue;
+
+/// The category of a [`Problem`], most serious first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ProblemKind {
+    /// The process left a spool behind. Only other processes can see this.
+    Exited,
+    /// The process no longer updates its statistics. Only other processes can see this.
+    Silent,
+    /// No server is reachable.
+    Offline,
+    /// The spool is nearly full.
+    Full,
+    /// The spool fell back to memory.
+    NoDisk,
+    /// A topic or partition cannot be delivered.
+    Blocked,
+    /// Servers respond with errors, or have recently rejected records.
+    Errors,
+    /// The backlog does not move, and no server says why.
+    Stalled,
+    /// Records were recently refused or dropped.
+    Losing,
+    /// A sidecar's source cannot work.
+    Source,
+    /// A crash or restart would lose records.
+    Unsafe,
+}
+
+impl ProblemKind {
+    pub(crate) const ALL: [Self; 11] = [
+        Self::Exited,
+        Self::Silent,
+        Self::Offline,
+        Self::Full,
+        Self::NoDisk,
+        Self::Blocked,
+        Self::Errors,
+        Self::Stalled,
+        Self::Losing,
+        Self::Source,
+        Self::Unsafe,
+    ];
+
+    /// The stable name in statistics files, JSON output and metrics.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Exited => "exited",
+            Self::Silent => "silent",
+            Self::Offline => "offline",
+            Self::Full => "full",
+            Self::NoDisk => "no_disk",
+            Self::Blocked => "blocked",
+            Self::Errors => "errors",
+            Self::Stalled => "stalled",
+            Self::Losing => "losing",
+            Self::Source => "source",
+            Self::Unsafe => "unsafe",
+        }
+    }
+}
+
+/// See the module documentation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Problem {
+    pub kind: ProblemKind,
+    /// The cause, and the fix if one is known. May contain a server's text.
+    pub message: String,
+    /// For a problem that delays delivery, how long it has lasted. `None` for the others.
+    pub delay: Option<Duration>,
+    /// Set for [`ProblemKind::Blocked`].
+    pub queue: Option<BlockedQueue>,
+}
+
+impl Problem {
+    pub(crate) fn new(kind: ProblemKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into(), delay: None, queue: None }
+    }
+
+    pub(super) fn delaying(kind: ProblemKind, message: String, delay: Duration) -> Self {
+        Self { delay: Some(delay), ..Self::new(kind, message) }
+    }
+
+    pub(super) fn blocked(queue: &BlockedQueue) -> Self {
+        let message = format!("{queue}: {}", queue.cause);
+        let problem = Self::delaying(ProblemKind::Blocked, message, queue.blocked_for);
+        Self { queue: Some(queue.clone()), ..problem }
+    }
+
+    /// Returns the message with what it means for the records, for readers who see no kind.
+    pub(crate) fn sentence(&self) -> String {
+        let Self { kind, message, delay, .. } = self;
+        match (kind, delay) {
+            (ProblemKind::Offline, _) => format!("destination unreachable: {message}"),
+            (ProblemKind::Blocked, _) => format!("cannot deliver to {message}"),
+            (ProblemKind::Errors | ProblemKind::Stalled, Some(_)) => {
+                format!("cannot deliver: {message}")
+            }
+            _ => message.clone(),
+        }
+    }
+}
