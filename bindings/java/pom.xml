@@ -15,7 +15,7 @@
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <!-- The oldest that are supported; make java runs the tests with newer ones, too. -->
+    <!-- The jar is compiled against these; make java runs tests with other versions, too. -->
     <logback.version>1.3.16</logback.version>
     <log4j.version>2.25.3</log4j.version>
     <!-- Receiver and tools for the tests; make java sets it. -->

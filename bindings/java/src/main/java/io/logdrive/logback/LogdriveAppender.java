@@ -5,15 +5,19 @@ import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.classic.spi.IThrowableProxy;
 import ch.qos.logback.classic.spi.ThrowableProxyUtil;
 import ch.qos.logback.core.CoreConstants;
+import ch.qos.logback.core.Layout;
 import ch.qos.logback.core.UnsynchronizedAppenderBase;
 import ch.qos.logback.core.encoder.Encoder;
+import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
 import io.logdrive.Attributes;
 import io.logdrive.Code;
 import io.logdrive.Severity;
 import io.logdrive.internal.EventBuffer;
 import io.logdrive.internal.Outlet;
 import io.logdrive.internal.Texts;
+import java.nio.charset.StandardCharsets;
 import java.time.Instant;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -27,13 +31,16 @@ import org.slf4j.event.KeyValuePair;
  * AsyncAppender.
  *
  * <p>The logger, thread, time, throwable, MDC, key-values and markers become attributes. With an
- * {@code <encoder>}, only the encoder's output is sent. Oversized events are truncated. Outages and
- * losses are reported as rate-limited status warnings.
+ * {@code <encoder>} or a {@code <layout>}, only its output is sent. Oversized events are truncated.
+ * Outages and losses are reported as rate-limited status warnings.
  *
  * <p>{@code stop} flushes for up to {@code close.deadline}, but does not wait during an outage.
  */
 public class LogdriveAppender extends UnsynchronizedAppenderBase<ILoggingEvent> {
   private static final Pattern UNDEFINED = Pattern.compile("[\\w.-]+" + CoreConstants.UNDEFINED_PROPERTY_SUFFIX);
+
+  /** Logback 1.3 added instants, key-values and marker lists to its events. */
+  private static final boolean IS_BEFORE_1_3 = !eventHas("getInstant");
 
   private final Map<String, String> options = new HashMap<>();
   private String url;
@@ -71,6 +78,16 @@ public class LogdriveAppender extends UnsynchronizedAppenderBase<ILoggingEvent> 
   /** Sets an encoder, whose output replaces the message and attributes. */
   public void setEncoder(Encoder<ILoggingEvent> encoder) {
     this.encoder = encoder;
+  }
+
+  /** Sets a layout in place of an encoder. Its output is sent as UTF-8. */
+  public void setLayout(Layout<ILoggingEvent> layout) {
+    LayoutWrappingEncoder<ILoggingEvent> wrapper = new LayoutWrappingEncoder<>();
+    wrapper.setContext(getContext());
+    wrapper.setLayout(layout);
+    wrapper.setCharset(StandardCharsets.UTF_8);
+    wrapper.start();
+    encoder = wrapper;
   }
 
   /** Returns the underlying client, or null unless the appender is running. */
@@ -137,19 +154,11 @@ public class LogdriveAppender extends UnsynchronizedAppenderBase<ILoggingEvent> 
   @Override
   protected void append(ILoggingEvent event) {
     Outlet open = outlet;
-    Severity severity = severity(event.getLevel());
-    if (open == null || !open.isEnabled(severity)) {
+    if (open == null) {
       return;
     }
-    Instant instant = event.getInstant();
-    long time = Outlet.nanos(instant == null ? Instant.ofEpochMilli(event.getTimeStamp()) : instant);
-    try (EventBuffer buffer = open.buffer(time)) {
-      String key = mdcKey == null ? null : event.getMDCPropertyMap().get(mdcKey);
-      Code code =
-          encoder == null
-              ? open.log(severity, key, event.getFormattedMessage(), describe(event, time, open, buffer.attributes))
-              : open.log(severity, key, encoder.encode(event), buffer.attributes);
-      String report = open.report(code);
+    try {
+      String report = open.report(log(open, event));
       if (report != null) {
         warn(report);
       }
@@ -162,6 +171,38 @@ public class LogdriveAppender extends UnsynchronizedAppenderBase<ILoggingEvent> 
         printUnlessListened(text);
       }
     }
+  }
+
+  private Code log(Outlet open, ILoggingEvent event) {
+    Severity severity = severity(event.getLevel());
+    if (!open.isEnabled(severity)) {
+      return Code.OK;
+    }
+    Instant instant = IS_BEFORE_1_3 ? null : event.getInstant();
+    long time = Outlet.nanos(instant == null ? Instant.ofEpochMilli(event.getTimeStamp()) : instant);
+    try (EventBuffer buffer = open.buffer(time)) {
+      String key = mdcKey == null ? null : event.getMDCPropertyMap().get(mdcKey);
+      return encoder == null
+          ? open.log(severity, key, event.getFormattedMessage(), describe(event, time, open, buffer.attributes))
+          : open.log(severity, key, encoder.encode(event), buffer.attributes);
+    }
+  }
+
+  private static boolean eventHas(String method) {
+    try {
+      ILoggingEvent.class.getMethod(method);
+      return true;
+    } catch (NoSuchMethodException absent) {
+      return false;
+    }
+  }
+
+  @SuppressWarnings("deprecation")
+  private static List<Marker> markers(ILoggingEvent event) {
+    if (!IS_BEFORE_1_3) {
+      return event.getMarkerList();
+    }
+    return event.getMarker() == null ? null : Collections.singletonList(event.getMarker());
   }
 
   private static Severity severity(Level level) {
@@ -193,13 +234,13 @@ public class LogdriveAppender extends UnsynchronizedAppenderBase<ILoggingEvent> 
     for (Map.Entry<String, String> entry : event.getMDCPropertyMap().entrySet()) {
       attributes.put(entry.getKey(), entry.getValue());
     }
-    List<KeyValuePair> pairs = event.getKeyValuePairs();
+    List<KeyValuePair> pairs = IS_BEFORE_1_3 ? null : event.getKeyValuePairs();
     if (pairs != null) {
       for (KeyValuePair pair : pairs) {
         attributes.put(pair.key, pair.value);
       }
     }
-    List<Marker> markers = event.getMarkerList();
+    List<Marker> markers = markers(event);
     if (markers != null && !markers.isEmpty()) {
       attributes.put("markers", Texts.of(markers.size() == 1 ? markers.get(0) : markers));
     }
