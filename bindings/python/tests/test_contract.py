@@ -4,6 +4,7 @@ import gzip
 import http.server
 import logging
 import pathlib
+import pickle
 import shutil
 import socket
 import threading
@@ -212,18 +213,66 @@ def test_the_stdlib_processors_of_structlog_work():
     assert [record.attributes for record in log.take_records()] == [{"logger": "cart", "truncated": "true"}]
 
 
-def test_an_unloadable_native_module_falls_back_to_the_console(programs, down):
+@pytest.fixture
+def without_native_module(programs):
+    """Runs a program whose native module cannot be loaded, and returns its standard error."""
     ignored = shutil.ignore_patterns("*.so")
     package = shutil.copytree(pathlib.Path(logdrive.__file__).parent, programs.folder / "logdrive", ignore=ignored)
     (package / "_native.abi3.so").write_text("not a library")
-    source = f"""
+
+    def run(source):
+        program = programs.start(source, stderr=-1)
+        _, stderr = program.communicate(timeout=PATIENCE_SECONDS)
+        assert program.returncode == 0, stderr
+        return stderr
+
+    return run
+
+
+def test_an_unloadable_native_module_falls_back_to_the_console(without_native_module, down):
+    stderr = without_native_module(f"""
         import logdrive
         log = logdrive.Client({down!r}, redact="password")
         log.info("got", 3, password="sesame", user=dict(password="sesame"))
-        log = logdrive.Client("memory://")
+        log = logdrive.Client("memory://", fail_fast=True)
         assert log.info("kept") and log.take_records()[0].text == "kept"
-    """
-    program = programs.start(source, stderr=-1)
-    _, stderr = program.communicate(timeout=PATIENCE_SECONDS)
-    assert program.returncode == 0 and "cannot load the native module" in stderr, stderr
+        assert log.flush() and log.close() and log.failure is None
+    """)
+    assert "cannot load the native module" in stderr
     assert "INFO got 3 password=[REDACTED]" in stderr and "sesame" not in stderr
+
+
+def test_an_unloadable_native_module_reports_no_success(without_native_module, down):
+    without_native_module(f"""
+        import logging, logdrive
+        log = logdrive.Client({down!r})
+        assert log.info("direct") is False and log.stream("audit").info("by a stream") is False
+        logging.getLogger().addHandler(logdrive.Handler(log))
+        logging.error("by a handler")
+        assert log.flush(1) is False and log.stream("audit").flush(1) is False
+        stats = log.stats()
+        assert (stats["accepted"], stats["delivered"], stats["refused"]) == (0, 0, dict(unavailable=3)), stats
+        assert log.close(1) is False
+        assert "_native.abi3.so" in log.failure and logdrive.Client({down!r}).failure == log.failure
+    """)
+
+
+def test_fail_fast_raises_if_the_native_module_cannot_be_loaded(without_native_module, down):
+    with logdrive.Client(down, fail_fast=True) as log:
+        assert log.failure is None
+        pickled = pickle.dumps(log)
+    stderr = without_native_module(f"""
+        import pickle, logdrive
+        for opens in [
+            lambda: logdrive.Client({down!r}, fail_fast=True),
+            lambda: logdrive.Handler({down!r}, fail_fast=True),
+            lambda: pickle.loads({pickled!r}),
+        ]:
+            try:
+                opens()
+            except logdrive.UnavailableError as error:
+                assert error.code == "UNAVAILABLE" and "_native.abi3.so" in str(error)
+            else:
+                raise AssertionError("it opened")
+    """)
+    assert stderr == ""

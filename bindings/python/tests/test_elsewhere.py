@@ -37,6 +37,7 @@ with logdrive.Client("receivers://127.0.0.1:9092/hello", linger="5ms") as log:
     except KeyError:
         log.exception("failed")
     assert log.stream("audit").fatal(b"audit") and log.flush() and log.stats()["accepted"] == 4
+    assert (log.stats()["delivered"], log.stats()["unconfirmed"], log.failure) == (0, 4, None)
 assert log.closed and log.error("closed") is False
 
 logging.basicConfig(handlers=[logdrive.Handler("receivers://127.0.0.1:9092/hello")], format="%(message)s")

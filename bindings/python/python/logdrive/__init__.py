@@ -16,6 +16,7 @@ from logdrive._errors import (
     InvalidArgumentError,
     StorageError,
     TooManyStreamsError,
+    UnavailableError,
 )
 from logdrive._handler import Handler
 from logdrive._native import VERSION as __version__
@@ -33,5 +34,6 @@ __all__ = [
     "Logger",
     "StorageError",
     "TooManyStreamsError",
+    "UnavailableError",
     "__version__",
 ]

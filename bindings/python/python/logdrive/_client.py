@@ -7,6 +7,7 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from logdrive import _exit, _native
+from logdrive._errors import UnavailableError
 from logdrive._types import DeliveryWarning, LoggedRecord
 
 _Self = TypeVar("_Self", bound="Client")
@@ -28,23 +29,48 @@ class Client(_native.Client):
     Threads and files are created by the first record, so a client can be opened before a fork. It is
     closed by `close`, a `with` block or garbage collection, and flushed at exit.
 
-    Raises ConfigurationError or StorageError.
+    Raises ConfigurationError or StorageError. With `fail_fast=True`, it raises UnavailableError
+    instead of opening a client that has a `failure`.
     """
 
     __slots__ = ("_opened_with",)
     _opened_with: tuple[str | None, dict[str, Any]]
 
     def __new__(
-        cls: type[_Self], url: str | None = None, /, *, on_warning: _Callback | None = None, **options: Any
+        cls: type[_Self],
+        url: str | None = None,
+        /,
+        *,
+        on_warning: _Callback | None = None,
+        fail_fast: bool = False,
+        **options: Any,
     ) -> _Self:
         client = super().__new__(cls, url, **options)
-        client._opened_with = (url, options)
+        if fail_fast and client.failure is not None:
+            raise UnavailableError(f"cannot load the native module: {client.failure}")
+        client._opened_with = (url, {**options, "fail_fast": True} if fail_fast else options)
         client._on_warning = on_warning
         _exit.watch(client)
         return client
 
-    def __init__(self, url: str | None = None, /, *, on_warning: _Callback | None = None, **options: Any) -> None:
+    def __init__(
+        self,
+        url: str | None = None,
+        /,
+        *,
+        on_warning: _Callback | None = None,
+        fail_fast: bool = False,
+        **options: Any,
+    ) -> None:
         super().__init__()
+
+    @property
+    def failure(self) -> str | None:
+        """Why the native module failed to load on Linux, or None.
+
+        After a failure, records go to standard error, and log calls, `flush` and `close` return False.
+        """
+        return getattr(self, "_failure", None)
 
     def take_records(self) -> list[LoggedRecord]:
         """Removes and returns the records of a `memory://` client. Empty for other clients."""

@@ -2,7 +2,7 @@
 
 
 class Error(Exception):
-    """Base class of all errors. `code` is the name of the matching C result code."""
+    """Base class of all errors. `code` is the name of the matching C result code, if there is one."""
 
     code = "INTERNAL"
 
@@ -29,3 +29,9 @@ class TooManyStreamsError(Error):
     """The limit of 64 streams per client was reached."""
 
     code = "TOO_MANY_STREAMS"
+
+
+class UnavailableError(Error):
+    """The native module cannot be loaded, and `fail_fast` is set."""
+
+    code = "UNAVAILABLE"

@@ -1,7 +1,8 @@
 """Replaces the native module where it cannot be loaded.
 
 Records are written to standard error, or captured for `memory://`. Of the options, only `redact`
-has an effect.
+has an effect. Nothing counts as delivered. On Linux, where delivery is expected, printed records
+count as refused and every call reports failure.
 """
 
 from __future__ import annotations
@@ -31,8 +32,9 @@ _OTHER_NAMES = {"WARNING": "WARN", "CRITICAL": "FATAL"}
 # Further records of a `memory://` client are printed.
 _RECORDS_MAX = 100_000
 
-# Why the native module is unavailable. Cleared once it has been reported.
+# Why the native module is unavailable.
 reason = ""
+_has_warned = False
 
 
 def _at_level(level: str, **defaults: object) -> Callable[..., bool]:
@@ -84,19 +86,21 @@ class Logger:
         except Exception:
             text = _formatting.unformatted(template, arguments)
         self._print(severity, text, attributes, None if key is None else _formatting.text(key))
-        return True
+        return self._client._failure is None
 
     def is_enabled(self, level: int | str) -> bool:
         return _severity(level) >= self._client._level
 
     def flush(self, timeout: float | None = None) -> bool:
-        return True
+        return self._client._failure is None
 
     _flush_at_exit = flush
 
     def stats(self) -> dict[str, Any]:
-        counts = {"accepted": self._client._count, "delivered": self._client._count, "stored": 0}
-        return {"instance": "", **counts, "refused": {}, "dropped": {}, "receivers": []}
+        accepted = self._client._count if self._client._failure is None else 0
+        refused = {"unavailable": self._client._count} if self._client._count > accepted else {}
+        counts = {"accepted": accepted, "delivered": 0, "unconfirmed": accepted, "stored": 0}
+        return {"instance": "", **counts, "refused": refused, "dropped": {}, "receivers": []}
 
     @property
     def _redacts(self) -> bool:
@@ -136,6 +140,7 @@ class Client(Logger):
 
     closed = False
     _level = _count = 0
+    _failure: str | None
     _is_in_memory: bool
     _records: list[tuple[object, ...]]
     _secrets: re.Pattern[str] | None
@@ -151,9 +156,12 @@ class Client(Logger):
         client._is_in_memory = address.startswith("memory://")
         client._records = []
         client._secrets = re.compile(f"(?is)({pattern}).*") if pattern else None
-        if not client._is_in_memory:
-            _warn_once()
+        client._failure = reason if sys.platform == "linux" and not client._is_in_memory else None
         return client
+
+    def __init__(self) -> None:
+        if not self._is_in_memory:
+            _warn_once()
 
     def _take_records(self) -> list[tuple[object, ...]]:
         records, self._records = self._records, []
@@ -170,7 +178,7 @@ class Client(Logger):
 
     def close(self, timeout: float | None = None) -> bool:
         self.closed = True
-        return True
+        return self._failure is None
 
     def set_level(self, level: int | str) -> None:
         self._level = _severity(level)
@@ -210,10 +218,10 @@ def _severity(level: int | str) -> int:
 
 
 def _warn_once() -> None:
-    global reason
-    if reason:
+    global _has_warned
+    if not _has_warned:
         text = f"logdrive: cannot load the native module ({reason}); writing records to standard error"
-        reason = ""
+        _has_warned = True
         try:
             warnings.warn(DeliveryWarning(text, "configuration"), stacklevel=4)
         except DeliveryWarning:
