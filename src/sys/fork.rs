@@ -2,10 +2,11 @@
 //!
 //! The number lies in a private page that the kernel wipes in every child (`MADV_WIPEONFORK`, Linux
 //! 4.14), however it was made: `fork`, `_Fork`, a raw `clone`. So a log call finds out with one
-//! load, without a system call. Where the kernel lacks it, an atfork handler wipes the word; a raw
-//! `clone` goes unnoticed then.
+//! load, without a system call. Other systems refuse that advice, and qemu-user accepts and ignores
+//! it, so an atfork handler is always registered too. There, `_Fork` and `clone` go unnoticed.
 
 use std::ptr;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicPtr;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
@@ -16,8 +17,17 @@ use crate::sys::faults;
 use crate::sys::faults::Canary;
 use crate::sys::os::{self, Advice};
 
-/// The word in the wiped page; null before the first call.
-static WORD: AtomicPtr<AtomicU64> = AtomicPtr::new(ptr::null_mut());
+/// The start of the wiped page.
+#[repr(C)]
+struct Page {
+    /// The generation of this process, or 0 if it has none yet.
+    word: AtomicU64,
+    /// Set when the page is mapped. Only the kernel clears it, which shows that it wipes the page.
+    needs_handler: AtomicBool,
+}
+
+/// Null before the first call.
+static PAGE: AtomicPtr<Page> = AtomicPtr::new(ptr::null_mut());
 /// The highest number given in this process or one it descends from; inherited by children.
 static HIGHEST: AtomicU64 = AtomicU64::new(0);
 
@@ -29,31 +39,30 @@ pub fn generation() -> u64 {
     if faults::is_broken(Canary::ForkCheck) {
         return 1;
     }
-    // Acquire: partner is the exchange in `word`; the page is mapped before its address is seen.
-    let word = WORD.load(Ordering::Acquire);
-    if !word.is_null() {
-        // SAFETY: a non-null pointer is the page that `word` mapped and never unmaps.
-        // Relaxed: only this process writes it, and any value but 0 is the same one.
-        let number = unsafe { &*word }.load(Ordering::Relaxed);
-        if number != 0 {
-            return number;
-        }
+    // Relaxed: only this process writes it, and any value but 0 is the same one.
+    match mapped_page().map(|page| page.word.load(Ordering::Relaxed)) {
+        None | Some(0) => number_this_process(),
+        Some(number) => number,
     }
-    number_this_process()
 }
 
 /// Returns whether a result of [`generation`] is the number of this process. Makes no call.
 #[inline(always)]
 pub(crate) fn is_current(generation: u64) -> bool {
-    // SAFETY: null, or the page that `word` mapped and never unmaps. Acquire: as in `generation`.
-    let word = unsafe { WORD.load(Ordering::Acquire).as_ref() };
     // Relaxed: as in `generation`.
-    word.is_some_and(|word| word.load(Ordering::Relaxed) == generation)
+    mapped_page().is_some_and(|page| page.word.load(Ordering::Relaxed) == generation)
+}
+
+#[inline(always)]
+fn mapped_page() -> Option<&'static Page> {
+    // SAFETY: null, or a result of `map_page`, which is never freed.
+    // Acquire: pairs with the exchange in `page`; the page is mapped before its address is seen.
+    unsafe { PAGE.load(Ordering::Acquire).as_ref() }
 }
 
 #[cold]
 fn number_this_process() -> u64 {
-    let word = word();
+    let word = &page().word;
     // Relaxed throughout: the numbers stand for themselves, nothing else is published by them.
     // Counted first, so that a child forked in between gets a higher one.
     let next = HIGHEST.fetch_add(1, Ordering::Relaxed) + 1;
@@ -61,51 +70,42 @@ fn number_this_process() -> u64 {
         .map_or_else(|n| n, |_| next)
 }
 
-/// The wiped word, mapped on the first call.
-fn word() -> &'static AtomicU64 {
-    // Acquire: as in `generation`.
-    let known = WORD.load(Ordering::Acquire);
-    if !known.is_null() {
-        // SAFETY: as in `generation`.
-        return unsafe { &*known };
+/// Returns the page, which the first call maps.
+fn page() -> &'static Page {
+    if let Some(known) = mapped_page() {
+        return known;
     }
-    let fresh = map_word();
-    // AcqRel/Acquire: partner is the load in `generation`.
-    match WORD.compare_exchange(ptr::null_mut(), fresh, Ordering::AcqRel, Ordering::Acquire) {
-        // SAFETY: `map_word` gives a valid word that is never freed.
-        Ok(_) => unsafe { &*fresh },
-        // Another thread was faster; its word counts, ours is a page of waste once per process.
-        // SAFETY: as above, for the other thread's word.
-        Err(theirs) => unsafe { &*theirs },
-    }
+    let fresh = map_page();
+    // SAFETY: the handler only accesses atomics, which is allowed in a forked child.
+    unsafe { libc::pthread_atfork(None, None, Some(wipe)) };
+    // A thread that loses this race leaks its page, and the handler runs twice without harm.
+    // AcqRel/Acquire: pairs with the load in `mapped_page`.
+    let known = PAGE.compare_exchange(ptr::null_mut(), fresh, Ordering::AcqRel, Ordering::Acquire);
+    // SAFETY: both pointers are results of `map_page`, which are never freed.
+    unsafe { &*known.err().unwrap_or(fresh) }
 }
 
-fn map_word() -> *mut AtomicU64 {
-    let wiped = MmapOptions::new().len(4096).map_anon().ok().filter(|page| {
-        // SAFETY: the range is the whole page that was just mapped; the advice changes what a
-        // child sees, never this process.
-        unsafe { os::advise(page.as_ptr().cast_mut(), 4096, Advice::WipeOnFork) }.is_ok()
-    });
-    match wiped {
-        Some(mut page) => {
-            let word = page.as_mut_ptr().cast();
-            std::mem::forget(page);
-            word
-        }
-        None => {
-            // SAFETY: the handler only stores to an atomic, which is allowed in a forked child.
-            unsafe { libc::pthread_atfork(None, None, Some(wipe)) };
-            Box::into_raw(Box::new(AtomicU64::new(0)))
-        }
-    }
+fn map_page() -> *mut Page {
+    let contents = Page { word: AtomicU64::new(0), needs_handler: AtomicBool::new(true) };
+    let Ok(mut mapping) = MmapOptions::new().len(4096).map_anon() else {
+        return Box::into_raw(Box::new(contents));
+    };
+    let start = mapping.as_mut_ptr();
+    std::mem::forget(mapping);
+    // SAFETY: the range is the whole page that was just mapped, and zeros are a valid `Page`.
+    let _unreliable = unsafe { os::advise(start, 4096, Advice::WipeOnFork) };
+    let page = start.cast::<Page>();
+    // SAFETY: the mapping is aligned, larger than a `Page`, and not shared yet.
+    unsafe { page.write(contents) };
+    page
 }
 
-/// Runs in a forked child where the kernel does not wipe the page.
-unsafe extern "C" fn wipe() {
-    let word = WORD.load(Ordering::Acquire);
-    if !word.is_null() {
-        // SAFETY: as in `generation`. Relaxed: the child has one thread.
-        unsafe { &*word }.store(0, Ordering::Relaxed);
+/// Runs in a forked child. If the kernel has wiped the page, an earlier handler of the application
+/// may already have logged, and the generation that it got must stay.
+extern "C" fn wipe() {
+    // Relaxed: the child has one thread.
+    if let Some(page) = mapped_page().filter(|page| page.needs_handler.load(Ordering::Relaxed)) {
+        page.word.store(0, Ordering::Relaxed);
     }
 }
 
@@ -165,10 +165,60 @@ mod tests {
         }
     }
 
+    /// qemu-user accepts `MADV_WIPEONFORK` and ignores it.
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_fork_is_detected_if_the_kernel_only_pretends_to_wipe_the_page() {
+        assert!(holds_in_child(|| {
+            let parent = generation_in_a_new_page();
+            // SAFETY: the advice only changes what a child sees.
+            unsafe { libc::madvise(PAGE.load(Ordering::Acquire).cast(), 1, libc::MADV_KEEPONFORK) };
+            holds_in_child(|| {
+                let child = generation();
+                child != parent && holds_in_child(|| ![parent, child].contains(&generation()))
+            })
+        }));
+    }
+
+    /// A second generation would abandon the pipeline that the handler's record has started.
+    #[cfg(all(target_os = "linux", not(logdrive_posix)))]
+    #[test]
+    fn a_child_keeps_the_generation_that_an_earlier_fork_handler_saw() {
+        static SEEN: AtomicU64 = AtomicU64::new(0);
+        extern "C" fn handler() {
+            SEEN.store(generation(), Ordering::Relaxed);
+        }
+        assert!(holds_in_child(|| {
+            // SAFETY: the handler only uses atomics once the page is mapped.
+            unsafe { libc::pthread_atfork(None, None, Some(handler)) };
+            let parent = generation_in_a_new_page();
+            holds_in_child(|| {
+                generation() != parent && generation() == SEEN.load(Ordering::Relaxed)
+            })
+        }));
+    }
+
+    /// Repeats the first call of a process.
+    fn generation_in_a_new_page() -> u64 {
+        PAGE.store(ptr::null_mut(), Ordering::Release);
+        generation()
+    }
+
+    fn holds_in_child(check: impl FnOnce() -> bool) -> bool {
+        // SAFETY: the checks take no lock that another thread of the parent could hold.
+        let child = unsafe { libc::fork() };
+        if child == 0 {
+            let holds = check();
+            // SAFETY: ends this process at once.
+            unsafe { libc::_exit(i32::from(!holds)) };
+        }
+        status_of(child) == 0
+    }
+
     fn status_of(process: libc::pid_t) -> i32 {
         let mut status = 0;
         // SAFETY: the process is a child of ours and `status` has room.
         unsafe { libc::waitpid(process, &raw mut status, 0) };
-        libc::WEXITSTATUS(status)
+        i32::from(status != 0)
     }
 }
