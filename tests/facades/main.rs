@@ -9,5 +9,6 @@ mod support;
 mod conservation;
 mod contents;
 mod example;
+mod global;
 mod macros;
 mod reentrance;

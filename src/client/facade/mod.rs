@@ -3,8 +3,8 @@
 //!
 //! Owns what they share: the guard that closes the client, and a thread's scratch in which a record
 //! is put together, so that nothing is allocated once it is warm. Knows nothing of rings.
-//! Invariant: no feedback. A record that is made while its thread makes one (a `Debug` that logs),
-//! or on a thread of ours, is refused and counted as `reentrant`.
+//! Invariant: no feedback. A record that is made while its thread makes one (a `Debug` that logs)
+//! is refused and counted as `reentrant`. What dependencies log on logdrive's threads is ignored.
 //!
 //! Scalar values keep their types. The target (or slog's module) becomes the attribute
 //! `target`, unless a record has one of its own. What is refused is counted in [`Client::stats`],
@@ -93,7 +93,11 @@ fn log_with_scratch(logger: &Logger, severity: Severity, fill: impl FnOnce(&mut 
         }
     };
     if own_thread::is_ours() {
-        return logger.refuse_as_reentrant();
+        // Only a panic hook's record is the application's, and therefore a loss.
+        if std::thread::panicking() {
+            logger.refuse_as_reentrant();
+        }
+        return;
     }
     let tried = SCRATCH.try_with(|scratch| match scratch.try_borrow_mut() {
         Ok(mut scratch) => log(&mut scratch),
@@ -164,8 +168,16 @@ mod tests {
     use super::*;
     use crate::Config;
 
+    struct OnDrop<F: Fn()>(F);
+
+    impl<F: Fn()> Drop for OnDrop<F> {
+        fn drop(&mut self) {
+            self.0();
+        }
+    }
+
     #[test]
-    fn what_a_thread_of_ours_logs_is_refused_and_counted() {
+    fn on_our_threads_only_the_record_of_a_panic_counts_as_refused() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::from_url("receivers://127.0.0.1:1/t").unwrap();
         config.set("ring.dir", dir.path().to_str().unwrap()).unwrap();
@@ -173,6 +185,12 @@ mod tests {
         let log = || log_with_scratch(&client, Severity::Info, |scratch| scratch.add("a", "b"));
         own_thread::mark(true);
         log();
+        assert_eq!(client.stats().refused, []);
+        let unwinding = std::panic::AssertUnwindSafe(|| {
+            let _logs = OnDrop(log);
+            std::panic::resume_unwind(Box::new(()));
+        });
+        assert!(std::panic::catch_unwind(unwinding).is_err());
         own_thread::mark(false);
         assert_eq!(client.stats().refused, [("reentrant", 1)]);
         log();

@@ -77,20 +77,25 @@ pub struct Layer {
     client: Client,
 }
 
-/// Lets pass what the client logs, cached by callsite; see [`layer`].
+/// Disables the callsites below the client's level; see [`layer`].
 #[derive(Debug)]
 pub struct ClientLevel {
     client: Client,
 }
 
+// tracing-subscriber keeps each per-layer filter's last verdict in a thread-local, until an event
+// consumes it. A query without an event, such as `log_enabled!`, leaves a stale "disabled" that
+// discards the next event (tokio-rs/tracing#2519).
 impl<S> Filter<S> for ClientLevel {
-    fn enabled(&self, metadata: &Metadata<'_>, _: &Context<'_, S>) -> bool {
-        metadata.is_span() || self.client.is_enabled(severity(*metadata.level()))
+    fn enabled(&self, _: &Metadata<'_>, _: &Context<'_, S>) -> bool {
+        // A verdict that is never "disabled" cannot go stale. `on_event` checks the level.
+        true
     }
 
     fn callsite_enabled(&self, metadata: &'static Metadata<'static>) -> Interest {
         if metadata.is_span() || self.client.is_enabled(severity(*metadata.level())) {
-            Interest::always()
+            // With `always`, the filters of other layers would not refresh their verdicts.
+            Interest::sometimes()
         } else {
             Interest::never()
         }
@@ -147,7 +152,11 @@ where
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
         let metadata = event.metadata();
-        log_with_scratch(&self.client, severity(*metadata.level()), |scratch| {
+        let severity = severity(*metadata.level());
+        if !self.client.is_enabled(severity) {
+            return;
+        }
+        log_with_scratch(&self.client, severity, |scratch| {
             let is_bridged = metadata.name() == BRIDGED;
             event.record(&mut Fields { scratch, has_text: true, is_bridged });
             scratch.add_new(TARGET, metadata.target());

@@ -1,0 +1,140 @@
+//! Adapters that are installed for a whole process, beside other layers and logging dependencies.
+
+use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use logdrive::facade::tracing::layer;
+use logdrive::{Client, facade};
+use tracing::{Event, Level, Metadata, Subscriber};
+use tracing_core::callsite::DefaultCallsite;
+use tracing_core::metadata::Kind;
+use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::layer::Context;
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::registry::LookupSpan;
+
+use crate::support::ReceiverProcess;
+use crate::support::site::{Site, cat_lines};
+use crate::support::wait;
+
+const URL: &str = "FACADES_GLOBAL_URL";
+const SCENARIO: &str = "FACADES_GLOBAL_SCENARIO";
+
+/// Runs a scenario of `child_process`, and returns the delivered messages.
+fn delivered(scenario: &str, options: &str) -> Vec<String> {
+    let site = Site::new();
+    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
+    let output = Command::new(std::env::current_exe().unwrap())
+        .args(["global::child_process", "--exact", "--nocapture"])
+        .env(URL, site.url(&[receiver.address], options))
+        .env(SCENARIO, scenario)
+        .output()
+        .unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && stderr.is_empty(), "{stderr}");
+    let lines = cat_lines(&[site.receiver_dir(0)]);
+    lines.into_iter().map(|line| String::from_utf8(line).unwrap()).collect()
+}
+
+#[test]
+fn a_level_query_hides_no_event_or_span_from_any_layer() {
+    assert_eq!(delivered("console", "level=info"), ["after a query", "in a span"]);
+}
+
+#[test]
+fn a_level_query_hides_no_event_from_a_layer_with_its_own_filter() {
+    assert_eq!(delivered("filtered", ""), ["after a query"]);
+}
+
+#[test]
+fn a_level_query_in_an_argument_does_not_hide_the_event() {
+    assert_eq!(delivered("argument", "level=info"), ["7 rows"]);
+}
+
+#[test]
+fn the_diagnostics_of_dependencies_are_neither_sent_nor_reported_as_lost() {
+    assert_eq!(delivered("dependencies", ""), ["paid"]);
+}
+
+#[test]
+fn child_process() {
+    let Ok(scenario) = std::env::var(SCENARIO) else { return };
+    let client = Client::open(&std::env::var(URL).unwrap()).unwrap();
+    let registry = tracing_subscriber::registry();
+    match scenario.as_str() {
+        "console" => {
+            let console = Console.with_filter(LevelFilter::INFO);
+            registry.with(console).with(layer(&client)).init();
+            query();
+            tracing::error!("after a query");
+            query();
+            tracing::info_span!("request").in_scope(|| tracing::error!("in a span"));
+            tracing::debug!("disabled");
+            let seen = [&CONSOLE_EVENTS, &CONSOLE_SPANS].map(|it| it.load(Ordering::Relaxed));
+            assert_eq!(seen, [2, 1]);
+        }
+        "filtered" => {
+            registry.with(layer(&client).with_filter(LevelFilter::INFO)).init();
+            query();
+            tracing::error!("after a query");
+        }
+        "argument" => {
+            registry.with(layer(&client)).init();
+            tracing::error!("{} rows", query());
+        }
+        _ => {
+            log::set_boxed_logger(Box::new(Spy(facade::log::Bridge::new(&client)))).unwrap();
+            log::set_max_level(log::LevelFilter::Trace);
+            log::info!("paid");
+            client.flush(wait::PATIENCE).unwrap();
+            assert!(MIO_RECORDS.load(Ordering::Relaxed) > 0, "no dependency has logged");
+        }
+    }
+    assert!(client.flush_checked(wait::PATIENCE).unwrap().is_complete());
+    client.close(wait::PATIENCE).unwrap();
+}
+
+/// Asks whether DEBUG is enabled and logs nothing, as `log_enabled!` does through `tracing-log`.
+fn query() -> u32 {
+    static CALLSITE: DefaultCallsite = DefaultCallsite::new(&METADATA);
+    static METADATA: Metadata<'static> = tracing_core::metadata! {
+        name: "log event",
+        target: "driver",
+        level: Level::DEBUG,
+        fields: &[],
+        callsite: &CALLSITE,
+        kind: Kind::EVENT,
+    };
+    tracing::dispatcher::get_default(|dispatch| dispatch.enabled(&METADATA));
+    7
+}
+
+static CONSOLE_EVENTS: AtomicU64 = AtomicU64::new(0);
+static CONSOLE_SPANS: AtomicU64 = AtomicU64::new(0);
+
+struct Console;
+
+impl<S: Subscriber + for<'a> LookupSpan<'a>> tracing_subscriber::Layer<S> for Console {
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
+        CONSOLE_EVENTS.fetch_add(1, Ordering::Relaxed);
+        CONSOLE_SPANS.fetch_add(context.event_span(event).is_some().into(), Ordering::Relaxed);
+    }
+}
+
+static MIO_RECORDS: AtomicU64 = AtomicU64::new(0);
+
+/// Counts the records of mio on their way to the bridge.
+struct Spy(facade::log::Bridge);
+
+impl log::Log for Spy {
+    fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
+        self.0.enabled(metadata)
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        MIO_RECORDS.fetch_add(record.target().starts_with("mio").into(), Ordering::Relaxed);
+        self.0.log(record);
+    }
+
+    fn flush(&self) {}
+}
