@@ -1,7 +1,7 @@
 //! Encodes the attributes of a record or resource, sorted by the OTLP message that they belong to.
 
-use crate::common::names::ORIGIN;
-use crate::outputs::otlp::plan::{Naming, Place, Plans, Step};
+use crate::common::names::{HOST_NAME, ORIGIN};
+use crate::outputs::otlp::plan::{INSTANCE_ID, Naming, Place, Plans, Step};
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::outputs::otlp::relay;
 use crate::record::alias;
@@ -26,6 +26,11 @@ pub(super) struct Attributes {
     pub(super) own: Vec<u8>,
     /// A `KeyValue` of the resource for each of [`ORIGIN`] that is set.
     pub(super) origin: [Vec<u8>; ORIGIN.len()],
+    /// A `KeyValue` that sets `service.instance.id` to a resource's host name. Loki indexes it, and
+    /// would otherwise reject the backlog of a host whose peers have kept their stream current.
+    pub(super) default_instance: Vec<u8>,
+    /// Whether the attributes include `service.instance.id`.
+    pub(super) has_instance: bool,
     pub(super) resource: Group,
     pub(super) scope: Group,
     pub(super) trace_id: Option<[u8; 16]>,
@@ -45,7 +50,7 @@ impl Attributes {
     /// Whether the attributes add to the resource.
     pub(super) fn affects_resource(&self) -> bool {
         let Group { inner, outer } = &self.resource;
-        self.origin.iter().chain([inner, outer]).any(|bytes| !bytes.is_empty())
+        self.has_instance || self.origin.iter().chain([inner, outer]).any(|bytes| !bytes.is_empty())
     }
 
     /// Replaces the contents. `field` is the number of the attributes in their message.
@@ -59,6 +64,7 @@ impl Attributes {
         fields.as_bytes().clone_into(&mut self.source.0);
         self.source.1 = naming;
         self.own.clear();
+        self.default_instance.clear();
         self.origin.iter_mut().for_each(Vec::clear);
         for group in [&mut self.resource, &mut self.scope] {
             group.inner.clear();
@@ -67,6 +73,7 @@ impl Attributes {
         (self.trace_id, self.span_id, self.replaces_body) = (None, None, false);
         let plan = plans.get(fields, naming);
         (self.is_relayed, self.has_id) = (plan.naming == Naming::Relayed, plan.has_id);
+        self.has_instance = plan.has_instance;
         for ((name, mut value), Step { place, key, is_integer }) in fields.zip(&plan.steps) {
             if *is_integer && let Some(number) = alias::integer(value) {
                 value = Value::Signed(number);
@@ -79,7 +86,11 @@ impl Attributes {
                     protobuf::put_bytes(&mut self.scope.inner, 1, &protobuf::utf8(name));
                 }
                 (Place::Origin(at), _) if !is_mistyped || field == OF_RESOURCE => {
-                    protobuf::put_pair(&mut self.origin[at], 1, key, value)
+                    protobuf::put_pair(&mut self.origin[at], 1, key, value);
+                    if field == OF_RESOURCE && ORIGIN[at] == HOST_NAME {
+                        let name = INSTANCE_ID.as_bytes();
+                        protobuf::put_pair(&mut self.default_instance, 1, name, value);
+                    }
                 }
                 (Place::TraceId, _) if take_id(&mut self.trace_id, value) => {}
                 (Place::SpanId, _) if take_id(&mut self.span_id, value) => {}

@@ -7,6 +7,8 @@ use crate::record::json::UniqueNames;
 use crate::record::shapes::Shapes;
 use crate::record::value::Fields;
 
+pub(super) const INSTANCE_ID: &str = "service.instance.id";
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     Attribute,
@@ -34,6 +36,7 @@ pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     pub(super) naming: Naming,
     pub(super) has_id: bool,
+    pub(super) has_instance: bool,
 }
 
 /// Which names have a meaning.
@@ -79,7 +82,9 @@ impl Plan {
             };
             Step { place, key, is_integer: known.is_some_and(|known| known.role == Role::Integer) }
         });
-        Self { steps: steps.collect(), naming, has_id: fields.get(relay::ID_NAME).is_some() }
+        let has = |name| fields.get(name).is_some();
+        let (has_id, has_instance) = (has(relay::ID_NAME), has(INSTANCE_ID));
+        Self { steps: steps.collect(), naming, has_id, has_instance }
     }
 }
 

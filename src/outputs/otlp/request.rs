@@ -32,6 +32,9 @@ const CONVENTIONS: [[&str; 3]; 5] = [
     ["container_id", "container_id", "container.id"],
 ];
 
+/// A resource with one of these is sent with `k8s.pod.name`, which identifies its instance.
+const POD_NAMES: [&str; 2] = ["pod_uid", "k8s.pod.name"];
+
 /// The current `ResourceLogs` or `ScopeLogs`.
 #[derive(Default)]
 struct Run {
@@ -135,6 +138,10 @@ impl<'a> Request<'a> {
             out.extend_from_slice(&resource.own);
             out.extend_from_slice(&record.resource.inner);
             if !record.is_relayed {
+                let is_pod = POD_NAMES.iter().any(|name| fields.get(name).is_some());
+                if !(is_pod || record.has_instance || resource.has_instance) {
+                    out.extend_from_slice(&resource.default_instance);
+                }
                 put_conventions(out, fields);
             }
         });

@@ -114,7 +114,7 @@ proptest! {
     #[test]
     fn a_record_does_not_depend_on_the_records_before_it(
         pool in prop::array::uniform3(encoded_fields(
-            r"logger|host|service|service\.name|process\.pid|span_id|log\.record\.uid|pod_uid",
+            r"logger|host|service|service\.name|process\.pid|span_id|log\.record\.uid|pod_uid|service\.instance\.id",
         )),
         picks in prop::collection::vec((0..5_usize, 0..4_usize), 1..10),
     ) {
@@ -147,12 +147,31 @@ fn aliases_fill_the_resource_and_scope() {
     let own = r#"{"target":"/x","logger":"cart","host":"db","service":{},"thread.id":"5"}"#;
     assert_eq!(
         mapped(client, own, true),
-        "service.name=shop host.name=db | cart | target=/x service:other thread.id:5 | /"
+        "service.name=shop host.name=db service.instance.id=web1 | cart | target=/x service:other \
+         thread.id:5 | /"
     );
     assert_eq!(
         mapped(client, r#"{"target":"/x","host":"db"}"#, false),
-        "service.name=shop host.name=web1 | logdrive | target=/x host=db | /"
+        "service.name=shop host.name=web1 service.instance.id=web1 | logdrive | target=/x host=db | /"
     );
+}
+
+#[test]
+fn the_instance_id_defaults_to_the_host_of_the_client() {
+    let instances = |resource, own| {
+        let summary = mapped(resource, own, true);
+        let values = summary.split(' ').filter_map(|it| it.strip_prefix("service.instance.id="));
+        values.collect::<Vec<_>>().join(",")
+    };
+    let web1 = r#"{"host.name":"web1"}"#;
+    assert_eq!(instances(r#"{"host.name":"web1","process.pid":7}"#, "{}"), "web1");
+    assert_eq!(instances(r#"{"host":"web2"}"#, "{}"), "web2");
+    assert_eq!(instances(web1, r#"{"host":"example.com"}"#), "web1", "no stream per request");
+    assert_eq!(instances(r#"{"host.name":"web1","service.instance.id":"a"}"#, "{}"), "a");
+    assert_eq!(instances(web1, r#"{"service.instance.id":"b"}"#), "b");
+    assert_eq!(instances(web1, r#"{"logdrive.otlp":{}}"#), "", "relayed records are unchanged");
+    assert_eq!(instances(r#"{"host.name":"node","pod_uid":"1"}"#, "{}"), "");
+    assert_eq!(instances(r#"{"host.name":"node","k8s.pod.name":"web-0"}"#, "{}"), "");
 }
 
 #[test]
