@@ -241,8 +241,7 @@ impl Encoder {
                 origin.push(PROCESS_ID, Value::Unsigned(pid.into()));
             }
         }
-        let stores_types = settings.target.scheme.makes_documents;
-        let mapping = Mapping::new(&settings.batch, origin.fields(), stores_types);
+        let mapping = Mapping::new(&settings.batch, origin.fields(), settings.target.scheme);
         let ratio = if codec == Codec::None { 1.0 } else { RATIO_AT_START };
         Ok(Self {
             partition_counts: placement.partition_counts(),
@@ -380,9 +379,10 @@ impl Encoder {
                 }
                 Ok(_) | Err(_) => {
                     group.malformed += 1;
+                    let body = self.mapping.notice(UNREADABLE);
                     let placeholder =
-                        RecordView::plain(Severity::Error, ticket.calibration.ticks, UNREADABLE);
-                    self.push(&placeholder, UNREADABLE.len(), raw_bytes_max, &mut group)?;
+                        RecordView::plain(Severity::Error, ticket.calibration.ticks, &body);
+                    self.push(&placeholder, body.len(), raw_bytes_max, &mut group)?;
                 }
             }
         }

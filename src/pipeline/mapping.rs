@@ -1,6 +1,8 @@
 //! Maps a record to a Kafka record, which is also its form in the spool.
 //!
 //! * `format=text`: the value is the message. Severity and attributes are headers.
+//!   For Kafka's protocol, the messages that logdrive adds are JSON objects: the application's may
+//!   all be JSON, and a consumer such as Kafka Connect stops at the first value that is not.
 //! * `format=json`, `otel`, `ecs`: the value is one JSON object.
 //! * Outputs that encode when they send: as `text`, with the types of `record::stored`.
 
@@ -9,12 +11,15 @@ mod resource;
 
 use crate::batch::{Builder, CommonHeaders, Record, RecordHeader};
 use crate::common::clock::Calibration;
+use crate::common::loss;
 use crate::common::names::{SEVERITY_HEADER, is_reserved};
 use crate::config::{BatchSettings, Format, Template, Timestamps};
+use crate::outputs::Scheme;
+use crate::outputs::kafka::output::KAFKA;
 use crate::pipeline::mapping::headers::Headers;
 use crate::pipeline::mapping::resource::Resource;
 use crate::pipeline::template::{self, Digits};
-use crate::record::json::{Encoder, Schema, Style};
+use crate::record::json::{self, Encoder, Schema, Style};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, RecordView, Severity, Time};
 
@@ -26,6 +31,8 @@ pub(crate) struct Mapping {
     template: Template,
     with_template: FieldsBuf,
     layout: Layout,
+    /// Whether the messages that logdrive adds become JSON objects.
+    wraps_notices: bool,
 }
 
 #[derive(Debug)]
@@ -36,7 +43,8 @@ enum Layout {
 
 impl Mapping {
     /// `origin` has the client-wide attributes beside those of the settings.
-    pub(crate) fn new(settings: &BatchSettings, origin: Fields<'_>, stores_types: bool) -> Self {
+    pub(crate) fn new(settings: &BatchSettings, origin: Fields<'_>, scheme: &Scheme) -> Self {
+        let stores_types = scheme.makes_documents;
         let resource = Resource::new(settings, origin);
         let has_nanos = settings.timestamps == Timestamps::Nanoseconds;
         let layout = match settings.format {
@@ -45,7 +53,21 @@ impl Mapping {
             Format::Otel => Documents::layout(Schema::Otel, settings, resource),
             Format::Ecs => Documents::layout(Schema::Ecs, settings, resource),
         };
-        Self { template: settings.template, with_template: FieldsBuf::unbounded(), layout }
+        let wraps_notices = settings.format == Format::Text && scheme.protocol == KAFKA.protocol;
+        let with_template = FieldsBuf::unbounded();
+        Self { template: settings.template, with_template, layout, wraps_notices }
+    }
+
+    /// Returns the body for a message that logdrive adds to the application's records.
+    #[cold]
+    pub(crate) fn notice(&self, message: &[u8]) -> Vec<u8> {
+        if !self.wraps_notices {
+            return message.to_vec();
+        }
+        let mut object = br#"{"message":"#.to_vec();
+        json::write_string(&mut object, message);
+        object.push(b'}');
+        object
     }
 
     /// Appends `record` to `builder`, its ticks turned into wall time by `calibration`.
@@ -57,11 +79,35 @@ impl Mapping {
         calibration: &Calibration,
     ) {
         let nanos = wall_nanos(record.time(), calibration);
+        if record.severity == Severity::Error && record.fields().get(loss::HEADER_NAME).is_some() {
+            return self.push_loss_report(builder, record, nanos);
+        }
         let fields = match self.template {
             Template::None => record.fields(),
             choice => add_template(&mut self.with_template, choice, record),
         };
-        match &mut self.layout {
+        self.layout.push(builder, record, fields, nanos);
+    }
+
+    #[cold]
+    fn push_loss_report(&mut self, builder: &mut Builder, record: &RecordView<'_>, nanos: u64) {
+        let body = self.notice(record.body);
+        let mut report = *record;
+        report.body = &body;
+        self.layout.push(builder, &report, report.fields(), nanos);
+    }
+}
+
+impl Layout {
+    #[inline(always)]
+    fn push(
+        &mut self,
+        builder: &mut Builder,
+        record: &RecordView<'_>,
+        fields: Fields<'_>,
+        nanos: u64,
+    ) {
+        match self {
             Layout::Headers(headers) => headers.push(builder, record, fields, nanos),
             Layout::Document(documents) => documents.push(builder, record, fields, nanos),
         }
@@ -178,7 +224,7 @@ mod tests {
     fn mapped_record(batch: &BatchSettings, record: &RecordView<'_>) -> String {
         let (mut builder, mut out) = (Builder::default(), Vec::new());
         let calibration = Calibration { ticks: 0, wall_nanos: 7_000_000, nanos_per_tick: 1 << 32 };
-        let mut mapping = Mapping::new(batch, Fields::default(), false);
+        let mut mapping = Mapping::new(batch, Fields::default(), &KAFKA);
         // Of equal records the second and the third have ways of their own.
         (0..3).for_each(|_| mapping.push(&mut builder, record, &calibration));
         let identity = BatchIdentity {
@@ -218,6 +264,20 @@ mod tests {
             "severity=WARN {\"time_ns\":7000000,\"severity\":\"WARN\",\"message\":\"text\",\"host\":\"db\",\
              \"service\":\"shop\"}"
         );
+    }
+
+    #[test]
+    fn only_kafka_values_of_the_text_format_wrap_a_notice() {
+        for scheme in crate::outputs::SCHEMES {
+            let notice = |format| {
+                let batch = BatchSettings { format, ..BatchSettings::default() };
+                Mapping::new(&batch, Fields::default(), scheme).notice(b"lost")
+            };
+            let is_kafka = ["kafka", "receivers"].contains(&scheme.name);
+            let expected = if is_kafka { r#"{"message":"lost"}"# } else { "lost" };
+            assert_eq!(notice(Format::Text), expected.as_bytes(), "{}", scheme.name);
+            assert_eq!(notice(Format::Json), b"lost", "{}", scheme.name);
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use logdrive::Code;
 use logdrive::Severity;
 use logdrive::clock::Clock;
 
+use crate::support::LOSS_REPORT;
 use crate::support::ReceiverProcess;
 use crate::support::lasting_address;
 use crate::support::random::Random;
@@ -65,12 +66,12 @@ fn a_close_waits_for_the_report_of_what_was_given_up() {
         wait::until("the batch is divided", || begins("line 1"));
         let divided = attempts();
         wait::until("the loss is reported", || attempts() > divided + 3);
-        receiver.put_off(Some(b"logdrive:"));
+        receiver.put_off(Some(LOSS_REPORT.as_bytes()));
         receiver.answer(0);
         wait::until("the second line is stored", || {
             receiver.stored().contains(&b"line 1".to_vec())
         });
-        wait::until("the report is tried", || begins("logdrive:") || closing.is_finished());
+        wait::until("the report is tried", || begins(LOSS_REPORT) || closing.is_finished());
         receiver.put_off(None);
         closing.join().unwrap().unwrap()
     });

@@ -169,3 +169,20 @@ fn errors_expose_their_source() {
     let error = Client::open("memory://?linger=soon").unwrap_err();
     assert!(error.source().unwrap().is::<ConfigError>());
 }
+
+#[test]
+fn a_loss_report_is_a_json_object_in_every_format() {
+    for (format, member) in
+        [("text", "message"), ("json", "message"), ("otel", "body"), ("ecs", "message")]
+    {
+        let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[87], 0));
+        let client = site.client(&[receiver.address], &format!("format={format}&warnings=false"));
+        client.info(r#"{"order":1}"#);
+        client.flush(TIMEOUT).unwrap();
+        client.close(TIMEOUT).unwrap();
+        let report: serde_json::Value = serde_json::from_slice(&receiver.stored()[0]).unwrap();
+        let message = report[member].as_str().unwrap();
+        assert!(message.starts_with("logdrive: 1 records from number 0 of "), "{report}");
+        assert!(message.ends_with(" were lost (rejected)"), "{report}");
+    }
+}

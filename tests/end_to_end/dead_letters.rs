@@ -9,6 +9,7 @@ use std::process::Stdio;
 use serde_json::json;
 
 use crate::ship::Shipping;
+use crate::support::LOSS_REPORT;
 use crate::support::ReceiverProcess;
 use crate::support::endpoint::Endpoint;
 use crate::support::inspect_spool;
@@ -45,7 +46,7 @@ fn list(root: &Path) -> String {
 /// The lines that were stored, without loss reports. Shortest first, as lanes may reorder them.
 fn stored(receiver: &ScriptedReceiver) -> Vec<String> {
     let values = receiver.stored().into_iter().map(|value| String::from_utf8(value).unwrap());
-    let mut lines: Vec<_> = values.filter(|value| !value.starts_with("logdrive:")).collect();
+    let mut lines: Vec<_> = values.filter(|value| !value.starts_with(LOSS_REPORT)).collect();
     lines.sort_by_key(|line| (line.len(), line.clone()));
     lines
 }

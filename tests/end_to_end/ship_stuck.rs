@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use crate::ship::Shipping;
 use crate::ship::field;
 use crate::ship::named_pipe;
+use crate::support::LOSS_REPORT;
 use crate::support::ReceiverProcess;
 use crate::support::lasting_address;
 use crate::support::scripted::ScriptedReceiver;
@@ -177,7 +178,8 @@ fn the_figures_include_the_reports_of_losses() {
     let (code, summary) = shipping.finish();
     assert_eq!(code, Some(1), "{summary}");
     let stored = receiver.stored();
-    let reports = stored.iter().filter(|value| value.starts_with(b"logdrive:")).count() as u64;
+    let is_report = |value: &&Vec<u8>| value.starts_with(LOSS_REPORT.as_bytes());
+    let reports = stored.iter().filter(is_report).count() as u64;
     assert!(reports > 0, "{summary}");
     assert_eq!(field(&summary, "loss_reports"), reports, "{summary}");
     assert_eq!(field(&summary, "accepted"), 2 + reports, "{summary}");

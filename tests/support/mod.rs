@@ -54,6 +54,9 @@ pub mod witness;
 /// The longest that anything here waits.
 pub const DEADLINE: Duration = wait::PATIENCE;
 
+/// How the value of a loss report begins with `format=text`.
+pub const LOSS_REPORT: &str = r#"{"message":"logdrive: "#;
+
 const PRODUCE_VERSION: i16 = 8;
 
 /// A `logdrive receive` process; killed when dropped.

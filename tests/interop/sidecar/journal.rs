@@ -93,7 +93,8 @@ fn the_start_position_is_saved_before_any_entry_arrives() {
         fs::remove_dir_all(host.log("")).unwrap();
         write(&host, "web", 2, &["b", "c"]);
         let metrics = host.start_configured(&config);
-        let report = "logdrive: the sidecar dropped 1 input records in total (unreadable)";
+        let report =
+            r#"{"message":"logdrive: the sidecar dropped 1 input records in total (unreadable)"}"#;
         assert_eq!(arrived(&host, 4), format!("abc{report}"));
         assert_eq!(metrics.sum("reason=\"unreadable\""), 1);
     }
