@@ -59,11 +59,11 @@ fn lengths() {
     found("src/ring/a.rs", &format!("//! a\n// \"{}\"", "x".repeat(117)), "122 characters");
     clean("src/ring/a.rs", &format!("//! a\n\"\n{}\"", "x".repeat(101)));
     let lines = |count| format!("//! a{}", "\nx;".repeat(count));
-    found("src/ring/a.rs", &lines(700), "701 lines, 700 allowed");
-    clean("src/ring/a.rs", &lines(699));
-    clean("src/ring/a.rs", &format!("{}\n#[cfg(test)]\nmod tests {{\n}}", lines(699)));
-    clean("src/ring/tests.rs", &lines(800));
-    clean("src/ring/tests/a.rs", &lines(800));
+    found("src/ring/a.rs", &lines(1200), "1201 lines, 1200 allowed");
+    clean("src/ring/a.rs", &lines(1199));
+    clean("src/ring/a.rs", &format!("{}\n#[cfg(test)]\nmod tests {{\n}}", lines(1199)));
+    clean("src/ring/tests.rs", &lines(1300));
+    clean("src/ring/tests/a.rs", &lines(1300));
 }
 
 #[test]
