@@ -2,8 +2,12 @@
 //!
 //! Record numbers of an instance run from 0 without holes (I11), so a hole that no loss record
 //! explains is a loss. What was never received at an instance's end cannot be seen from here.
+//!
+//! In live directories a hole may only be late, since batches overtake each other and files are not
+//! listed at one instant. So what is appended during the check may fill holes, but adds no others.
 
 use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::collections::HashSet;
 use std::io;
 use std::ops::Range;
@@ -12,6 +16,7 @@ use std::path::PathBuf;
 use crate::common::ids::InstanceId;
 use crate::common::loss::Cause;
 use crate::inspect::ranges::Ranges;
+use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source;
 use crate::inspect::source::SourceError;
 use crate::inspect::source::SourceFile;
@@ -118,35 +123,49 @@ impl Account {
     pub fn watched(
         dirs: &[PathBuf],
         expected: &[(InstanceId, u64)],
-        mut watch: impl FnMut(u64, u64),
+        watch: impl FnMut(u64, u64),
     ) -> Result<Self, SourceError> {
-        let files = source::files(dirs, None)?;
-        let bytes = |file: &SourceFile| std::fs::metadata(&file.path).map_or(0, |it| it.len());
-        let (mut read, all) = (0, files.iter().map(bytes).sum());
-        let mut builder = Builder::default();
-        builder.account.files = files.len() as u64;
+        Self::awaiting(dirs, expected, watch, |_has_grown| false)
+    }
+
+    /// As [`Account::watched`]. While records are missing, `wait` is told whether the files have
+    /// grown, and returns whether to look for them again.
+    pub(crate) fn awaiting(
+        dirs: &[PathBuf],
+        expected: &[(InstanceId, u64)],
+        mut watch: impl FnMut(u64, u64),
+        mut wait: impl FnMut(bool) -> bool,
+    ) -> Result<Self, SourceError> {
+        let files = snapshot::take(dirs, None)?;
+        let (mut read, all) = (0, files.iter().map(|file| file.bytes).sum());
+        let (mut builder, mut partitions) = (Builder::default(), PartitionNumbers::default());
         for (instance, records) in expected {
             builder.instances.entry(instance.0).or_default().expected = Some(*records);
         }
-        for dir in dirs {
-            let deleted = Deleted::read(dir).map_err(source::error_at(dir))?;
-            for (instance, end) in deleted.instances() {
-                let known = builder.deleted.entry(instance.0).or_default();
-                *known = (*known).max(*end);
-            }
-        }
-        for (number, file) in files.iter().enumerate() {
-            let partition = files.iter().position(|other| other.partition == file.partition);
-            let partition = partition.unwrap_or(number);
-            let mut next_offset = 0;
-            source::walk(file, |found| {
-                builder.add(file, partition, found, &mut next_offset);
+        let mut positions = Positions::new();
+        for file in files {
+            let (partition, mut next_offset, mut position) = (partitions.of(&file), 0, 0);
+            let exists = file.walk(0, |found| {
+                builder.add(&file.source, partition, found, &mut next_offset);
+                position = end_of(found).unwrap_or(position);
                 read += found.bytes();
-                watch(read, all);
+                watch(read.min(all), all);
             })?;
-            builder.account.set_aside.extend(set_aside(file)?);
+            builder.account.files += u64::from(exists);
+            builder.account.set_aside.extend(set_aside(&file.source)?);
+            positions.insert(file.source.path.clone(), (file, position));
         }
-        Ok(builder.finish())
+        builder.instances.values_mut().for_each(Received::fix_end);
+        let mut has_grown = None;
+        loop {
+            // After the files, because retention writes this list before it deletes one.
+            let instances = builder.instance_accounts(&deleted_ends(dirs)?);
+            let is_whole = instances.iter().all(|instance| instance.missing == 0);
+            if is_whole || has_grown.is_some_and(|has_grown| !wait(has_grown)) {
+                return Ok(Self { instances, ..builder.account });
+            }
+            has_grown = Some(builder.add_appended(dirs, &mut positions)?);
+        }
     }
 
     /// Whether there are records, nothing is damaged, nothing is missing without a report of its
@@ -167,6 +186,29 @@ impl Account {
     }
 }
 
+/// By path: each file that was read, and the end of its last batch.
+type Positions = HashMap<PathBuf, (ListedFile, u64)>;
+
+fn end_of(found: &Found<'_>) -> Option<u64> {
+    match found {
+        Found::Batch(batch) => Some(batch.end()),
+        Found::Damaged { .. } | Found::Torn { .. } => None,
+    }
+}
+
+/// Up to which record number retention has deleted each instance's records.
+fn deleted_ends(dirs: &[PathBuf]) -> Result<BTreeMap<[u8; 16], u64>, SourceError> {
+    let mut ends = BTreeMap::<_, u64>::new();
+    for dir in dirs {
+        let deleted = Deleted::read(dir).map_err(source::error_at(dir))?;
+        for (instance, end) in deleted.instances() {
+            let known = ends.entry(instance.0).or_default();
+            *known = (*known).max(*end);
+        }
+    }
+    Ok(ends)
+}
+
 fn set_aside(file: &SourceFile) -> Result<Option<Damage>, SourceError> {
     let path = layout::torn_path(&file.path);
     match std::fs::metadata(&path) {
@@ -185,14 +227,14 @@ struct Received {
     received: Ranges,
     lost: BTreeMap<Cause, Ranges>,
     expected: Option<u64>,
+    /// The number after the last record that is checked. Set once the first listing is read.
+    end: u64,
 }
 
 #[derive(Default)]
 struct Builder {
     account: Account,
     instances: BTreeMap<[u8; 16], Received>,
-    /// Up to which of its records each instance's were deleted.
-    deleted: BTreeMap<[u8; 16], u64>,
     foreign: HashSet<(usize, i64, i16, i32, i32, u32)>,
     scratch: Vec<u8>,
 }
@@ -282,22 +324,84 @@ impl Builder {
         Ok(())
     }
 
-    fn finish(mut self) -> Account {
-        let instances = std::mem::take(&mut self.instances);
-        let account = |(id, of): ([u8; 16], Received)| {
-            of.account(id, self.deleted.get(&id).copied().unwrap_or_default())
+    /// Reads what was appended since `positions`, and returns whether there was anything.
+    fn add_appended(
+        &mut self,
+        dirs: &[PathBuf],
+        positions: &mut Positions,
+    ) -> Result<bool, SourceError> {
+        let mut has_grown = false;
+        for file in snapshot::take(dirs, None)? {
+            let known = positions.remove(&file.source.path);
+            let known = known.filter(|(earlier, position)| file.continues(earlier, *position));
+            let mut position = known.map_or(0, |(_, position)| position);
+            if position < file.bytes {
+                file.walk(position, |found| {
+                    if let Found::Batch(batch) = found {
+                        (position, has_grown) = (batch.end(), true);
+                        self.add_late_batch(batch);
+                    }
+                })?;
+            }
+            positions.insert(file.source.path.clone(), (file, position));
+        }
+        Ok(has_grown)
+    }
+
+    /// Adds what the batch says of the records that are checked.
+    fn add_late_batch(&mut self, batch: &StoredBatch<'_>) {
+        // If it cannot be read, its records stay missing.
+        let Ok(survey) = survey::survey(&batch.header, batch.body, &mut self.scratch) else {
+            return;
         };
-        self.account.instances = instances.into_iter().map(account).collect();
-        self.account
+        let mut records = 0;
+        for run in survey.runs {
+            if let Owner::Ours { instance, first_record } = run.owner
+                && let Some(of) = self.instances.get_mut(&instance.0)
+                && first_record < of.end
+            {
+                let count = (of.end - first_record).min(run.count.into());
+                of.batches += 1;
+                of.received.add(first_record, count);
+                records += count;
+            }
+        }
+        for loss in survey.losses {
+            if let Some(of) = self.instances.get_mut(&loss.instance.0)
+                && loss.first_record < of.end
+            {
+                let count = (of.end - loss.first_record).min(loss.count);
+                let cause = Cause::from_number(loss.cause);
+                of.lost.entry(cause).or_default().add(loss.first_record, count);
+            }
+        }
+        if records > 0 {
+            self.account.batches += 1;
+            self.account.records += records;
+            self.account.bytes += batch.end() - batch.position;
+        }
+    }
+
+    fn instance_accounts(&self, deleted_ends: &BTreeMap<[u8; 16], u64>) -> Vec<InstanceAccount> {
+        let account = |(id, of): (&[u8; 16], &Received)| {
+            of.account(*id, deleted_ends.get(id).copied().unwrap_or_default())
+        };
+        self.instances.iter().map(account).collect()
     }
 }
 
 impl Received {
-    fn account(self, instance: [u8; 16], deleted_end: u64) -> InstanceAccount {
+    fn fix_end(&mut self) {
+        let all = self.lost.values().chain([&self.received]);
+        let ends = all.filter_map(|ranges| Some(ranges.coverage().covered.last()?.end));
+        self.end = ends.chain(self.expected).max().unwrap_or(0);
+    }
+
+    fn account(&self, instance: [u8; 16], deleted_end: u64) -> InstanceAccount {
         let received = self.received.coverage();
         let mut explained = received.clone();
         let mut causes = Vec::new();
-        for (cause, mut lost) in self.lost {
+        for (cause, mut lost) in self.lost.clone() {
             for range in &explained.covered {
                 lost.add(range.start, range.end - range.start);
             }

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use crate::common::ids::InstanceId;
 use crate::inspect::repeats::ForeignBatch;
+use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source;
 use crate::inspect::source::SourceError;
 use crate::inspect::source::SourceFile;
@@ -54,18 +55,25 @@ impl Catalogue {
     }
 
     pub(crate) fn of_files(files: Vec<SourceFile>) -> Result<Self, SourceError> {
-        let mut builder = Builder::default();
+        Self::of_snapshot(&snapshot::measure(files)?).map(|(catalogue, _)| catalogue)
+    }
+
+    /// Also returns whether a file was deleted before it was read.
+    pub(crate) fn of_snapshot(files: &[ListedFile]) -> Result<(Self, bool), SourceError> {
+        let (mut builder, mut partitions) = (Builder::default(), PartitionNumbers::default());
+        let mut has_skipped = false;
         for (number, file) in files.iter().enumerate() {
-            let partition = files.iter().position(|other| other.partition == file.partition);
-            let partition = partition.unwrap_or(number);
-            source::walk(file, |found| match found {
+            let partition = partitions.of(file);
+            let exists = file.walk(0, |found| match found {
                 Found::Batch(batch) => builder.add(number, partition, batch),
-                Found::Torn { .. } if file.is_last => {}
+                Found::Torn { .. } if file.source.is_last => {}
                 Found::Damaged { .. } | Found::Torn { .. } => builder.damaged += 1,
             })?;
+            has_skipped |= !exists && file.bytes > 0;
         }
-        let damaged = builder.damaged;
-        Ok(Self { files, entries: builder.finish(), damaged })
+        let (files, damaged) =
+            (files.iter().map(|it| it.source.clone()).collect(), builder.damaged);
+        Ok((Self { files, entries: builder.finish(), damaged }, has_skipped))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Read-only views of stored data, used by `logdrive cat`, `verify` and `spool`.
 //!
 //! * [`source`] lists the batches in receiver directories, and [`survey`] finds their producers.
+//! * `snapshot` fixes what is read of directories that receivers are writing to.
 //! * [`catalogue`] and [`records`] read records in logging order, without duplicates.
 //! * `timeline` reads them in time order and follows growing files.
 //! * [`account`] checks that no record is missing.
@@ -13,6 +14,7 @@ pub mod catalogue;
 pub mod ranges;
 pub mod records;
 pub(crate) mod repeats;
+pub(crate) mod snapshot;
 pub mod source;
 pub mod spool;
 pub mod survey;
@@ -33,5 +35,7 @@ pub mod segment {
     pub use crate::log_files::{BATCH_BYTES_MAX, Found, SegmentReader, StoredBatch};
 }
 
+#[cfg(test)]
+mod live_tests;
 #[cfg(test)]
 mod tests;

@@ -13,6 +13,7 @@ use crate::batch::RecordIter;
 use crate::batch::RecordView;
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::catalogue::Entry;
+use crate::inspect::snapshot::ListedFile;
 use crate::inspect::source;
 use crate::inspect::source::SourceError;
 use crate::inspect::source::SourceFile;
@@ -62,9 +63,19 @@ pub struct CataloguedRecord<'a> {
 /// What `visit` returned, or a [`ReadError`].
 pub fn for_each<E: From<ReadError>>(
     catalogue: &Catalogue,
-    mut visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
+    visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut readers = Readers::default();
+    for_each_stored(catalogue, |index| open(&catalogue.files[index]), visit).map(drop)
+}
+
+/// Like [`for_each`], but skips the files for whose index `open` returns `None`. Returns whether it
+/// skipped any.
+pub(crate) fn for_each_stored<E: From<ReadError>>(
+    catalogue: &Catalogue,
+    open: impl Fn(usize) -> Result<Option<SegmentReader>, SourceError>,
+    mut visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
+) -> Result<bool, E> {
+    let (mut readers, mut has_skipped) = (Readers::default(), false);
     let mut scratch = Vec::new();
     // A batch is read once for all its entries that follow each other: hostile ones have an entry
     // for each record.
@@ -72,7 +83,10 @@ pub fn for_each<E: From<ReadError>>(
     for entries in catalogue.entries.chunk_by(same_batch) {
         let Entry { file: index, position, .. } = entries[0];
         let file = &catalogue.files[index];
-        let batch = readers.batch(index, file, position)?;
+        let Some(batch) = readers.read(index, file, position, || open(index))? else {
+            has_skipped = true;
+            continue;
+        };
         let records = survey::uncompressed(&batch.header, batch.body, &mut scratch);
         let records = RecordIter::new(&batch.header, records.map_err(ReadError::from)?);
         let (mut views, mut next) = (records.clone(), 0);
@@ -89,7 +103,11 @@ pub fn for_each<E: From<ReadError>>(
             next = entry.index.saturating_add(entry.count);
         }
     }
-    Ok(())
+    Ok(has_skipped)
+}
+
+fn open(file: &SourceFile) -> Result<Option<SegmentReader>, SourceError> {
+    SegmentReader::open(&file.path).map(Some).map_err(source::error_at(&file.path))
 }
 
 /// Files that are read at many places, by their index.
@@ -108,19 +126,44 @@ impl Readers {
         file: &SourceFile,
         position: u64,
     ) -> Result<StoredBatch<'_>, ReadError> {
+        self.read(index, file, position, || open(file))?
+            .ok_or_else(|| ReadError::Changed(file.path.clone()))
+    }
+
+    /// Like [`Readers::batch`]; `None` if the file has been deleted.
+    pub(crate) fn listed_batch(
+        &mut self,
+        index: usize,
+        file: &ListedFile,
+        position: u64,
+    ) -> Result<Option<StoredBatch<'_>>, ReadError> {
+        self.read(index, &file.source, position, || file.open())
+    }
+
+    fn read(
+        &mut self,
+        index: usize,
+        file: &SourceFile,
+        position: u64,
+        open: impl FnOnce() -> Result<Option<SegmentReader>, SourceError>,
+    ) -> Result<Option<StoredBatch<'_>>, ReadError> {
+        // The file has grown since it was opened.
+        if self.0.get(&index).is_some_and(|reader| reader.ends_before(position)) {
+            self.0.remove(&index);
+        }
         if self.0.len() >= OPEN_FILES_MAX && !self.0.contains_key(&index) {
             self.0.clear();
         }
         let reader = match self.0.entry(index) {
             hash_map::Entry::Occupied(open) => open.into_mut(),
-            hash_map::Entry::Vacant(closed) => {
-                let opened = SegmentReader::open(&file.path);
-                closed.insert(opened.map_err(source::error_at(&file.path))?)
-            }
+            hash_map::Entry::Vacant(closed) => match open()? {
+                Some(reader) => closed.insert(reader),
+                None => return Ok(None),
+            },
         };
         reader.seek(position).map_err(source::error_at(&file.path))?;
         match reader.next_found().map_err(source::error_at(&file.path))? {
-            Some(Found::Batch(batch)) => Ok(batch),
+            Some(Found::Batch(batch)) => Ok(Some(batch)),
             _changed => Err(ReadError::Changed(file.path.clone())),
         }
     }

@@ -45,7 +45,8 @@ pub fn files(dirs: &[PathBuf], topic: Option<&str>) -> Result<Vec<SourceFile>, S
                 continue;
             }
             let partition_dir = dir.join(partition.directory_name());
-            let segments = layout::segments(&partition_dir).map_err(error_at(&partition_dir))?;
+            let segments =
+                layout::live_segments(&partition_dir).map_err(error_at(&partition_dir))?;
             let last = segments.len();
             for (number, segment) in (1..).zip(segments) {
                 let partition = partition.clone();

@@ -17,7 +17,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::time::SystemTime;
 
-use crate::batch::Header;
 use crate::inspect::records::CataloguedRecord;
 use crate::inspect::records::ReadError;
 use crate::inspect::records::Readers;
@@ -41,6 +40,8 @@ pub(crate) struct Timeline {
     queue: Queue,
     readers: Readers,
     damaged: u64,
+    /// Whether a batch was deleted after it was looked at.
+    has_skipped: bool,
     /// Batches without a record of these times are not opened, in milliseconds since 1970.
     times: RangeInclusive<i64>,
 }
@@ -54,7 +55,14 @@ impl Timeline {
     pub(crate) fn of(dirs: &[PathBuf], topic: Option<&str>) -> Result<Self, SourceError> {
         let unread = Unread::of(dirs, topic)?;
         let (queue, readers) = (Queue::default(), Readers::default());
-        Ok(Self { unread, queue, readers, damaged: 0, times: i64::MIN..=i64::MAX })
+        Ok(Self {
+            unread,
+            queue,
+            readers,
+            damaged: 0,
+            has_skipped: false,
+            times: i64::MIN..=i64::MAX,
+        })
     }
 
     /// Passes over files and batches that have nothing of these times, in milliseconds since 1970.
@@ -70,6 +78,11 @@ impl Timeline {
     /// Batches that cannot be read and bytes that are no batch, beyond torn ends, so far.
     pub(crate) fn damaged(&self) -> u64 {
         self.damaged
+    }
+
+    /// Returns whether records were deleted before they were read, since the last call.
+    pub(crate) fn take_skipped(&mut self) -> bool {
+        self.unread.take_skipped() | std::mem::take(&mut self.has_skipped)
     }
 
     /// How many bytes were read, of how many.
@@ -100,7 +113,7 @@ impl Timeline {
         self.look_ahead().map_err(ReadError::from)?;
         match self.queue.take_head() {
             None => return Ok(false),
-            Some((origin, Head::Ahead)) => self.open(origin),
+            Some((origin, Head::Ahead)) => self.open(origin)?,
             Some((origin, Head::Open(batch))) => self.give_out(origin, batch, visit)?,
         }
         Ok(true)
@@ -116,8 +129,8 @@ impl Timeline {
             let Self { unread, queue, damaged, times, .. } = self;
             unread.read(|index, file, found| {
                 let is_good = match found {
-                    Found::Batch(batch) if !has_some_of(times, &batch.header) => true,
-                    Found::Batch(batch) => queue.add(index, file, batch).is_ok(),
+                    Found::Batch(batch) if batch.header.max_timestamp < *times.start() => true,
+                    Found::Batch(batch) => queue.add(index, file, batch, *times.end()).is_ok(),
                     Found::Damaged { .. } | Found::Torn { .. } => false,
                 };
                 *damaged += u64::from(!is_good);
@@ -126,17 +139,22 @@ impl Timeline {
         Ok(())
     }
 
-    fn open(&mut self, origin: Origin) {
-        let Some(ahead) = self.queue.take_ahead(origin) else { return };
-        let files = self.unread.files();
-        match OpenBatch::read(&mut self.readers, files, ahead) {
-            Ok(batch) => self.queue.put(origin, batch),
-            // It was good a moment ago: deleted, or changed by somebody else.
-            Err(_unreadable) => {
+    fn open(&mut self, origin: Origin) -> Result<(), ReadError> {
+        let Some(ahead) = self.queue.take_ahead(origin) else { return Ok(()) };
+        match OpenBatch::read(&mut self.readers, self.unread.files(), ahead) {
+            Ok(Some(batch)) => {
+                self.queue.put(origin, batch);
+                return Ok(());
+            }
+            Ok(None) => self.has_skipped = true,
+            Err(error @ ReadError::Source(_)) => return Err(error),
+            // It was good when it was looked at, so another program has changed the file.
+            Err(ReadError::Changed(_) | ReadError::Decompress(_) | ReadError::Record(_)) => {
                 self.damaged += 1;
-                self.queue.go_on(origin);
             }
         }
+        self.queue.go_on(origin);
+        Ok(())
     }
 
     /// The records of a batch until another origin's turn comes; one at least.
@@ -156,9 +174,4 @@ impl Timeline {
             }
         }
     }
-}
-
-/// Whether a batch may have records of these times.
-fn has_some_of(times: &RangeInclusive<i64>, header: &Header) -> bool {
-    header.base_timestamp <= *times.end() && header.max_timestamp >= *times.start()
 }

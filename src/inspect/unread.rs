@@ -8,18 +8,15 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::HashMap;
-use std::fs::Metadata;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use crate::inspect::snapshot::{self, ListedFile};
 use crate::inspect::source;
 use crate::inspect::source::SourceError;
-use crate::inspect::source::SourceFile;
 use crate::log_files::Found;
-use crate::log_files::SegmentReader;
 
 /// Read of a partition before another one has its turn, for opening a file has its cost: so many
 /// bytes or batches.
@@ -29,28 +26,19 @@ const TURN_BATCHES: u32 = 256;
 /// A file, and how far it was read.
 pub(crate) struct UnreadFile {
     /// The file.
-    pub source: SourceFile,
+    pub listed: ListedFile,
     /// The number of its topic; it stays the same at every look.
     pub topic: usize,
     /// The number of its partition; it stays the same at every look.
     pub partition: usize,
-    id: FileId,
     position: u64,
-    bytes: u64,
+    /// The offset after the last record that was read; `None` if records were passed over.
+    next_offset: Option<u64>,
 }
 
-/// Tells a file from another one that was made under its name.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct FileId {
-    device: u64,
-    inode: u64,
-    created: Option<SystemTime>,
-}
-
-impl FileId {
-    fn of(metadata: &Metadata) -> Self {
-        let (device, inode) = (metadata.dev(), metadata.ino());
-        Self { device, inode, created: metadata.created().ok() }
+impl UnreadFile {
+    fn dir(&self) -> Option<&Path> {
+        self.listed.source.path.parent()
     }
 }
 
@@ -63,6 +51,8 @@ pub(crate) struct Unread {
     turns: BinaryHeap<Reverse<(i64, usize)>>,
     /// Numbers of topics and of partitions.
     numbers: HashMap<String, usize>,
+    /// Whether records were deleted before they were read.
+    has_skipped: bool,
 }
 
 impl Unread {
@@ -78,8 +68,9 @@ impl Unread {
             files: Vec::new(),
             turns: BinaryHeap::new(),
             numbers: HashMap::new(),
+            has_skipped: false,
         };
-        unread.list(source::files(dirs, topic)?)?;
+        unread.list(snapshot::take(dirs, topic)?);
         Ok(unread)
     }
 
@@ -91,18 +82,21 @@ impl Unread {
     /// Takes files for read that nobody has written to since `time`.
     pub(crate) fn pass_over_older(&mut self, time: SystemTime) {
         for file in &mut self.files {
-            let metadata = std::fs::metadata(&file.source.path);
-            let written_at = metadata.and_then(|metadata| metadata.modified());
-            if written_at.is_ok_and(|written_at| written_at < time) {
-                file.position = file.bytes;
+            if file.listed.modified.is_some_and(|modified| modified < time) {
+                (file.position, file.next_offset) = (file.listed.bytes, None);
             }
         }
+    }
+
+    /// Returns whether records were deleted before they were read, since the last call.
+    pub(crate) fn take_skipped(&mut self) -> bool {
+        std::mem::take(&mut self.has_skipped)
     }
 
     /// How many bytes were read, and how many there were at the last look.
     pub(crate) fn progress(&self) -> (u64, u64) {
         let sum = |bytes: fn(&UnreadFile) -> u64| self.files.iter().map(bytes).sum();
-        (sum(|file| file.position), sum(|file| file.bytes))
+        (sum(|file| file.position), sum(|file| file.listed.bytes))
     }
 
     /// Looks for what has come since all was read. A directory that is away may come again.
@@ -113,45 +107,40 @@ impl Unread {
     pub(crate) fn look_again(&mut self) -> Result<(), SourceError> {
         let mut found = Vec::new();
         for dir in &self.dirs {
-            match source::files(std::slice::from_ref(dir), self.topic.as_deref()) {
-                Err(error) if error.error.kind() == io::ErrorKind::NotFound => {
-                    // Something in it was deleted while it was listed: the next look tells what is
-                    // left.
-                    if dir.exists() {
-                        return Ok(());
-                    }
-                }
+            match snapshot::take(std::slice::from_ref(dir), self.topic.as_deref()) {
+                Err(error) if error.error.kind() == io::ErrorKind::NotFound => {}
                 files => found.extend(files?),
             }
         }
-        self.list(found)
+        self.list(found);
+        Ok(())
     }
 
-    fn list(&mut self, found: Vec<SourceFile>) -> Result<(), SourceError> {
-        let known: HashMap<PathBuf, (FileId, u64)> =
-            self.files.drain(..).map(|file| (file.source.path, (file.id, file.position))).collect();
-        self.turns.clear();
-        for source in found {
-            let metadata = match std::fs::metadata(&source.path) {
-                Ok(metadata) => metadata,
-                // Deleted since it was listed.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                Err(error) => return Err(source::error_at(&source.path)(error)),
-            };
-            let (id, bytes) = (FileId::of(&metadata), metadata.len());
-            let is_as_known =
-                |(known, position): &&(FileId, u64)| *known == id && *position <= bytes;
-            let position = known.get(&source.path).filter(is_as_known).map_or(0, |known| known.1);
-            let topic = self.number(&source.partition.topic);
-            let partition = self.number(&source.partition.directory_name());
-            self.files.push(UnreadFile { source, topic, partition, id, position, bytes });
+    fn list(&mut self, found: Vec<ListedFile>) {
+        let earlier = std::mem::take(&mut self.files);
+        let known: HashMap<_, _> = earlier.iter().map(|it| (&it.listed.source.path, it)).collect();
+        let read_until: HashMap<_, _> =
+            earlier.iter().map(|it| (it.dir(), it.next_offset)).collect();
+        for listed in found {
+            let known = known.get(&listed.source.path);
+            let known = known.filter(|known| listed.continues(&known.listed, known.position));
+            let (position, next_offset) =
+                known.map_or((0, listed.base_offset()), |it| (it.position, it.next_offset));
+            let topic = self.number(&listed.source.partition.topic);
+            let partition = self.number(&listed.source.partition.directory_name());
+            let file = UnreadFile { listed, topic, partition, position, next_offset };
+            // Records can be both written and deleted between two looks.
+            let is_first = self.files.last().is_none_or(|before| before.dir() != file.dir());
+            if is_first && let Some(Some(offset)) = read_until.get(&file.dir()) {
+                self.has_skipped |= file.listed.base_offset() > Some(*offset);
+            }
+            self.files.push(file);
         }
         let begins = |at: usize| at == 0 || !self.is_followed(at - 1);
         self.turns = (0..self.files.len())
             .filter(|at| begins(*at))
             .map(|at| Reverse((i64::MIN, at)))
             .collect();
-        Ok(())
     }
 
     fn number(&mut self, name: &str) -> usize {
@@ -161,7 +150,7 @@ impl Unread {
 
     /// Whether another file of the same partition comes behind this one.
     fn is_followed(&self, at: usize) -> bool {
-        let dir = |at: usize| self.files.get(at).and_then(|file| file.source.path.parent());
+        let dir = |at: usize| self.files.get(at).and_then(UnreadFile::dir);
         dir(at) == dir(at + 1)
     }
 
@@ -185,16 +174,24 @@ impl Unread {
         // One batch of each, before much of any: there may be thousands.
         let mut batches = if time == i64::MIN { 1 } else { TURN_BATCHES };
         let turn_ends = file.position + TURN_BYTES;
-        let mut reader = match file.position < file.bytes {
-            true => open(&file.source.path, file.position)?,
-            false => None,
-        };
+        let has_unread = file.position < file.listed.bytes;
+        let mut reader = if has_unread { file.listed.open()? } else { None };
+        match &mut reader {
+            Some(reader) => {
+                reader.seek(file.position).map_err(source::error_at(&file.listed.source.path))?;
+            }
+            None if has_unread => (self.has_skipped, file.next_offset) = (true, None),
+            None => {}
+        }
         while let Some(reader) = &mut reader {
-            let found = reader.next_found().map_err(source::error_at(&file.source.path))?;
+            let found = reader.next_found().map_err(source::error_at(&file.listed.source.path))?;
             let Some(found) = found else { break };
             match &found {
                 Found::Batch(batch) => {
                     file.position = batch.end();
+                    let count = batch.header.record_count.into();
+                    file.next_offset =
+                        batch.header.base_offset.saturating_add(count).try_into().ok();
                     time = time.max(batch.header.max_timestamp);
                 }
                 // Its rest may be on its way.
@@ -214,17 +211,5 @@ impl Unread {
             self.turns.push(Reverse((time, at + 1)));
         }
         Ok(())
-    }
-}
-
-/// None where it was deleted since it was listed.
-fn open(path: &Path, position: u64) -> Result<Option<SegmentReader>, SourceError> {
-    let opened = SegmentReader::open(path).and_then(|mut reader| {
-        reader.seek(position)?;
-        Ok(reader)
-    });
-    match opened {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        opened => opened.map(Some).map_err(source::error_at(path)),
     }
 }

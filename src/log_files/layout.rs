@@ -123,13 +123,34 @@ pub fn segments(partition_dir: &Path) -> std::io::Result<Vec<SegmentFile>> {
         let entry = entry?;
         let parsed = entry.file_name().to_str().and_then(parse_segment_name);
         if let Some(base_offset) = parsed
-            && entry.file_type()?.is_file()
+            && unless_deleted(entry.file_type())?.is_some_and(|kind| kind.is_file())
         {
             found.push(SegmentFile { base_offset, path: entry.path() });
         }
     }
     found.sort_by_key(|segment| segment.base_offset);
     Ok(found)
+}
+
+/// Like [`segments`], for a directory that a receiver may be writing to: no segment is missing
+/// between two that are returned, and a deleted directory is empty.
+///
+/// A listing is not atomic. Of the files created during one, it can miss the older and find the
+/// newer. A second listing has every file up to the last one of the first.
+pub(crate) fn live_segments(partition_dir: &Path) -> std::io::Result<Vec<SegmentFile>> {
+    let list = || unless_deleted(segments(partition_dir)).map(Option::unwrap_or_default);
+    let Some(last) = list()?.pop() else { return Ok(Vec::new()) };
+    let mut found = list()?;
+    found.retain(|segment| segment.base_offset <= last.base_offset);
+    Ok(found)
+}
+
+/// Maps `NotFound` to `None`, for a file that retention may have deleted.
+pub(crate) fn unless_deleted<T>(result: std::io::Result<T>) -> std::io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 /// Segments that nobody reads, because they have another name now.

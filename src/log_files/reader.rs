@@ -7,6 +7,7 @@
 //! and by what the file holds, a search by `SEARCH_BYTES_MAX`; nothing is changed.
 
 use std::fs::File;
+use std::fs::Metadata;
 use std::fs::OpenOptions;
 use std::io;
 use std::io::BufReader;
@@ -134,15 +135,29 @@ pub struct SegmentReader {
 }
 
 impl SegmentReader {
-    /// Opens a file for reading only; what is appended later is not seen.
+    /// Opens a file for reading only; batches that are begun later are not seen.
     ///
     /// # Errors
     /// When it cannot be opened.
     pub fn open(path: &Path) -> io::Result<Self> {
+        Self::open_with_metadata(path).map(|(reader, _)| reader)
+    }
+
+    pub(crate) fn open_with_metadata(path: &Path) -> io::Result<(Self, Metadata)> {
         let file = file::open_private(path, OpenOptions::new().read(true))?;
-        let file_bytes = file.metadata()?.len();
-        let file = BufReader::with_capacity(256 << 10, file);
-        Ok(Self { file, file_bytes, position: 0, next_offset: 0, buffer: Vec::new() })
+        let metadata = file.metadata()?;
+        let (file, file_bytes) = (BufReader::with_capacity(256 << 10, file), metadata.len());
+        Ok((Self { file, file_bytes, position: 0, next_offset: 0, buffer: Vec::new() }, metadata))
+    }
+
+    /// Ignores the batches that begin at `bytes` or later.
+    pub(crate) fn stop_at(&mut self, bytes: u64) {
+        self.file_bytes = self.file_bytes.min(bytes);
+    }
+
+    /// Whether `position` is beyond what this reader sees of the file.
+    pub(crate) fn ends_before(&self, position: u64) -> bool {
+        self.file_bytes <= position
     }
 
     /// Goes on at `position`, which must be the beginning of a batch.
@@ -169,10 +184,7 @@ impl SegmentReader {
         }
         let batch_bytes = self.read_batch(left)?;
         if let Some(header) = batch_bytes.and_then(|_| self.good_header()) {
-            self.position += self.buffer.len() as u64;
-            self.next_offset = end_offset(&header);
-            let (bytes, body) = (&self.buffer[..], &self.buffer[HEADER_BYTES..]);
-            return Ok(Some(Found::Batch(StoredBatch { position, header, body, bytes })));
+            return Ok(Some(self.take_batch(header)));
         }
         let next = match batch_bytes {
             Some(bytes) if bytes < left && self.is_good_at(position + bytes)? => {
@@ -180,11 +192,28 @@ impl SegmentReader {
             }
             Some(_) | None => self.search(position + 1)?,
         };
+        // A receiver may have finished this batch meanwhile, or cut it off at a restart and written
+        // others. It writes in order, so whatever the search found, a second look is conclusive.
+        self.go(position)?;
+        let file_bytes = self.file.get_ref().metadata()?.len();
+        let batch_bytes = self.read_batch(file_bytes.saturating_sub(position))?;
+        if let Some(header) = batch_bytes.and_then(|_| self.good_header()) {
+            return Ok(Some(self.take_batch(header)));
+        }
         self.go(next.unwrap_or(self.file_bytes))?;
         Ok(Some(match next {
             Some(next) => Found::Damaged { position, bytes: next - position },
             None => Found::Torn { position, bytes: left },
         }))
+    }
+
+    /// Steps over the good batch in the buffer.
+    fn take_batch(&mut self, header: Header) -> Found<'_> {
+        let position = self.position;
+        self.position += self.buffer.len() as u64;
+        self.next_offset = end_offset(&header);
+        let (bytes, body) = (&self.buffer[..], &self.buffer[HEADER_BYTES..]);
+        Found::Batch(StoredBatch { position, header, body, bytes })
     }
 
     fn go(&mut self, position: u64) -> io::Result<()> {
@@ -254,10 +283,10 @@ impl SegmentReader {
         if left < HEADER_BYTES as u64 {
             return Ok(None);
         }
-        self.buffer.resize(HEADER_BYTES, 0);
-        self.file.read_exact(&mut self.buffer)?;
+        self.buffer.clear();
+        (&mut self.file).take(HEADER_BYTES as u64).read_to_end(&mut self.buffer)?;
         let Some(batch_bytes) = plausible_bytes(&self.buffer, left) else { return Ok(None) };
-        let body_bytes = batch_bytes - HEADER_BYTES as u64;
+        let body_bytes = batch_bytes - self.buffer.len() as u64;
         (&mut self.file).take(body_bytes).read_to_end(&mut self.buffer)?;
         // A file that shrank meanwhile is torn.
         Ok((self.buffer.len() as u64 == batch_bytes).then_some(batch_bytes))

@@ -52,11 +52,18 @@ pub(crate) struct Forwarder {
     relay: Relay,
     acknowledge: Acknowledge,
     window: DedupeWindow,
-    topics: HashMap<String, usize>,
+    topics: HashMap<String, Topic>,
     topics_max: usize,
     counters: Arc<Counters>,
     /// Since when nothing has ended, and how many records had by then.
     still_since: (Moment, u64),
+}
+
+struct Topic {
+    /// Its partition number in the window of repeats.
+    index: usize,
+    /// The relay's number of its latest batch.
+    last_batch: Option<u64>,
 }
 
 impl Forwarder {
@@ -97,6 +104,9 @@ impl Forwarder {
             IngestError::TooLarge => AppendError::TooLarge,
             IngestError::Unavailable(error) => AppendError::Storage(io::Error::other(error)),
         })?;
+        if let Some(known) = self.topics.get_mut(topic) {
+            known.last_batch = Some(base_offset);
+        }
         if let Some(producer) = &batch.producer {
             self.window.insert(index, producer, base_offset);
         }
@@ -154,14 +164,26 @@ impl Forwarder {
     }
 
     fn index_of(&mut self, topic: &str) -> Result<usize, AppendError> {
-        if let Some(index) = self.topics.get(topic) {
-            return Ok(*index);
+        if let Some(known) = self.topics.get(topic) {
+            return Ok(known.index);
         }
-        let index = self.topics.len();
-        if index >= self.topics_max {
-            return Err(AppendError::TooManyTopics);
-        }
-        self.topics.insert(topic.to_owned(), index);
+        let index = match self.topics.len() {
+            count if count < self.topics_max => count,
+            _ => self.forget_idle_topic().ok_or(AppendError::TooManyTopics(self.topics_max))?,
+        };
+        self.topics.insert(topic.to_owned(), Topic { index, last_batch: None });
         Ok(index)
+    }
+
+    /// Forgets the longest unused topic whose latest batch is resolved, and returns its index.
+    fn forget_idle_topic(&mut self) -> Option<usize> {
+        let is_idle = |topic: &Topic| {
+            topic.last_batch.is_none_or(|number| self.relay.progress().of(number).is_some())
+        };
+        let idle = self.topics.iter().filter(|(_, topic)| is_idle(topic));
+        let name = idle.min_by_key(|(_, topic)| topic.last_batch)?.0.clone();
+        let index = self.topics.remove(&name)?.index;
+        self.window.forget_from(index, 0);
+        Some(index)
     }
 }

@@ -19,8 +19,7 @@ use std::time::SystemTime;
 
 use crate::common::clock::Clock;
 use crate::common::ids::InstanceId;
-use crate::inspect::source;
-use crate::inspect::source::SourceFile;
+use crate::inspect::snapshot::{self, ListedFile};
 use crate::inspect::survey;
 use crate::inspect::survey::Owner;
 use crate::log_files::Deleted;
@@ -110,11 +109,11 @@ impl Drop for Keeper {
 }
 
 fn list(dir: &Path) -> io::Result<Vec<Kept>> {
-    let kept = |SourceFile { path, is_last, .. }| {
-        let metadata = fs::metadata(&path)?;
-        Ok(Kept { path, bytes: metadata.len(), written_at: metadata.modified()?, is_last })
+    let files = snapshot::take(&[dir.to_owned()], None).map_err(io::Error::other)?;
+    let kept = |ListedFile { source, bytes, modified, .. }| {
+        let written_at = modified.ok_or_else(|| io::Error::other("no modification times"))?;
+        Ok(Kept { path: source.path, bytes, written_at, is_last: source.is_last })
     };
-    let files = source::files(&[dir.to_owned()], None).map_err(io::Error::other)?;
     files.into_iter().map(kept).collect()
 }
 

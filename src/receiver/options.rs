@@ -71,7 +71,7 @@ pub struct Options {
     /// A connection that sends nothing for this long is closed. Default 10 min, as Kafka's
     /// `connections.max.idle.ms`.
     pub idle_timeout: Duration,
-    /// Maximum number of topics. Default 1024.
+    /// Maximum number of topics. At the limit, a new topic replaces an empty one. Default 1024.
     pub topics_max: usize,
     /// Maximum number of open segment files. Default 256.
     pub open_files_max: usize,

@@ -15,6 +15,7 @@ use crate::batch;
 use crate::batch::HEADER_BYTES;
 use crate::common::ids::Moment;
 use crate::log_files::Segment;
+use crate::log_files::layout;
 
 /// When a segment is full.
 #[derive(Clone, Copy, Debug)]
@@ -143,6 +144,35 @@ impl Partition {
         unsynced.filter(|_| policy.durable).map_or(self.next_offset, |unsynced| unsynced.start)
     }
 
+    /// Whether nothing was appended since the last segment was begun. Does not touch the disk.
+    pub(crate) fn may_be_empty(&self) -> bool {
+        self.active.as_ref().is_none_or(|active| active.bytes() == 0)
+    }
+
+    /// Removes the directory if it holds at most one segment, which is empty. Returns whether the
+    /// partition is gone. A symbolic link stays, since it says where the topic is to be stored.
+    pub(crate) fn remove_if_empty(&self) -> bool {
+        let remove = || -> io::Result<bool> {
+            if !std::fs::symlink_metadata(&self.dir)?.is_dir() {
+                return Ok(false);
+            }
+            let entries = std::fs::read_dir(&self.dir)?.take(2).collect::<io::Result<Vec<_>>>()?;
+            if let [only] = entries.as_slice()
+                && only.file_name().to_str().and_then(layout::parse_segment_name).is_some()
+                && only.metadata()?.len() == 0
+            {
+                std::fs::remove_file(only.path())?;
+                // Without its segment the partition cannot go on, even if the directory stays.
+                let _stays_empty = std::fs::remove_dir(&self.dir);
+                return Ok(true);
+            }
+            std::fs::remove_dir(&self.dir).map(|()| true)
+        };
+        remove().unwrap_or_else(|_| {
+            matches!(self.dir.try_exists(), Ok(false)) && !self.dir.is_symlink()
+        })
+    }
+
     /// Whether it holds a file handle.
     pub(crate) fn is_open(&self) -> bool {
         self.active.as_ref().is_some_and(Segment::is_open)
@@ -179,7 +209,7 @@ impl Partition {
 
     fn create_segment(&self, base_offset: u64, policy: &RollPolicy) -> io::Result<Segment> {
         match Segment::create(&self.dir, base_offset) {
-            // Somebody deleted the partition with all that was in it.
+            // The topic has replaced an empty one, or its directory was deleted by hand.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 create_directory(&self.dir, policy)?;
                 Segment::create(&self.dir, base_offset)

@@ -36,6 +36,8 @@ pub(crate) struct TopicReply {
     pub partitions: Vec<PartitionReply>,
     /// Where each of them is, for those that are stored.
     pub placed: Vec<Option<Placed>>,
+    /// Explains an error whose code would mislead.
+    pub message: Option<&'static str>,
 }
 
 impl ProduceReply {
@@ -205,8 +207,8 @@ fn fail_what_is_in_doubt(reply: &mut ProduceReply, in_doubt: &[InDoubt]) {
 }
 
 fn encode(reply: &ProduceReply, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    let topics = reply.topics.iter().map(|topic| (&*topic.name, &*topic.partitions));
-    broker::encode_produce_response(reply.reply_to, topics, out)
+    let topics = reply.topics.iter().map(|topic| (&*topic.name, &*topic.partitions, topic.message));
+    broker::encode_explained_produce_response(reply.reply_to, topics, out)
 }
 
 #[cfg(test)]
@@ -239,6 +241,7 @@ mod tests {
             topics: vec![TopicReply {
                 name: topic.to_owned(),
                 partitions: vec![PartitionReply { index: 0, outcome: Ok(base_offset) }],
+                message: None,
                 placed: vec![Some(placed)],
             }],
         }

@@ -73,6 +73,9 @@ const NO_CONSUMERS: &str =
 const NO_GROUPS: &str = "refused a consumer that tried to join a group: consumer groups are not \
     supported; use assign() with an explicit offset instead of subscribe()";
 
+/// Kafka has no retriable code for the topic limit, so producers get a storage error and this.
+const TOPIC_LIMIT: &str = "the receiver has reached its topic limit; raise its --topics-max";
+
 /// Topics whose batches meet a defect, in tests of this crate: when they are judged, and when they
 /// are stored.
 #[cfg(test)]
@@ -98,6 +101,7 @@ pub(crate) struct Service {
     hold: bool,
     /// Whether consumers may find something new.
     has_news: bool,
+    topics_max: usize,
     answer: Vec<u8>,
 }
 
@@ -115,6 +119,7 @@ impl Service {
             counters,
             hold,
             has_news: false,
+            topics_max: options.topics_max,
             answer: Vec::new(),
         }
     }
@@ -261,6 +266,7 @@ impl Service {
             name: topic.name.to_owned(),
             partitions: Vec::with_capacity(topic.partitions.len()),
             placed: Vec::with_capacity(topic.partitions.len()),
+            message: None,
         };
         for partition in &topic.partitions {
             let index = partition.index;
@@ -268,6 +274,9 @@ impl Service {
                 let records = partition.records.unwrap_or_default();
                 self.place(topic.name, index, records, now).map_err(|refusal| {
                     self.counters.refuse(refusal);
+                    if refusal == Refusal::TooManyTopics {
+                        reply.message = Some(TOPIC_LIMIT);
+                    }
                     error_code(refusal)
                 })
             } else {
@@ -312,11 +321,19 @@ impl Service {
             Sink::Store(store) => store.append(topic, &batch, now),
             Sink::Forward(forwarder) => forwarder.append(topic, &batch),
         };
+        if let Sink::Store(store) = &mut self.sink
+            && let Some(forgotten) = store.take_forgotten()
+        {
+            // Its offsets start again at 0 if it returns.
+            self.consumers = Consumers::new(self.consumers.is_allowed());
+            self.counters.forget_topic(&forgotten);
+        }
         let placed = match appended {
             Ok(placed) => placed,
             Err(AppendError::TooLarge) => return Err(Refusal::TooLarge),
-            Err(error @ AppendError::TooManyTopics) => {
-                self.report_storage(now, &format!("cannot store topic {topic}: {error}"));
+            Err(error @ AppendError::TooManyTopics(_)) => {
+                let text = || format!("cannot store topic {topic}: {error}; producers will retry");
+                self.counters.reports.note(now, Refusal::TooManyTopics.name(), text);
                 return Err(Refusal::TooManyTopics);
             }
             Err(AppendError::Storage(error)) => {
@@ -333,7 +350,7 @@ impl Service {
             stats::add(&self.counters.batches, 1);
             stats::add(&self.counters.records, batch.record_count.into());
             stats::add(&self.counters.bytes, records.len() as u64);
-            self.counters.note_newest(topic, batch.header.max_timestamp);
+            self.counters.note_newest(topic, batch.header.max_timestamp, self.topics_max);
         }
         Ok(placed)
     }

@@ -13,9 +13,6 @@ use crate::stats::health::RecentCounts;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::sys::mutex::Mutex;
 
-/// Topics whose newest record is known; a relay may meet more.
-const TOPICS_MAX: usize = 1024;
-
 macro_rules! refusals {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal;)+) => {
         /// Why a batch was not stored or a connection was closed.
@@ -106,14 +103,25 @@ impl Counters {
         add(&self.refused[reason as usize], 1);
     }
 
-    /// Notes when the newest record of a batch was logged.
-    pub(crate) fn note_newest(&self, topic: &str, time_ms: i64) {
+    /// Notes when the newest record of a batch was logged. Beyond `topics_max` topics, the one with
+    /// the oldest record is forgotten.
+    pub(crate) fn note_newest(&self, topic: &str, time_ms: i64, topics_max: usize) {
         let mut newest = self.newest.lock();
         if let Some(known) = newest.get_mut(topic) {
             *known = time_ms.max(*known);
-        } else if newest.len() < TOPICS_MAX {
-            newest.insert(topic.to_owned(), time_ms);
+            return;
         }
+        if newest.len() >= topics_max
+            && let Some((oldest, _)) = newest.iter().min_by_key(|(_, time_ms)| **time_ms)
+        {
+            let oldest = oldest.clone();
+            newest.remove(&oldest);
+        }
+        newest.insert(topic.to_owned(), time_ms);
+    }
+
+    pub(crate) fn forget_topic(&self, topic: &str) {
+        self.newest.lock().remove(topic);
     }
 
     /// Says how many connections are open.

@@ -35,6 +35,9 @@ use crate::sys::file::FileSystem;
 /// How often it is looked how much of the disk is free.
 const ROOM_INTERVAL: Duration = Duration::from_millis(100);
 
+/// After a search has found no empty topic, new topics are refused without another for this long.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Why a receiver's directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -85,8 +88,8 @@ pub(crate) struct Placed {
 /// Why a batch was not stored.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AppendError {
-    #[error("the topic limit (topics_max) is reached")]
-    TooManyTopics,
+    #[error("the limit of {0} topics is reached and none is empty; raise --topics-max")]
+    TooManyTopics(usize),
     #[error("the batch is too large to be stored")]
     TooLarge,
     #[error("cannot write the batch: {0}")]
@@ -116,6 +119,10 @@ pub(crate) struct Store {
     window: DedupeWindow,
     policy: RollPolicy,
     topics_max: usize,
+    /// The earliest time of the next search for an empty topic.
+    next_search: Moment,
+    /// The topic that made room for another, until it is taken.
+    forgotten: Option<String>,
     reserve_bytes: u64,
     /// Whether there is room beyond that, and when it is looked at again.
     room: (bool, Moment),
@@ -154,6 +161,8 @@ impl Store {
                 durable: options.sync != Sync::None,
             },
             topics_max: options.topics_max,
+            next_search: now,
+            forgotten: None,
             reserve_bytes: options.reserve_bytes,
             room: (true, now),
             open_files_max: options.open_files_max,
@@ -185,7 +194,7 @@ impl Store {
             );
             return Err(io::Error::other(text).into());
         }
-        let index = self.slot_of(topic)?;
+        let index = self.slot_of(topic, now)?;
         if let Some(producer) = &batch.producer
             && let Some(base_offset) = self.window.find(index, producer)
         {
@@ -237,6 +246,11 @@ impl Store {
         self.sync_error.take()
     }
 
+    /// The empty topic that the last append removed to make room for a new one.
+    pub(crate) fn take_forgotten(&mut self) -> Option<String> {
+        self.forgotten.take()
+    }
+
     /// The topics that have a partition 0.
     pub(crate) fn topics(&self) -> impl Iterator<Item = &str> {
         self.by_topic.keys().map(String::as_str)
@@ -276,23 +290,51 @@ impl Store {
         Ok(())
     }
 
-    fn slot_of(&mut self, topic: &str) -> Result<usize, AppendError> {
+    fn slot_of(&mut self, topic: &str, now: Moment) -> Result<usize, AppendError> {
         if let Some(index) = self.by_topic.get(topic) {
             return Ok(*index);
         }
-        if self.by_topic.len() >= self.topics_max {
-            return Err(AppendError::TooManyTopics);
-        }
         let name = TopicPartition { topic: topic.to_owned(), partition: 0 };
         let dir = self.root.join(name.directory_name());
-        partition::create_directory(&dir, &self.policy)?;
-        self.slots.push(Slot {
-            partition: Partition::new(dir, 0),
-            dirty: false,
-            last_used: self.uses,
-        });
-        self.by_topic.insert(name.topic, self.slots.len() - 1);
-        Ok(self.slots.len() - 1)
+        let slot = Slot { partition: Partition::new(dir, 0), dirty: false, last_used: self.uses };
+        let index = if self.by_topic.len() < self.topics_max {
+            partition::create_directory(slot.partition.dir(), &self.policy)?;
+            self.slots.push(slot);
+            self.slots.len() - 1
+        } else {
+            let index = self.forget_empty_topic(now)?;
+            // Its first append creates the directory.
+            self.slots[index] = slot;
+            index
+        };
+        self.by_topic.insert(name.topic, index);
+        Ok(index)
+    }
+
+    /// Removes the longest unused topic that has no records, and returns its slot.
+    ///
+    /// This happens only at the limit, because it resets the offsets that consumers have stored.
+    fn forget_empty_topic(&mut self, now: Moment) -> Result<usize, AppendError> {
+        let full = AppendError::TooManyTopics(self.topics_max);
+        if now < self.next_search {
+            return Err(full);
+        }
+        let mut candidates: Vec<(&String, usize)> =
+            self.by_topic.iter().map(|(topic, index)| (topic, *index)).collect();
+        candidates.retain(|(_, index)| self.slots[*index].partition.may_be_empty());
+        candidates.sort_by_key(|(_, index)| self.slots[*index].last_used);
+        let removed = |(_, index): &(_, usize)| self.slots[*index].partition.remove_if_empty();
+        let Some((topic, index)) = candidates.into_iter().find(removed) else {
+            self.next_search = now.after(SEARCH_INTERVAL);
+            return Err(full);
+        };
+        let topic = topic.clone();
+        self.by_topic.remove(&topic);
+        self.forgotten = Some(topic);
+        self.open_files -= usize::from(self.slots[index].partition.is_open());
+        self.dirty.retain(|dirty| *dirty != index);
+        self.window.forget_from(index, 0);
+        Ok(index)
     }
 
     /// Closes the longest unused file if `index` needs one more than is allowed.

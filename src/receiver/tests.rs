@@ -311,10 +311,40 @@ fn open_files_and_topics_are_bounded() {
     }
     assert!(store.sync().is_empty());
     let eleventh = append(&mut store, &options, "one-more", &batch_of(1, 0, 1, Codec::None));
-    assert!(matches!(eleventh, Err(AppendError::TooManyTopics)));
+    assert!(matches!(eleventh, Err(AppendError::TooManyTopics(10))));
     for topic in 0..10 {
         assert_eq!(stored(&options, &format!("t{topic}")), [(0, 1), (1, 1), (2, 1)]);
     }
+}
+
+#[test]
+fn only_a_topic_without_any_data_is_forgotten_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = Options { topics_max: 4, ..options(dir.path()) };
+    let mut store = Store::open(&options, Moment(0)).unwrap();
+    let batch = batch_of(1, 0, 1, Codec::None);
+    let partition = |topic: &str| options.dir.join(format!("{topic}-0"));
+    for topic in ["closed", "empty", "linked", "renamed"] {
+        append(&mut store, &options, topic, &batch).unwrap();
+        store.renew(&partition(topic)).unwrap();
+    }
+    drop(store);
+    let [empty, linked, renamed] =
+        ["empty", "linked", "renamed"].map(|topic| segment_paths(&options, topic).remove(0));
+    fs::remove_file(empty).unwrap();
+    fs::remove_file(linked).unwrap();
+    fs::rename(&renamed, renamed.with_extension("log.1")).unwrap();
+    fs::rename(partition("linked"), dir.path().join("disk")).unwrap();
+    std::os::unix::fs::symlink(dir.path().join("disk"), partition("linked")).unwrap();
+
+    let mut store = Store::open(&options, Moment(0)).unwrap();
+    let placed = append(&mut store, &options, "new", &batch).unwrap();
+    assert_eq!((placed.repeat, store.take_forgotten().as_deref()), (false, Some("empty")));
+    let refused = append(&mut store, &options, "newer", &batch);
+    assert!(matches!(refused, Err(AppendError::TooManyTopics(4))));
+    let left = layout::partitions(&options.dir).unwrap().into_iter().map(|it| it.topic);
+    assert_eq!(left.collect::<Vec<_>>(), ["closed", "linked", "new", "renamed"]);
+    assert_eq!((stored(&options, "new"), store.open_files()), (vec![(0, 1)], 1));
 }
 
 #[test]

@@ -16,6 +16,7 @@ use crate::common::clock::UtcMillis;
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::records;
 use crate::inspect::records::CataloguedRecord;
+use crate::inspect::snapshot;
 use crate::inspect::source;
 use crate::inspect::survey;
 use crate::inspect::timeline::TIME_NAME;
@@ -39,6 +40,9 @@ const LOOK: Duration = Duration::from_millis(100);
 /// Merges all directories, topics and processes by time. Each thread's records keep their order
 /// within a topic. Records that arrived very late (after 128 MiB or 65,536 newer batches) may be
 /// out of order.
+///
+/// Prints what was stored when it started, also while receivers are running. Says on standard error
+/// if retention deletes records before they are read.
 ///
 /// Exits with 1 if some data is unreadable; run "logdrive verify" for details.
 #[derive(clap::Args)]
@@ -125,6 +129,10 @@ fn name_damage(places: u64) {
     ));
 }
 
+fn name_skipped() {
+    stdio::remark(format_args!("logdrive: some records were deleted before they could be read"));
+}
+
 fn is_broken_pipe(error: &(dyn Error + 'static)) -> bool {
     let error = error.downcast_ref::<io::Error>();
     error.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)
@@ -156,6 +164,9 @@ fn print_by_time(
             named = damaged;
         }
         printer.out.flush()?;
+        if timeline.take_skipped() {
+            name_skipped();
+        }
         if !arguments.follow {
             return Ok(damaged);
         }
@@ -169,9 +180,14 @@ fn print_by_process(
     arguments: &Arguments,
     printer: &mut Printer<'_, impl Write>,
 ) -> Result<u64, Box<dyn Error>> {
-    let catalogue = Catalogue::of(&arguments.dirs, arguments.topic.as_deref())?;
-    records::for_each(&catalogue, |record| Ok::<_, Box<dyn Error>>(printer.print(record)?))?;
+    let files = snapshot::take(&arguments.dirs, arguments.topic.as_deref())?;
+    let (catalogue, mut has_skipped) = Catalogue::of_snapshot(&files)?;
+    let print = |record: &CataloguedRecord<'_>| Ok::<_, Box<dyn Error>>(printer.print(record)?);
+    has_skipped |= records::for_each_stored(&catalogue, |index| files[index].open(), print)?;
     printer.out.flush()?;
+    if has_skipped {
+        name_skipped();
+    }
     Ok(catalogue.damaged)
 }
 

@@ -135,6 +135,10 @@ pub(crate) struct Arguments {
     /// Maximum number of connections per IP address.
     #[arg(long, value_name = "N", default_value_t = 1024)]
     connections_per_address_max: usize,
+    /// Maximum number of topics. At the limit, a new topic replaces one that has no records left;
+    /// if there is none, its producers get a retriable error.
+    #[arg(long, value_name = "N", default_value_t = 1024)]
+    topics_max: usize,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -168,6 +172,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
         reserve_bytes: arguments.reserve,
         connections_max: arguments.connections_max,
         connections_per_address_max: arguments.connections_per_address_max,
+        topics_max: arguments.topics_max,
         advertise: arguments.advertise,
         sync: arguments.sync,
         segment_bytes: arguments.segment_bytes,

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::fmt::Write as _;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -22,13 +23,18 @@ use crate::common::stdio;
 
 /// How many gaps or damaged places are listed; all are counted.
 const LISTED_MAX: usize = 20;
+/// The pause between two looks for records that may still be in flight.
+const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of such looks while the files grow, and after they have stopped.
+const LOOKS_MAX: u32 = 50;
+const QUIET_LOOKS_MAX: u32 = 5;
 
 /// Check receivers' data for missing, duplicate and corrupt records.
 ///
-/// Pass the directories of all receivers, since each holds only part of the data. Flush or stop the
-/// applications first: records in flight show as missing. Reported losses are listed by cause;
-/// records deleted by retention do not count as missing. Records missing after an instance's last
-/// stored one are detected only with --expect.
+/// Pass the directories of all receivers, since each holds only part of the data. They may be
+/// running: records in flight get about 5 s to arrive, and then show as missing. Reported losses
+/// are listed by cause; records deleted by retention do not count as missing. Records missing after
+/// an instance's last stored one are detected only with --expect.
 ///
 /// Exits with 0 if records exist, none is corrupt and every gap is explained, otherwise 1.
 #[derive(clap::Args)]
@@ -49,9 +55,14 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut progress = Progress::start(true);
-    let account = Account::watched(&arguments.dirs, &arguments.expect, |read, all| {
-        progress.show(|| (read, all));
-    })?;
+    let watch = |read, all| progress.show(|| (read, all));
+    let (mut looks, mut quiet_looks) = (0, 0);
+    let wait = |has_grown| {
+        (looks, quiet_looks) = (looks + 1, if has_grown { 0 } else { quiet_looks + 1 });
+        std::thread::sleep(LOOK_INTERVAL);
+        looks < LOOKS_MAX && quiet_looks < QUIET_LOOKS_MAX
+    };
+    let account = Account::awaiting(&arguments.dirs, &arguments.expect, watch, wait)?;
     drop(progress);
     let text =
         if arguments.json { json::line(&AccountJson::new(&account))? } else { as_table(&account)? };

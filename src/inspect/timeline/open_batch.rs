@@ -38,14 +38,16 @@ struct Place {
 }
 
 impl OpenBatch {
-    /// Reads what was looked at.
+    /// Reads what was looked at; `None` if its file has been deleted.
     pub(crate) fn read(
         readers: &mut Readers,
         files: &[UnreadFile],
         ahead: Ahead,
-    ) -> Result<Self, ReadError> {
+    ) -> Result<Option<Self>, ReadError> {
         let Ahead { file, position, entries, .. } = ahead;
-        let batch = readers.batch(file, &files[file].source, position)?;
+        let Some(batch) = readers.listed_batch(file, &files[file].listed, position)? else {
+            return Ok(None);
+        };
         let header = batch.header;
         let mut records = Vec::new();
         survey::uncompressed(&header, batch.body, &mut records)?;
@@ -53,7 +55,7 @@ impl OpenBatch {
             records.extend_from_slice(batch.body);
         }
         let left = places(&header, &records, &entries)?;
-        Ok(Self { header, records, entries, left })
+        Ok(Some(Self { header, records, entries, left }))
     }
 
     /// What it takes of the memory.
@@ -78,7 +80,7 @@ impl OpenBatch {
         };
         let view = view.map_err(ReadError::from)?;
         let offset = self.header.base_offset.saturating_add(view.offset_delta.into());
-        let (entry, file) = (&self.entries[entry], &files[self.entries[entry].file].source);
+        let (entry, file) = (&self.entries[entry], &files[self.entries[entry].file].listed.source);
         visit(&CataloguedRecord { file, entry, number, offset, view })
     }
 }

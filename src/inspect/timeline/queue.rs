@@ -81,14 +81,19 @@ impl Queue {
         self.heads.first_key_value().map(|((time, _), _)| *time)
     }
 
-    /// Looks at a batch; what was met before is left out.
+    /// Looks at a batch. Duplicates are left out, and so is a batch that is all after `until_ms`.
     pub(crate) fn add(
         &mut self,
         index: usize,
         file: &UnreadFile,
         batch: &StoredBatch<'_>,
+        until_ms: i64,
     ) -> Result<(), SurveyError> {
         let survey = survey::survey(&batch.header, batch.body, &mut self.scratch)?;
+        // The header has only the first timestamp, which need not be the oldest.
+        if survey.oldest_ms > Some(until_ms) {
+            return Ok(());
+        }
         let mut entries = Vec::new();
         for run in &survey.runs {
             let fresh = self.fresh(run, file, batch);

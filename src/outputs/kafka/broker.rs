@@ -337,9 +337,19 @@ pub fn encode_produce_response<'a>(
     topics: impl Iterator<Item = (&'a str, &'a [PartitionReply])>,
     out: &mut Vec<u8>,
 ) -> Result<(), EncodeError> {
-    let topics = topics.map(|(name, partitions)| produce::TopicOutcome {
+    let topics = topics.map(|(name, partitions)| (name, partitions, None));
+    encode_explained_produce_response(reply_to, topics, out)
+}
+
+/// Like [`encode_produce_response`], with a message for each topic's failed partitions.
+pub(crate) fn encode_explained_produce_response<'a>(
+    reply_to: ReplyTo,
+    topics: impl Iterator<Item = (&'a str, &'a [PartitionReply], Option<&'a str>)>,
+    out: &mut Vec<u8>,
+) -> Result<(), EncodeError> {
+    let topics = topics.map(|(name, partitions, message)| produce::TopicOutcome {
         name,
-        partitions: partitions.iter().map(partition_outcome).collect(),
+        partitions: partitions.iter().map(|reply| partition_outcome(reply, message)).collect(),
     });
     let response =
         produce::Response { topics: topics.collect(), throttle_ms: 0, node_endpoints: Vec::new() };
@@ -375,14 +385,20 @@ pub(crate) fn encode_offsets_response(
     reply_to.encode(ApiKey::ListOffsets, out, body)
 }
 
-fn partition_outcome<'a>(reply: &PartitionReply) -> produce::PartitionOutcome<'a> {
+fn partition_outcome<'a>(
+    reply: &PartitionReply,
+    error_message: Option<&'a str>,
+) -> produce::PartitionOutcome<'a> {
     match reply.outcome {
         Ok(base_offset) => produce::PartitionOutcome {
             base_offset: i64::try_from(base_offset).unwrap_or(-1),
             log_start_offset: 0,
             ..produce::PartitionOutcome::failed(reply.index, ErrorCode::None)
         },
-        Err(error) => produce::PartitionOutcome::failed(reply.index, error),
+        Err(error) => produce::PartitionOutcome {
+            error_message,
+            ..produce::PartitionOutcome::failed(reply.index, error)
+        },
     }
 }
 

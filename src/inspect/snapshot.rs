@@ -1,0 +1,107 @@
+//! The segment files of live directories at one time, and how to open them later.
+//!
+//! Receivers append, rotate and delete while a reader runs. A reader therefore lists the files with
+//! their lengths first, and reads no further than that. It then sees every batch that was stored
+//! before it started, ends however fast the receivers write, and can tell deletion from damage.
+
+use std::collections::HashMap;
+use std::fs::Metadata;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use crate::inspect::source::{self, SourceError, SourceFile};
+use crate::log_files::layout::{self, TopicPartition};
+use crate::log_files::{Found, SegmentReader};
+
+/// A segment file as it was listed.
+#[derive(Debug)]
+pub(crate) struct ListedFile {
+    pub source: SourceFile,
+    pub bytes: u64,
+    pub modified: Option<SystemTime>,
+    id: FileId,
+}
+
+/// Tells a file from a later one with the same name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct FileId {
+    device: u64,
+    inode: u64,
+    created: Option<SystemTime>,
+}
+
+/// Lists the files of `dirs`, or those of `topic`: by directory, then partition, then offset.
+pub(crate) fn take(dirs: &[PathBuf], topic: Option<&str>) -> Result<Vec<ListedFile>, SourceError> {
+    measure(source::files(dirs, topic)?)
+}
+
+/// Notes the current length of each file, and omits those that were deleted.
+pub(crate) fn measure(files: Vec<SourceFile>) -> Result<Vec<ListedFile>, SourceError> {
+    let mut listed = Vec::with_capacity(files.len());
+    for source in files {
+        let metadata = layout::unless_deleted(std::fs::metadata(&source.path));
+        if let Some(metadata) = metadata.map_err(source::error_at(&source.path))? {
+            let (bytes, modified) = (metadata.len(), metadata.modified().ok());
+            listed.push(ListedFile { source, bytes, modified, id: FileId::of(&metadata) });
+        }
+    }
+    Ok(listed)
+}
+
+impl FileId {
+    fn of(metadata: &Metadata) -> Self {
+        Self { device: metadata.dev(), inode: metadata.ino(), created: metadata.created().ok() }
+    }
+}
+
+impl ListedFile {
+    /// Opens the file up to its listed length. `None` if it has been deleted or replaced.
+    pub(crate) fn open(&self) -> Result<Option<SegmentReader>, SourceError> {
+        let open = || -> io::Result<_> {
+            let (mut reader, metadata) = SegmentReader::open_with_metadata(&self.source.path)?;
+            reader.stop_at(self.bytes);
+            // Not by inode, since some FUSE file systems renumber their files at any time.
+            Ok((FileId::of(&metadata).created == self.id.created).then_some(reader))
+        };
+        let reader = layout::unless_deleted(open()).map_err(source::error_at(&self.source.path))?;
+        Ok(reader.flatten())
+    }
+
+    /// Calls `visit` with everything from `position` on. Returns false if the file is gone.
+    pub(crate) fn walk(
+        &self,
+        position: u64,
+        mut visit: impl FnMut(&Found<'_>),
+    ) -> Result<bool, SourceError> {
+        let Some(mut reader) = self.open()? else { return Ok(false) };
+        let path = &self.source.path;
+        reader.seek(position).map_err(source::error_at(path))?;
+        while let Some(found) = reader.next_found().map_err(source::error_at(path))? {
+            visit(&found);
+        }
+        Ok(true)
+    }
+
+    /// Whether this is the file `earlier`, and still has the `position` bytes that were read of it.
+    pub(crate) fn continues(&self, earlier: &Self, position: u64) -> bool {
+        self.id == earlier.id && position <= self.bytes
+    }
+
+    /// The offset of the file's first record.
+    pub(crate) fn base_offset(&self) -> Option<u64> {
+        layout::parse_segment_name(self.source.path.file_name()?.to_str()?)
+    }
+}
+
+/// Numbers partitions by name, so that one has the same number in all directories.
+#[derive(Default)]
+pub(crate) struct PartitionNumbers(HashMap<TopicPartition, usize>);
+
+impl PartitionNumbers {
+    pub(crate) fn of(&mut self, file: &ListedFile) -> usize {
+        let next = self.0.len();
+        *self.0.entry(file.source.partition.clone()).or_insert(next)
+    }
+}
