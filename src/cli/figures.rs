@@ -358,3 +358,33 @@ pub(crate) fn of_receiver(stats: &Stats, problems: &[Problem], dir: &Path) -> Pa
     page.add("newest_record_age_seconds", Gauge, help, ages);
     page
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::cli::metrics::Format;
+    use crate::stats::blocked::BlockedQueue;
+
+    #[test]
+    fn a_queue_that_two_processes_report_is_one_series_and_one_banner() {
+        let problems = [12, 30].map(|seconds| {
+            let (topic, cause) = ("audit".to_owned(), "no \"leader\"".to_owned());
+            let blocked_for = Duration::from_secs(seconds);
+            Problem::blocked(&BlockedQueue { topic, partition: Some(3), cause, blocked_for })
+        });
+        let mut page = Page::default();
+        add_problems(&mut page, &[(Some(("name", "shop")), &problems.each_ref())]);
+        let text = page.text(Format::Text);
+        let set = text.lines().filter(|line| !line.starts_with('#') && !line.ends_with(" 0"));
+        let labels = r#"name="shop",topic="audit",partition="3",cause="no \"leader\"""#;
+        let blocked = format!("logdrive_queue_blocked_seconds{{{labels}}} 30");
+        assert_eq!(
+            Vec::from_iter(set),
+            [r#"logdrive_problem{name="shop",kind="blocked"} 1"#, &blocked]
+        );
+        let banner = "shop: cannot deliver to topic audit partition 3: no \"leader\"".to_owned();
+        assert_eq!(page.problems, [(ProblemKind::Blocked, banner)].into());
+    }
+}

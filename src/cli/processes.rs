@@ -315,3 +315,27 @@ fn is_of_user(path: &Path) -> bool {
     let user = name.and_then(|name| name.strip_prefix(USER_PREFIX));
     user.is_some_and(|user| user.starts_with(|first: char| first.is_ascii_digit())) && path.is_dir()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::slots::{FiguresWriter, Roots};
+
+    #[test]
+    fn stale_statistics_and_those_of_an_older_version_are_not_healthy() {
+        let dir = tempfile::tempdir().unwrap();
+        let roots = Roots::new(Some(dir.path()), None, "shop");
+        let slot = roots.create().unwrap();
+        let mut writer = FiguresWriter::new(&roots, slot.instance());
+        let mut kinds = |age_ms: u64, members: &str| {
+            let written_ms = Clock::start().wall_nanos() / 1_000_000 - age_ms;
+            writer.write(&format!(r#"{{"written_ms":{written_ms},{members}}}"#)).unwrap();
+            let process = Processes::new(&[dir.path().to_owned()]).look().remove(0);
+            Vec::from_iter(process.problems.iter().map(|problem| problem.kind.name()))
+        };
+        assert_eq!(kinds(0, r#""figures":{},"problems":[]"#), [""; 0]);
+        assert_eq!(kinds(31_000, r#""figures":{},"problems":[]"#), ["silent"]);
+        assert_eq!(kinds(0, r#""figures":{"spool_memory_mode":true}"#), ["no_disk"]);
+        assert_eq!(kinds(0, r#""figures":{},"problems":[{"kind":"newer"}]"#), ["errors"]);
+    }
+}

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::InstanceId;
+use crate::cli::commands::doctor;
 use crate::cli::figures;
 use crate::cli::processes::Ended;
 use crate::slots::{ENDED_DIR, ENDED_MAX, FiguresReader};
@@ -83,7 +84,8 @@ impl Totals {
     pub(crate) fn add(&mut self, Ended { instance, name, figures }: Ended) {
         let instance = instance.to_string();
         let has_room = self.names.len() < NAMES_MAX || self.names.contains_key(&name);
-        if has_room && !self.added.contains(&instance) {
+        // Each run of `doctor` has a new name, which would remain a series for good.
+        if has_room && !doctor::is_client_name(&name) && !self.added.contains(&instance) {
             figures::add_ended(self.names.entry(name).or_default(), &figures);
             self.added.truncate(ADDED_MAX - 1);
             self.added.push_front(instance);

@@ -85,7 +85,7 @@ impl Problem {
         Self { delay: Some(delay), ..Self::new(kind, message) }
     }
 
-    pub(super) fn blocked(queue: &BlockedQueue) -> Self {
+    pub(crate) fn blocked(queue: &BlockedQueue) -> Self {
         let message = format!("{queue}: {}", queue.cause);
         let problem = Self::delaying(ProblemKind::Blocked, message, queue.blocked_for);
         Self { queue: Some(queue.clone()), ..problem }

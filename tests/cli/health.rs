@@ -84,6 +84,9 @@ fn every_tool_reports_error_responses_until_they_end() {
     wait::until("the banner is gone", || banners(listen).is_empty());
     assert_eq!((kinds(listen), top_kinds(&rings)), (vec![], vec![]));
     assert!(logdrive(&["doctor", &url]).status.success());
+    wait::until("the doctor's own clients have left no series", || {
+        !http_get(listen, "/metrics", "*/*").unwrap().contains("doctor-")
+    });
 }
 
 #[test]

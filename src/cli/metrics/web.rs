@@ -137,6 +137,8 @@ fn status(page: &Page) -> String {
     let omitted = page.problems.len().saturating_sub(BANNERS_MAX);
     let banners = problems.chain((omitted > 0).then(|| format!("and {omitted} more problems")));
     let mut html: String = banners.map(|text| format!("<p role=\"alert\">{text}</p>")).collect();
+    // A server that refuses every request is connected too, and must not look healthy.
+    let up_class = if page.problems.is_empty() { "up" } else { "neutral" };
     for family in page.families() {
         let (title, up, down) = match family.name.as_str() {
             "receiver_up" => ("Receivers", "connected", "not connected"),
@@ -149,7 +151,7 @@ fn status(page: &Page) -> String {
             *states.entry(name).or_default() |= figure.value > 0.0;
         }
         let badges = states.into_iter().map(|(name, is_up)| {
-            let (class, state) = if is_up { ("up", up) } else { ("down", down) };
+            let (class, state) = if is_up { (up_class, up) } else { ("down", down) };
             format!(" <span class=\"{class}\">{}: {state}</span>", escaped(name))
         });
         html += &format!("<p><b>{title}</b>{}</p>", badges.collect::<String>());
@@ -279,7 +281,10 @@ mod tests {
         }
         let mut page = Page::default();
         page.problems.insert((ProblemKind::Errors, name.to_owned()));
+        let server = Sample { labels: vec![("address", "a")], value: 1.0 };
+        page.add("receiver_up", Kind::Gauge, "", [server]);
         let html = render(&history, &page, 0);
+        assert!(html.contains("<span class=\"neutral\">a: connected"), "{html}");
         assert!(!html.contains("<script"), "{html}");
         let escaped = "&lt;script&gt;alert(&quot;1&quot;)&lt;/script&gt;&amp;amp;";
         assert!(html.contains(escaped), "{html}");

@@ -36,6 +36,8 @@ use crate::common::stdio;
 const DEFAULTS: Defaults = Defaults { name: "doctor", options: "", spool_dir: || None };
 /// Where no URL is given, for what does not depend on it.
 const NOWHERE: &str = "receivers://localhost/doctor";
+/// Followed by 16 random hexadecimal digits, this is the name of the client that is opened.
+const CLIENT_PREFIX: &str = "doctor-";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Lets the client's threads stop before their files are deleted.
 const CLOSE_DEADLINE: Duration = Duration::from_millis(500);
@@ -143,6 +145,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     Ok(if findings.is_ill { Outcome::Bad } else { Outcome::Good })
 }
 
+/// Whether `name` is that of a client that this command has opened.
+pub(crate) fn is_client_name(name: &str) -> bool {
+    let nonce = name.strip_prefix(CLIENT_PREFIX).unwrap_or_default();
+    nonce.len() == 16 && nonce.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 /// Opens a client under a unique name, so that it adopts no spool and its files can be deleted.
 fn check_client(
     findings: &mut Findings,
@@ -151,7 +159,7 @@ fn check_client(
     is_stopping: &AtomicBool,
 ) -> Result<(), Box<dyn Error>> {
     let nonce = getrandom::u64().map_err(|error| error.to_string())?;
-    config.set("name", &format!("doctor-{nonce:016x}"))?;
+    config.set("name", &format!("{CLIENT_PREFIX}{nonce:016x}"))?;
     config.set("level", "trace")?;
     // A client connects as soon as it starts. Without a URL, it gets a listener of ours.
     let sink = arguments.url.is_none().then(|| TcpListener::bind("127.0.0.1:0")).transpose()?;
