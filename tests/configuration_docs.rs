@@ -31,6 +31,9 @@ Options have the same names in every language. Later sources in this table overr
 | URL | `kafka://broker/app?ring.bytes_max=16MiB` |
 | Setter or `--set` | `config.set("ring.bytes_max", "16MiB")` |
 
+A file is read only on request: by `Config::load_file` in Rust, `logdrive_config_load_file` in C and
+`load_file` in C++. Python, Java and the commands do not read such a file.
+
 Values are validated when set, and conflicts between options when the client opens. Variables that
 Kubernetes creates for a Service named `logdrive*` are ignored.
 

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[allow(dead_code, reason = "the other peers serve tests/interop")]
+#[path = "interop/kafka/peers.rs"]
+mod peers;
 mod support;
 
 use std::fs::{self, File};
@@ -10,7 +13,8 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use support::peers::peer_dir;
+use peers::Peer;
+use support::peers::{peer_dir, scripts_dir, spark_submit};
 use support::process::Running;
 use support::site::{Site, assert_same_lines};
 use support::{lasting_address, lines, wait};
@@ -55,17 +59,24 @@ fn query(url: &str, arguments: &[&str], field: &str) -> Vec<Value> {
     json_lines(&String::from_utf8_lossy(&output.stdout)).map(|mut row| row[field].take()).collect()
 }
 
-/// Ships the corpus, and compares it with the messages that `read` returns.
-fn assert_round_trip(site: &Site, command: &mut Command, url: &str, read: impl Fn() -> Vec<Value>) {
+fn corpus(site: &Site) -> Vec<Vec<u8>> {
     let files = lines::files(site.disk());
-    let mut sent: Vec<_> =
-        files.iter().flat_map(|it| lines::lines_of(&fs::read(it).unwrap())).collect();
+    let lines = files.iter().flat_map(|it| lines::lines_of(&fs::read(it).unwrap()));
     // JSON has no invalid UTF-8, and VictoriaLogs replaces an empty message.
-    sent.retain(|line| !line.is_empty() && str::from_utf8(line).is_ok());
-    fs::write(site.file("input"), sent.join(&b'\n')).unwrap();
+    lines.filter(|line| !line.is_empty() && str::from_utf8(line).is_ok()).collect()
+}
+
+fn ship(site: &Site, command: &mut Command, url: &str, lines: &[Vec<u8>]) {
+    fs::write(site.file("input"), lines.join(&b'\n')).unwrap();
     command.args(["ship", "--to", url, "--deadline", "60s"]);
     let output = command.stdin(File::open(site.file("input")).unwrap()).output().unwrap();
     assert!(output.status.success(), "{output:?}");
+}
+
+/// Ships the corpus, and compares it with the messages that `read` returns.
+fn assert_round_trip(site: &Site, command: &mut Command, url: &str, read: impl Fn() -> Vec<Value>) {
+    let mut sent = corpus(site);
+    ship(site, command, url, &sent);
     let mut stored: Vec<Vec<u8>> = Vec::new();
     wait::until("all lines are readable", || {
         stored = read().iter().map(|message| message.as_str().unwrap().into()).collect();
@@ -167,4 +178,55 @@ fn the_collector_receives_every_line_by_url_and_by_otel_variables() {
             },
         );
     }
+}
+
+fn succeed(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn hdfs_gets_every_line_once_through_kafka_and_a_killed_spark_job() {
+    let (site, mut kafka) = (Site::new(), Peer::kafka("kafka-4", 1, &[]));
+    kafka.tell("create shop 3 1");
+    let mut java = Command::new("java");
+    java.arg("-cp").arg(peer_dir("hdfs").join("hdfs/libs/*"));
+    let mut hdfs = Peer::start(java.arg(scripts_dir().join("Hdfs.java")).arg(site.file("hdfs")));
+    let url = recipe("broker:9092", kafka.bootstrap.parse().unwrap());
+    let to = format!("hdfs://{}/logs/shop", hdfs.bootstrap);
+    let job = || {
+        let mut job = spark_submit("examples/spark/job.py");
+        job.args(["--servers", &kafka.bootstrap, "--topic", "shop", "--to", &to, "--once"]);
+        job
+    };
+    let mut count = |suffix: &str| hdfs.tell(&format!("count /logs/shop/records {suffix}"));
+    let mut sent = corpus(&site);
+    let (early, late) = sent.split_at(sent.len() / 3);
+    ship(&site, &mut logdrive(&site), &url, early);
+    succeed(&mut job());
+    let committed = count(".parquet");
+
+    ship(&site, &mut logdrive(&site), &url, late);
+    let mut killed = job().stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    // Not `wait::until`, since Spark can take longer than its limit to start.
+    while count(".parquet") == committed {
+        assert_eq!(killed.try_wait().unwrap(), None, "the job ended without writing");
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    killed.kill().unwrap();
+    killed.wait().unwrap();
+    assert_eq!(count("_spark_metadata/1"), "0", "the kill came after the commit");
+
+    let summary = succeed(&mut job());
+    assert!(summary.contains(&format!("{} records, 0 missing", sent.len())), "{summary}");
+    let mut read = spark_submit("tests/peers/read_parquet.py");
+    succeed(read.arg(format!("{to}/records")).arg(site.file("stored")));
+    let stored = fs::read_to_string(site.file("stored")).unwrap();
+    let mut stored: Vec<Vec<u8>> =
+        json_lines(&stored).map(|text| text.as_str().unwrap().into()).collect();
+    stored.sort();
+    sent.sort();
+    assert_same_lines(&stored, &sent);
+    println!("{to}: {} lines", stored.len());
 }

@@ -186,6 +186,11 @@ spark)
     pip_install pyspark==3.5.7
     maven_copy org.apache.spark:spark-sql-kafka-0-10_2.12:3.5.7
     ;;
+hdfs)
+    # The mini cluster uses JUnit, Mockito and Log4j 1 without declaring them.
+    maven_copy org.apache.hadoop:hadoop-client-{minicluster,api,runtime}:3.3.6 junit:junit:4.13.2 \
+        org.mockito:mockito-core:2.28.2 ch.qos.reload4j:reload4j:1.2.22
+    ;;
 journal)
     # systemd-journal-remote writes journal files without the daemon.
     require journalctl

@@ -6,15 +6,14 @@ use std::io::BufRead;
 use std::io::BufReader;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::process::Command;
 use std::process::Stdio;
 
 use crate::kafka::peers::consume;
 use crate::support::ReceiverProcess;
 use crate::support::lasting_address;
-use crate::support::peers::peer_dir;
 use crate::support::peers::python;
+use crate::support::peers::spark_submit;
 use crate::support::site::Site;
 
 const ALLOWED: [&str; 3] = ["--consumers", "--segment-bytes", "1MiB"];
@@ -106,21 +105,7 @@ fn spark_reads_a_receiver_and_accounts_for_every_record() {
     let site = Site::new();
     let receiver = ReceiverProcess::start(&site.receiver_dir(0), &["--consumers"]);
     ship(&site, receiver.address, 0..20_000);
-    let spark = peer_dir("spark").join("spark");
-    let jars = fs::read_dir(spark.join("libs")).unwrap().map(|file| file.unwrap().path());
-    let is_needed = |path: &Path| {
-        let name = path.file_name().unwrap().to_str().unwrap().to_owned();
-        ["kafka-clients", "commons-pool2", "spark-sql-kafka", "spark-token"]
-            .iter()
-            .any(|needed| name.starts_with(needed))
-    };
-    let jars: Vec<String> =
-        jars.filter(|path| is_needed(path)).map(|path| path.display().to_string()).collect();
-    let path = format!("{}:{}", spark.join("bin").display(), std::env::var("PATH").unwrap());
-    let mut command = Command::new(spark.join("bin/spark-submit"));
-    command.env("PATH", path).args(["--master", "local[2]", "--jars", &jars.join(",")]);
-    command.args(["--conf", "spark.ui.enabled=false", "--conf", "spark.sql.shuffle.partitions=2"]);
-    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/spark/job.py"));
+    let mut command = spark_submit("examples/spark/job.py");
     command.args(["--topic", "lines", "--once", "--servers", &receiver.address.to_string()]);
     let output = command.arg("--to").arg(site.file("parquet")).output().unwrap();
     let said = String::from_utf8(output.stdout).unwrap();

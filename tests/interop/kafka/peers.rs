@@ -45,7 +45,8 @@ impl Peer {
         Self::start(command.arg(script).arg(brokers.to_string()))
     }
 
-    fn start(command: &mut Command) -> Self {
+    /// A program that prints `ready ADDRESS` and then takes commands.
+    pub fn start(command: &mut Command) -> Self {
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it is installed");
         let commands = child.stdin.take();
