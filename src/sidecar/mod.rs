@@ -9,4 +9,5 @@ pub(crate) mod fields;
 pub(crate) mod files;
 pub(crate) mod journal;
 pub(crate) mod listen;
+mod time;
 pub(crate) mod wanted;

@@ -36,7 +36,9 @@ fn a_check_says_what_would_be_done_and_what_is_wrong() {
         ("[[tail]]\npath = 'x'\nrecords = '^(a'", "unclosed group"),
         ("[[tail]]\npath = 'x'\nencoding = 'iso-2022-jp'", "unsupported encoding"),
         ("[[tail]]\npath = 'x'\ntimestamp = 'yyyy-MM-dd'", "strftime"),
-        ("[[tail]]\npath = 'x'\ntimezone = 'Europe/Paris'", "TZ"),
+        ("[[tail]]\npath = 'x'\ntimezone = 'Europe/Pariss'", "an IANA name"),
+        ("[[syslog]]\nlisten = '127.0.0.1:1'\ntimezone = 'Mars'", "invalid timezone `Mars`"),
+        ("[[http]]\nlisten = '127.0.0.1:1'\ntimezone = 'utc'", "only to [[syslog]]"),
         (
             "[[tail]]\npath = 'x'\ndestination = 'audt'\n[destination.audit]\nto = 'receivers://h/t'",
             "did you mean `audit`?",

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::Write;
+use std::os::unix::fs::symlink;
 
 use crate::Host;
 
@@ -76,4 +77,36 @@ fn lines_of_a_pod_are_whole_and_say_where_they_come_from() {
     host.record("four");
     assert_eq!(host.texts(4).len(), 4);
     host.stop();
+}
+
+#[test]
+fn a_pod_is_named_by_the_matched_path_and_by_every_link_on_the_way() {
+    let id = "ab".repeat(32);
+    let (named, pod) =
+        (format!("names/cart-7_shop_app-{id}.log"), "mount/shop_cart-7_0f-8c/app/2.log");
+    let docker = format!("docker/{id}/{id}-json.log");
+    for tailed in [&named, pod, "any.log"] {
+        let mut host = Host::new();
+        let links = [
+            ("any.log", &*named),
+            (&named, &format!("../{pod}")),
+            (pod, &format!("../../../{docker}")),
+        ];
+        for (link, target) in links {
+            fs::create_dir_all(host.log(link).parent().unwrap()).unwrap();
+            symlink(target, host.log(link)).unwrap();
+        }
+        fs::create_dir_all(host.log(&docker).parent().unwrap()).unwrap();
+        let entry = r#"{"log":"hello\n","stream":"stdout","time":"2026-12-23T10:00:00Z"}"#;
+        fs::write(host.log(&docker), format!("{entry}\n")).unwrap();
+        host.start(&["--tail", host.log(tailed).to_str().unwrap(), "--start", "beginning"]);
+        let attributes = &host.record("hello")["attributes"];
+        let names = ["namespace", "pod", "pod_uid", "container", "restart", "container_id"];
+        assert_eq!(
+            names.map(|name| attributes[name].as_str().unwrap_or_default()),
+            ["shop", "cart-7", "0f-8c", "app", "2", &id],
+            "{tailed}"
+        );
+        host.stop();
+    }
 }

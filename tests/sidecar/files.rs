@@ -126,3 +126,16 @@ fn json_lines_arrive_typed_with_their_own_time_as_the_check_previews_them() {
     let times: Vec<_> = host.records().iter().map(|record| record["timestamp"].as_u64()).collect();
     assert_eq!(times, [Some(1_798_020_000_000)]);
 }
+
+#[test]
+fn lines_that_are_read_together_get_strictly_increasing_times() {
+    let mut host = Host::new();
+    append(&host.log("app.log"), &"same\n".repeat(5_000));
+    host.start(&["--tail", &host.pattern(), "--start=beginning", "--set=format=json"]);
+    let time = |text: &String| {
+        serde_json::from_str::<serde_json::Value>(text).unwrap()["time_ns"].as_u64()
+    };
+    let times: Vec<_> = host.texts(5_000).iter().map(time).collect();
+    assert!(times.is_sorted_by(|one, next| one < next));
+    host.stop();
+}

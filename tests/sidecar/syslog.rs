@@ -102,3 +102,34 @@ fn a_relayed_message_keeps_its_header_and_structured_data() {
     assert!(texts[0].ends_with(&format!(" fw kernel 1 - {peer} second")), "{texts:?}");
     assert_eq!(texts[1], format!("{header}{peer} first"));
 }
+
+#[test]
+fn each_listener_has_its_own_zone_or_uses_the_time_of_arrival() {
+    let mut host = Host::new();
+    let [tokyo, none, metrics] = [(); 3].map(|()| lasting_address());
+    let config = host.site.file("sidecar.toml");
+    let sections = format!(
+        "[[syslog]]\nlisten = '{tokyo}'\ntimezone = 'Asia/Tokyo'\n\
+         [[syslog]]\nlisten = '{none}'\ntimestamp = 'none'"
+    );
+    fs::write(&config, sections).unwrap();
+    host.start(&["--config", config.to_str().unwrap(), "--metrics", &metrics.to_string()]);
+    wait::until("it listens", || {
+        [tokyo, none, metrics].iter().all(|at| TcpStream::connect(at).is_ok())
+    });
+    for (address, time, is_used) in [
+        (tokyo, "Jan 20 2024 18:00:00", true),
+        (tokyo, "Jan 20 01:00:00 PST 2024", false),
+        (none, "2024-01-20T09:00:00Z", false),
+    ] {
+        writeln!(TcpStream::connect(address).unwrap(), "<14>{time} fw1 app: at {time}").unwrap();
+        let record = host.record(&format!("at {time}"));
+        assert_eq!(record["timestamp"] == 1_705_741_200_000_u64, is_used, "{record}");
+        assert_eq!(record["attributes"]["header_time"].as_str(), (!is_used).then_some(time));
+        assert_eq!(record["attributes"]["host"], "fw1");
+    }
+    let page = http_get(metrics, "/metrics", "*/*").unwrap();
+    let counter = page.lines().find(|line| line.starts_with("logdrive_syslog_unparsed_timestamps"));
+    assert!(counter.unwrap().ends_with(" 1"), "{page}");
+    host.stop();
+}

@@ -58,6 +58,8 @@ pub(crate) struct Source {
     pub queue: Arc<Queue>,
     pub clock: Clock,
     pub filtered: Counter,
+    /// Syslog messages that got the time of arrival because their own was uncertain.
+    pub unparsed_times: Counter,
     problem: Mutex<Option<String>>,
     /// By kind: when the next warning may be logged, and how many were suppressed.
     warnings: Mutex<BTreeMap<&'static str, (Moment, u64)>>,
@@ -71,6 +73,7 @@ impl Source {
             queue,
             clock: Clock::start(),
             filtered: Counter::default(),
+            unparsed_times: Counter::default(),
             problem: Mutex::default(),
             warnings: Mutex::default(),
         })

@@ -49,8 +49,8 @@ pub(crate) struct TailFlags {
     /// --parse json, otherwise none]
     #[arg(long, value_name = "FORMAT", requires = "tail", help_heading = HEADING)]
     timestamp: Option<String>,
-    /// Time zone of timestamps without a zone: local, utc, or an offset such as +02:00
-    /// [default: local]
+    /// Time zone of timestamps without a zone: local, utc, a name such as Europe/Paris, or an
+    /// offset such as +02:00 [default: local]
     #[arg(long, value_name = "ZONE", requires = "tail", allow_hyphen_values = true, help_heading = HEADING)]
     timezone: Option<String>,
     /// Character encoding of the files, such as latin1, gbk or utf-16le [default: utf-8]
@@ -233,13 +233,9 @@ impl Tail {
             .ok_or_else(|| {
                 format!("invalid flush timeout `{timeout}`: use a duration from `1ms` to `1h`")
             })?;
-        let implies_time = parses_json || self.timestamp_field.is_some() || self.timezone.is_some();
-        let timestamp = self
-            .timestamp
-            .as_deref()
-            .or(implies_time.then_some("auto"))
-            .filter(|format| *format != "none");
-        let zone = self.timezone.as_deref().unwrap_or("local");
+        let [format, zone, field] =
+            [&self.timestamp, &self.timezone, &self.timestamp_field].map(Option::as_deref);
+        let has_times = format.map_or(parses_json || zone.or(field).is_some(), |it| it != "none");
         Ok(Format {
             stream: fields::stream(client, self.topic.as_deref())?,
             attributes: fields::attributes(&self.attributes)?,
@@ -249,12 +245,11 @@ impl Tail {
             records: self.records.as_deref().map_or(Ok(Records::Lines), Records::parse)?,
             flush_timeout,
             encoding: self.encoding.as_deref().map(encoding::by_label).transpose()?,
-            timestamps: timestamp.map(|format| Timestamps::new(format, zone)).transpose()?,
+            timestamps: has_times.then(|| Timestamps::new(format, zone, field)).transpose()?,
             parses_json,
             sends_types: client.is_none_or(|client| client.sends_types()),
             message_field: self.message_field.clone(),
             level_field: self.level_field.clone(),
-            timestamp_field: self.timestamp_field.clone(),
         })
     }
 }

@@ -47,8 +47,14 @@ pub fn log_file(file: &[u8]) {
             (file.len(), Boundary::Final),
         ] {
             let (prefix, bytes) = (&file[..end], &file[offset..end]);
-            let input =
-                Input { path, real_path: path, prefix, offset: offset as u64, bytes, boundary };
+            let input = Input {
+                path,
+                links: &Default::default,
+                prefix,
+                offset: offset as u64,
+                bytes,
+                boundary,
+            };
             offset += parser.parse(input, format, &mut progress, &mut SizeCheck, now);
             assert!(offset <= end);
         }

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | configure and observe | `config`, `rules`, `preview`, `link`, `notice`, `start` |
 //! | schedule | `tailer`, `queue`, `watch` |
-//! | find files | `listing`, `globs`, `names` |
+//! | find files | `listing`, `globs`, `names`, `symlinks` |
 //! | identify them | `reconcile` (the decisions), `contents` (their I/O), `fingerprint` |
 //! | read them | `reader`, `handles`, `archive`, `parse` |
 //! | remember them | `table`, `checkpoint`, `store`, `retire` |
@@ -20,9 +20,10 @@ use std::{fs, io};
 use crate::common::clock::Clock;
 use crate::common::ids::{InstanceId, Moment, SourcePosition};
 use crate::pipeline::intake::{Intake, Unread};
-use crate::record::{Record, Structured};
+use crate::record::{Record, Severity, Structured};
 use crate::ring::Slice;
 use crate::ring::consumer::Limits;
+use crate::sidecar::time::SECOND;
 use crate::slots::{Slot, SourcesDir};
 
 mod archive;
@@ -47,13 +48,13 @@ mod retire;
 mod rules;
 mod start;
 mod store;
+mod symlinks;
 mod table;
 mod tailer;
 #[cfg_attr(not(target_os = "linux"), path = "watch_by_polling.rs")]
 mod watch;
 
 pub(crate) use link::{Link, Metrics};
-pub(crate) use parse::severity::of as severity_of;
 
 use fingerprint::Mark;
 use handles::{Budget, Handles};
@@ -64,8 +65,6 @@ use store::Store;
 use table::Table;
 use tailer::Tailer;
 
-/// In nanoseconds, the unit of wall times in this module.
-const SECOND: u64 = 1_000_000_000;
 /// The pause between attempts to open the checkpoints.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -82,6 +81,32 @@ impl Now {
     }
 }
 
+/// The level that a message of another source states, or INFO.
+pub(crate) fn severity_of(text: &[u8]) -> Severity {
+    parse::severity::of(text, Severity::Info).unwrap_or(Severity::Info)
+}
+
+/// The times of records that state none. They increase strictly, because stores sort by time, and
+/// some keep only one of several equal lines with equal times.
+#[derive(Default)]
+struct ReadTimes {
+    last: u64,
+}
+
+impl ReadTimes {
+    /// Follows the wall clock, also backwards if that was set back by more than a second.
+    fn advance(&mut self, wall: u64) {
+        if self.last.saturating_sub(wall) > SECOND || wall > self.last {
+            self.last = wall;
+        }
+    }
+
+    fn next(&mut self) -> u64 {
+        self.last += 1;
+        self.last
+    }
+}
+
 /// Connects the source to the batcher.
 pub(crate) struct Files {
     link: Arc<Link>,
@@ -92,6 +117,7 @@ pub(crate) struct Files {
     /// `None` until this process holds the checkpoints.
     tailer: Option<Tailer>,
     retry_at: Moment,
+    read_times: ReadTimes,
 }
 
 impl Files {
@@ -111,6 +137,7 @@ impl Files {
                 clock,
                 tailer: None,
                 retry_at,
+                read_times: ReadTimes::default(),
             },
             link,
         )
@@ -159,8 +186,10 @@ impl Intake for Files {
 
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
         let (now, ticks) = (Now::of(self.clock), self.clock.ticks());
-        self.running()
-            .is_some_and(|tailer| tailer.drain(&mut SliceSink { slice, limits, ticks }, now))
+        self.read_times.advance(now.wall);
+        let mut sink = SliceSink { slice, limits, ticks, read_times: &mut self.read_times };
+        let tailer = self.tailer.as_mut().filter(|_| !self.link.is_stopped());
+        tailer.is_some_and(|tailer| tailer.drain(&mut sink, now))
     }
 
     fn seal(&mut self, slice: &mut Slice) {
@@ -201,11 +230,13 @@ struct SliceSink<'a> {
     slice: &'a mut Slice,
     limits: Limits,
     ticks: u64,
+    read_times: &'a mut ReadTimes,
 }
 
 impl Sink for SliceSink<'_> {
     fn push(&mut self, record: Record<'_, Structured<'_>>, time: Option<u64>) {
-        self.slice.push_read(&Record { ticks: self.ticks, ..record }, time);
+        let time = time.unwrap_or_else(|| self.read_times.next());
+        self.slice.push_read(&Record { ticks: self.ticks, ..record }, Some(time));
     }
 
     fn is_full(&self) -> bool {

@@ -21,6 +21,7 @@ use crate::sidecar::files::notice::{Notice, unreadable};
 use crate::sidecar::files::parse::emitter::{Counts, Sink};
 use crate::sidecar::files::parse::multiline::Records;
 use crate::sidecar::files::parse::{Boundary, Input, Parser, Progress};
+use crate::sidecar::files::symlinks;
 use crate::sidecar::files::table::Table;
 
 const RECORDS_MAX: usize = 3;
@@ -77,7 +78,7 @@ fn preview(
     read_range(&file, 0..length.min(parser.input_bytes_max() as u64), &mut bytes)?;
     let input = Input {
         path: &target.path,
-        real_path: &found.path.canonicalize()?,
+        links: &|| symlinks::follow(&target.path, &found.path),
         prefix: &bytes[..bytes.len().min(Mark::BYTES)],
         offset: 0,
         bytes: &bytes,
@@ -86,7 +87,10 @@ fn preview(
     let mut sample = Sample::default();
     parser.parse(input, format, &mut Progress::default(), &mut sample, now);
     let Counts { filtered, unparsed, .. } = std::mem::take(&mut parser.counts);
-    let lack = if format.parses_json { "no JSON object" } else { "no matching timestamp" };
+    let lack = match format.parses_json {
+        true => "no JSON object or no usable timestamp",
+        false => "no matching timestamp",
+    };
     let has_pattern = matches!(format.records, Records::Glob(_) | Records::Regex(_));
     let remarks = [
         (filtered > 0).then(|| format!("{} filtered out", counted(filtered, "record"))),

@@ -3,10 +3,12 @@
 //! Every read includes the bytes before the cursor. If they differ from the fingerprint, the file
 //! was truncated or overwritten, and nothing is taken from it.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::ids::Moment;
@@ -20,6 +22,7 @@ use crate::sidecar::files::link::Finish;
 use crate::sidecar::files::notice::Notice;
 use crate::sidecar::files::parse::emitter::Sink;
 use crate::sidecar::files::parse::{Boundary, Input, Parser, Progress};
+use crate::sidecar::files::symlinks;
 use crate::sidecar::files::table::{Generation, Table};
 use crate::sys::file_id::FileId;
 
@@ -77,7 +80,8 @@ impl Window {
 /// Kept only for generations with unconsumed bytes.
 struct Session {
     progress: Progress,
-    real_path: PathBuf,
+    /// Resolved when the parser first asks for them.
+    links: OnceCell<Arc<[PathBuf]>>,
     turn_bytes: usize,
 }
 
@@ -137,9 +141,10 @@ impl Reader {
     ) -> Turn {
         let (number, first) = (known.saved.number, previous.unwrap_or(known));
         let mut session = self.sessions.remove(&first.saved.number).unwrap_or_else(|| {
-            let location = first.location.as_deref().unwrap_or(&first.saved.path);
-            let real_path = location.canonicalize().unwrap_or_else(|_| location.to_owned());
-            Box::new(Session { progress: Progress::default(), real_path, turn_bytes: TURN_BYTES })
+            let rotated = || table.at(&first.saved.path).filter_map(|other| other.previous).max();
+            let mut progress = Progress::default();
+            progress.previous = first.previous.or_else(rotated);
+            Box::new(Session { progress, links: OnceCell::new(), turn_bytes: TURN_BYTES })
         });
         let turn = self
             .consume(table, known, previous, &mut session, sink, now)
@@ -205,7 +210,9 @@ impl Reader {
         };
         let (path, offset) = (&*known.saved.path, previous.unwrap_or(known).cursor.offset);
         let prefix = &window.prefix[..window.prefix.len().min(Mark::BYTES)];
-        let input = Input { path, real_path: &session.real_path, prefix, offset, bytes, boundary };
+        let location = previous.unwrap_or(known).location.as_deref().unwrap_or(path);
+        let links = &|| session.links.get_or_init(|| symlinks::follow(path, location)).clone();
+        let input = Input { path, links, prefix, offset, bytes, boundary };
         let (emitted, progress) = (self.parser.counts.emitted, &mut session.progress);
         let mut consumed = self.parser.parse(input, &rule.format, progress, sink, now);
         if window.is_archive && window.is_end && !progress.may_continue && !sink.is_full() {
@@ -221,7 +228,8 @@ impl Reader {
             });
         }
         table.update(known.saved.number, |known| {
-            advance(known, window, consumed - carried, has_records, now)
+            advance(known, window, consumed - carried, has_records, now);
+            known.previous = progress.previous;
         });
         if window.is_end && consumed < bytes.len() {
             progress.deadline = progress.deadline.into_iter().chain(final_at).min();

@@ -19,6 +19,7 @@ use crate::sidecar::files::fingerprint::Head;
 use crate::sidecar::files::fingerprint::Mark;
 use crate::sidecar::files::globs;
 use crate::sidecar::files::rules::Rule;
+use crate::sidecar::time::Previous;
 
 pub(crate) const GENERATIONS_MAX: usize = 100_000;
 
@@ -42,6 +43,8 @@ pub(crate) struct Generation {
     pub(crate) missing_since: Option<Moment>,
     /// When it was last found, written to or rotated.
     pub(crate) changed_at: Moment,
+    /// Its last record that had a time.
+    pub(crate) previous: Option<Previous>,
 }
 
 impl Generation {
@@ -57,6 +60,7 @@ impl Generation {
             is_truncated: false,
             missing_since: None,
             changed_at: Moment(0),
+            previous: None,
         }
     }
 

@@ -12,6 +12,7 @@ use crate::Client;
 use crate::sidecar::admission::{Policy, RecordLimits};
 use crate::sidecar::fields;
 use crate::sidecar::fields::Attributes;
+use crate::sidecar::time::Zone;
 
 /// Default connection limit for plain syslog, where an idle connection needs no buffer.
 const SYSLOG_CONNECTIONS: u32 = 8_192;
@@ -39,6 +40,15 @@ pub(super) enum Acknowledge {
     Stored,
     /// The destination has responded to them.
     Delivered,
+}
+
+/// Whether a syslog record gets the time in its header.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+enum Timestamp {
+    Auto,
+    /// It gets the time of arrival.
+    None,
 }
 
 pub(super) enum Address {
@@ -69,6 +79,8 @@ pub(crate) struct Listen {
     /// Whether a syslog record's text includes the header.
     pub(super) raw: bool,
     socket_mode: Option<String>,
+    timestamp: Option<Timestamp>,
+    timezone: Option<String>,
 }
 
 impl Listen {
@@ -117,13 +129,24 @@ impl Listen {
             (has_tls && is_unix, "a Unix socket cannot use TLS; restrict it with `socket_mode`"),
             (is_syslog && self.token_file.is_some(), "syslog has no tokens; use `tls_client_ca`"),
             (!is_syslog && self.raw, "`raw` applies only to [[syslog]]"),
+            (
+                !is_syslog && (self.timestamp.is_some() || self.timezone.is_some()),
+                "`timestamp` and `timezone` apply only to [[syslog]]",
+            ),
             (!is_unix && self.socket_mode.is_some(), "`socket_mode` applies only to unix:PATH"),
         ];
         if let Some((_, message)) = conflicts.into_iter().find(|(applies, _)| *applies) {
             return Err(message.into());
         }
         Credentials::read(self)?;
+        self.zone()?;
         self.policy(None, limits).map(drop)
+    }
+
+    /// The zone of syslog timestamps that state none. `None` if timestamps are not used.
+    pub(super) fn zone(&self) -> Result<Option<Zone>, String> {
+        let zone = Zone::new(self.timezone.as_deref())?;
+        Ok((self.timestamp != Some(Timestamp::None)).then_some(zone))
     }
 
     pub(super) fn policy(

@@ -20,7 +20,7 @@ pub fn syslog_stream(input: &[u8]) {
         assert_eq!(messages, [&message[..]]);
     }
     for is_local in [false, true] {
-        assert!(input.ends_with(header::parse(input, is_local, NOW).text));
+        assert!(input.ends_with(header::parse(input, is_local).text));
     }
 }
 

@@ -20,6 +20,7 @@ use super::syslog::Datagrams;
 use super::{Listen, Protocol, Shared, http, syslog};
 use crate::common::{address, service};
 use crate::sidecar::admission::{Refusal, Source};
+use crate::sidecar::time::Zone;
 use crate::sys::mutex::Mutex;
 
 /// The first bytes of a TLS handshake.
@@ -50,6 +51,8 @@ pub(super) struct Listener {
     pub source: Arc<Source>,
     pub shared: Arc<Shared>,
     pub credentials: Mutex<Credentials>,
+    /// See [`Listen::zone`].
+    pub zone: Option<Zone>,
     address: Address,
     is_stopping: watch::Sender<bool>,
 }
@@ -63,6 +66,7 @@ impl Listener {
         Ok(Self {
             source: Source::new(config.name(), policy, shared.queue.clone()),
             credentials: Mutex::new(Credentials::read(&config)?),
+            zone: config.zone()?,
             address: config.address()?,
             is_stopping: watch::Sender::new(false),
             config,

@@ -67,6 +67,7 @@ pub(super) fn page(observed: &[Observed]) -> Page {
     let unread = observed.iter().map(|one| (one.label(), one.files.unread()));
     figures::add_unread(&mut page, &unread.collect::<Vec<_>>());
     add_file_metrics(&mut page, observed);
+    add_syslog_metrics(&mut page, observed);
     let (mut up, mut filtered) = (Vec::new(), Vec::new());
     for one in observed {
         for (name, problem, count) in one.sources() {
@@ -84,6 +85,15 @@ pub(super) fn page(observed: &[Observed]) -> Page {
         filtered,
     );
     page
+}
+
+fn add_syslog_metrics(page: &mut Page, observed: &[Observed]) {
+    let samples = observed.iter().map(|one| Sample {
+        labels: vec![one.label()],
+        value: one.sources.iter().map(|source| source.unparsed_times.value()).sum::<u64>() as f64,
+    });
+    let help = "Syslog messages that got the time of arrival because their own was uncertain.";
+    page.add("syslog_unparsed_timestamps_total", Kind::Counter, help, samples);
 }
 
 fn add_file_metrics(page: &mut Page, observed: &[Observed]) {

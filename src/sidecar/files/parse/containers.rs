@@ -9,7 +9,6 @@
 //! therefore released in runs that no other record overlaps.
 
 use std::ops::Range;
-use std::path::Path;
 
 use memchr::memchr_iter;
 
@@ -21,6 +20,8 @@ use crate::sidecar::files::parse::multiline::Records;
 use crate::sidecar::files::parse::multiline::Trace;
 
 pub(crate) const STREAMS: [&str; 2] = ["stdout", "stderr"];
+/// The lines that decide whether a file at an unknown path is a container's.
+const SAMPLE_LINES: usize = 8;
 const DOCKER_START: &[u8] = b"{\"log\":";
 
 /// What the runtime wrote around a line.
@@ -67,13 +68,21 @@ pub(crate) struct Joiner {
 }
 
 impl Joiner {
-    /// Whether `input` starts with a CRI or Docker entry. One damaged line may precede it.
-    pub(crate) fn recognizes(&mut self, input: &[u8]) -> bool {
+    /// Whether `input` consists of CRI or Docker entries, after some damaged lines.
+    ///
+    /// A text log may quote an entry. Unless the file `is_expected` to be a container's, an entry
+    /// after the second line counts only if the rest of the sample are entries too.
+    pub(crate) fn recognizes(&mut self, input: &[u8], is_expected: impl Fn() -> bool) -> bool {
         let mut start = 0;
-        memchr_iter(b'\n', input).take(2).any(|end| {
+        let mut entries = memchr_iter(b'\n', input).map(|end| {
             let entry = &input[std::mem::replace(&mut start, end + 1)..end];
             parse_entry(entry, &mut self.line).is_some()
-        })
+        });
+        let mut sample = entries.by_ref().take(SAMPLE_LINES);
+        match sample.position(|is_entry| is_entry) {
+            Some(first) => first < 2 || sample.all(|is_entry| is_entry) || is_expected(),
+            None => is_expected() && entries.any(|is_entry| is_entry),
+        }
     }
 
     /// Replaces the records with those of `input`. An unterminated entry counts if `is_last`.
@@ -152,6 +161,10 @@ fn stream_index(name: &[u8]) -> Option<usize> {
 }
 
 fn parse_cri(entry: &[u8]) -> Option<(Envelope, &[u8])> {
+    // Most lines of other formats differ here.
+    if entry.get(10) != Some(&b'T') {
+        return None;
+    }
     let mut fields = entry.splitn(4, |byte| *byte == b' ');
     let (time, stream) = (fields.next()?, stream_index(fields.next()?)?);
     // Further tags may follow after colons.
@@ -182,18 +195,4 @@ fn parse_docker<'a>(entry: &[u8], text: &'a mut Vec<u8>) -> Option<(Envelope, &'
     let is_partial = !text.ends_with(b"\n");
     let envelope = Envelope { time: Some(time?), stream: stream?, is_partial, has_labels };
     members.is_complete().then_some((envelope, text))
-}
-
-/// The attributes that the path of a container's log file implies.
-pub(crate) fn attributes(path: &Path) -> Vec<(&'static str, &str)> {
-    let parts: Vec<&str> = path.iter().filter_map(|part| part.to_str()).collect();
-    match *parts.as_slice() {
-        [.., "pods", pod, container, file] => {
-            let restart = file.split('.').next().unwrap_or_default();
-            let names = ["namespace", "pod", "pod_uid"].into_iter().zip(pod.splitn(3, '_'));
-            names.chain([("container", container), ("restart", restart)]).collect()
-        }
-        [.., "containers", id, _] => vec![("container_id", id)],
-        _ => Vec::new(),
-    }
 }

@@ -1,5 +1,7 @@
 //! Turns the text of a record into a record: severity, time, attributes and filters.
 
+use std::{iter, mem};
+
 use crate::common::names::{RESOURCE_NAME, is_reserved};
 use crate::record::Record;
 use crate::record::Severity;
@@ -11,7 +13,10 @@ use crate::sidecar::files::parse::json::Members;
 use crate::sidecar::files::parse::json::Value;
 use crate::sidecar::files::parse::multiline;
 use crate::sidecar::files::parse::severity;
-use crate::sidecar::files::parse::timestamp;
+use crate::sidecar::files::parse::severity::Level;
+use crate::sidecar::files::parse::timestamp::Timestamps;
+use crate::sidecar::time::Previous;
+use crate::sidecar::time::Reading;
 
 /// A JSON line with more fields, or with a longer field name, is shipped as text.
 const FIELDS_MAX: usize = 256;
@@ -42,8 +47,11 @@ pub(crate) struct Counts {
 #[derive(Default)]
 pub(crate) struct Raw<'a> {
     pub(crate) text: &'a [u8],
+    /// `text` and what has been read of the record's later parts.
+    pub(crate) whole: &'a [u8],
     /// The part number of a split record, or 0.
     pub(crate) part: u32,
+    /// When the container runtime received it.
     pub(crate) time: Option<u64>,
     pub(crate) stream: Option<&'static str>,
     pub(crate) labels: Option<Members<'a>>,
@@ -55,6 +63,15 @@ pub(crate) struct Heading {
     severity: Option<Severity>,
     time: Option<u64>,
     is_filtered: bool,
+}
+
+/// What the members of a JSON line state.
+#[derive(Default)]
+struct Special<'a> {
+    message: Option<Value<'a>>,
+    level: Level,
+    time: Option<u64>,
+    has_time_field: bool,
 }
 
 /// Buffers that are reused for every record.
@@ -93,9 +110,12 @@ struct Name {
     raw: Vec<u8>,
     key: Option<json::Key>,
     attribute: Vec<u8>,
+    /// Whether any of the following holds.
+    is_special: bool,
     is_message: bool,
     is_level: bool,
     is_time: bool,
+    is_time_object: bool,
 }
 
 /// Emits the records of one file.
@@ -106,6 +126,9 @@ pub(crate) struct Emitter<'a> {
     pub(crate) bytes_max: usize,
     /// Nanoseconds since the epoch.
     pub(crate) now: u64,
+    pub(crate) previous: Option<Previous>,
+    /// The input, if it is plain text. It is searched at most once, to decide the repeated hour.
+    pub(crate) lookahead: &'a [u8],
     pub(crate) scratch: &'a mut Scratch,
     pub(crate) counts: &'a mut Counts,
     pub(crate) sink: &'a mut dyn Sink,
@@ -168,22 +191,32 @@ impl<'a> Emitter<'a> {
 
     /// Fills in `heading` and the JSON fields. Returns the message, unless it is the text.
     fn interpret<'r>(&mut self, raw: &Raw<'r>, heading: &mut Heading) -> Option<Value<'r>> {
-        let (format, mut message) = (self.format, None);
+        let format = self.format;
+        let (mut message, mut has_time_field, mut is_json) = (None, false, false);
         *heading = Heading::default();
-        let is_json = format.parses_json && self.parse_json(raw, heading, &mut message).is_some();
-        if !is_json {
-            if self.scratch.count > 0 {
+        if format.parses_json {
+            let mut special = Special::default();
+            is_json = self.parse_json(raw, &mut special).is_some();
+            if is_json {
+                (heading.severity, heading.time) = (special.level.severity, special.time);
+                (message, has_time_field) = (special.message, special.has_time_field);
+            } else {
                 self.start_fields(raw);
             }
-            (*heading, message) = (Heading::default(), None);
-            heading.time = self.time_of(raw.text);
+        }
+        let mut is_unparsed = format.parses_json && !is_json;
+        if let Some(timestamps) = &format.timestamps {
+            if !is_json {
+                heading.time = self.time_of(timestamps, raw);
+            }
+            is_unparsed |= heading.time.is_none() && (timestamps.is_requested || has_time_field);
         }
         if heading.severity.is_none() && format.detects_severity {
             heading.severity =
                 match format.records.is_multiline() && multiline::is_bare_trace(raw.text) {
                     true => Some(Severity::Error),
                     false if is_json && format.level_field.is_some() => None,
-                    false => severity::of(raw.text),
+                    false => severity::of(raw.whole, format.severity),
                 };
         }
         let severity = heading.severity.unwrap_or(format.severity);
@@ -191,32 +224,48 @@ impl<'a> Emitter<'a> {
         heading.is_filtered = !takes(raw.text)
             || !format.wanted.leave_out.is_empty()
                 && message.is_some_and(|message| !takes(message.text(&mut self.scratch.unescaped)));
-        let is_unparsed = match format.parses_json {
-            true => !is_json,
-            false => format.timestamps.is_some() && heading.time.is_none(),
-        };
         self.counts.unparsed += u64::from(is_unparsed && !heading.is_filtered);
         message
     }
 
-    fn time_of(&self, text: &[u8]) -> Option<u64> {
-        let timestamps = self.format.timestamps.as_ref()?;
-        match Members::of(text) {
-            Some(members) => members
-                .filter(|(name, _)| is_time_field(name, self.format))
-                .find_map(|(_, value)| timestamps.of_field(value.raw(), self.now)),
-            None => timestamps.find(text, self.now),
+    /// The time of a record that is shipped as text.
+    #[inline(never)]
+    fn time_of(&mut self, timestamps: &Timestamps, raw: &Raw<'_>) -> Option<u64> {
+        // `parse = "json"` alone does not let plain text replace the runtime's time.
+        let wants_text = timestamps.is_format_given || !self.format.parses_json;
+        if raw.time.is_some() && !wants_text && Members::of(raw.whole).is_none() {
+            return None;
         }
+        self.resolve(timestamps.of_line(raw.whole, self.now)?, raw)
+    }
+
+    #[inline(always)]
+    fn resolve(&mut self, reading: Reading, raw: &Raw<'_>) -> Option<u64> {
+        match reading {
+            Reading::Stated(_) | Reading::Local(_) if raw.time.is_none() => {
+                reading.resolve(&mut self.previous, iter::empty(), self.now)
+            }
+            _ => self.resolve_in_context(reading, raw),
+        }
+    }
+
+    #[inline(never)]
+    fn resolve_in_context(&mut self, reading: Reading, raw: &Raw<'_>) -> Option<u64> {
+        let (timestamps, now) = (self.format.timestamps.as_ref()?, self.now);
+        if let Some(runtime) = raw.time {
+            let is_credible = timestamps.is_credible(reading, runtime);
+            return reading.resolve(&mut None, iter::empty(), runtime).filter(|_| is_credible);
+        }
+        // No earlier line of the input had a time, or `previous` would decide.
+        let input = iter::once(&mut self.lookahead).map(mem::take);
+        let lines = input.flat_map(|input| input.split(|byte| *byte == b'\n'));
+        let following = lines.filter_map(|line| timestamps.of_line(line, now));
+        reading.resolve(&mut self.previous, following, now)
     }
 
     /// Returns `None` unless the text is one JSON object within the limits.
     #[inline(never)]
-    fn parse_json<'r>(
-        &mut self,
-        raw: &Raw<'r>,
-        heading: &mut Heading,
-        message: &mut Option<Value<'r>>,
-    ) -> Option<()> {
+    fn parse_json<'r>(&mut self, raw: &Raw<'r>, special: &mut Special<'r>) -> Option<()> {
         let mut members = Members::of(raw.text)?;
         for index in 0.. {
             let known = self.scratch.names.get(index).filter(|known| known.is_valid);
@@ -229,26 +278,34 @@ impl<'a> Emitter<'a> {
             }
             let value = members.next_value()?;
             let name = &self.scratch.names[index];
-            if name.is_message && message.is_none() && !matches!(value, Value::Other(_)) {
-                *message = Some(value);
-            } else if name.is_level
-                && heading.severity.is_none()
-                && let Some(severity) = severity::of_value(value)
+            let is_taken = if !name.is_special {
+                false
+            } else if name.is_message
+                && special.message.is_none()
+                && !matches!(value, Value::Other(_))
             {
-                heading.severity = Some(severity);
-            } else if name.is_time
-                && heading.time.is_none()
-                && let Some(timestamps) = &self.format.timestamps
-                && let Some(time) = timestamps.of_field(value.raw(), self.now)
+                special.message = Some(value);
+                true
+            } else if name.is_level {
+                special.level.take(value, raw.text, self.format.severity)
+            } else if (name.is_time || name.is_time_object && value.is_object())
+                && special.time.is_none()
             {
-                heading.time = Some(time);
+                let timestamps = self.format.timestamps.as_ref()?;
+                let reading = timestamps.of_field(value, self.now);
+                special.time = reading.and_then(|reading| self.resolve(reading, raw));
+                special.has_time_field = true;
+                special.time.is_some()
             } else {
+                false
+            };
+            if !is_taken {
                 self.add_field(index, value)?;
             }
         }
         // Without a message field the line is the message, if it fits beside its fields.
-        if message.is_none() && raw.text.len() > self.bytes_max / 2 {
-            *message = Some(Value::Plain(b""));
+        if special.message.is_none() && raw.text.len() > self.bytes_max / 2 {
+            special.message = Some(Value::Plain(b""));
         }
         members.is_complete().then_some(())
     }
@@ -266,7 +323,11 @@ impl<'a> Emitter<'a> {
         known.is_message = is_named(escaped, format.message_field.as_deref(), is_message_field);
         known.is_level = format.detects_severity
             && is_named(escaped, format.level_field.as_deref(), severity::is_field);
-        known.is_time = is_time_field(escaped, format);
+        known.is_time = format.timestamps.as_ref().is_some_and(|it| it.is_field(escaped));
+        known.is_time_object =
+            format.timestamps.as_ref().is_some_and(|it| it.is_object_field(escaped));
+        known.is_special =
+            known.is_message || known.is_level || known.is_time || known.is_time_object;
         let name = &mut known.attribute;
         name.clear();
         json::unescape(escaped, name);
@@ -307,8 +368,4 @@ fn is_named(name: &[u8], configured: Option<&str>, is_usual: impl Fn(&[u8]) -> b
 
 fn is_message_field(name: &[u8]) -> bool {
     MESSAGE_FIELDS.iter().any(|field| field.as_bytes().eq_ignore_ascii_case(name))
-}
-
-fn is_time_field(name: &[u8], format: &Format) -> bool {
-    is_named(name, format.timestamp_field.as_deref(), timestamp::is_field)
 }

@@ -25,6 +25,10 @@ impl<'a> Value<'a> {
         raw
     }
 
+    pub(crate) fn is_object(self) -> bool {
+        matches!(self, Self::Other([b'{', ..]))
+    }
+
     /// Appends the unescaped string, or the JSON text of any other value.
     pub(crate) fn write(self, out: &mut Vec<u8>) {
         match self {
@@ -202,6 +206,20 @@ pub(crate) fn unescape(mut raw: &[u8], out: &mut Vec<u8>) {
         raw = &raw[at + length..];
     }
     out.extend_from_slice(raw);
+}
+
+/// Unescapes as much of `raw` as fits into `buffer`.
+pub(crate) fn unescape_prefix<'a>(mut raw: &[u8], buffer: &'a mut [u8]) -> &'a [u8] {
+    let mut length = 0;
+    while let (Some(byte), Some(room)) = (raw.first(), buffer[length..].first_chunk_mut::<4>()) {
+        room[0] = *byte;
+        let (written, read) = match (*byte == b'\\').then(|| escape(raw)).flatten() {
+            Some((character, read)) => (character.encode_utf8(room).len(), read),
+            None => (1, 1),
+        };
+        (length, raw) = (length + written, &raw[read..]);
+    }
+    &buffer[..length]
 }
 
 /// Decodes the escape at the start of `raw`, and returns its length too.

@@ -15,8 +15,8 @@ pub(crate) struct Splitter<'a> {
 }
 
 impl Splitter<'_> {
-    /// Passes each record and its part number (0 if whole) to `emit` until that returns false.
-    /// Returns the bytes consumed.
+    /// Passes each record or part, the record from there on, and the part number (0 if whole) to
+    /// `emit` until that returns false. Returns the bytes consumed.
     ///
     /// With `flush`, the end of `text` ends a record. `parts` counts the parts of the open record.
     pub(crate) fn split(
@@ -24,7 +24,7 @@ impl Splitter<'_> {
         text: &[u8],
         flush: bool,
         parts: &mut u32,
-        mut emit: impl FnMut(&[u8], u32) -> bool,
+        mut emit: impl FnMut(&[u8], &[u8], u32) -> bool,
     ) -> usize {
         let mut at = 0;
         while at < text.len() {
@@ -35,11 +35,11 @@ impl Splitter<'_> {
                 let part = &record[..character_boundary(record, self.bytes_max)];
                 at += part.len();
                 *parts = parts.saturating_add(1);
-                emit(part, *parts)
+                emit(part, record, *parts)
             } else if is_complete {
                 at += end;
                 let earlier = std::mem::take(parts);
-                emit(record, earlier.saturating_add(u32::from(earlier > 0)))
+                emit(record, record, earlier.saturating_add(u32::from(earlier > 0)))
             } else {
                 false
             };

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use encoding_rs::Encoding;
@@ -11,15 +13,19 @@ use crate::common::ids::Moment;
 use crate::common::ids::StreamId;
 use crate::record::Severity;
 use crate::sidecar::files::Now;
+use crate::sidecar::time::Previous;
 use crate::sidecar::wanted::Wanted;
 
 pub(crate) mod containers;
 pub(crate) mod emitter;
 pub(crate) mod encoding;
+mod header;
 mod json;
 mod lines;
 pub(crate) mod multiline;
+pub(crate) mod pod;
 pub(crate) mod severity;
+mod strftime;
 pub(crate) mod timestamp;
 
 use containers::Joiner;
@@ -55,7 +61,6 @@ pub(crate) struct Format {
     pub(crate) sends_types: bool,
     pub(crate) message_field: Option<String>,
     pub(crate) level_field: Option<String>,
-    pub(crate) timestamp_field: Option<String>,
 }
 
 /// What follows the bytes of an [`Input`].
@@ -75,8 +80,8 @@ pub(crate) enum Boundary {
 #[derive(Clone, Copy)]
 pub(crate) struct Input<'a> {
     pub(crate) path: &'a Path,
-    /// The path with symlinks resolved.
-    pub(crate) real_path: &'a Path,
+    /// Gives the paths that `path` leads to through symlinks. Only a container's file needs them.
+    pub(crate) links: &'a dyn Fn() -> Arc<[PathBuf]>,
     /// The first bytes of the file, which give its encoding.
     pub(crate) prefix: &'a [u8],
     pub(crate) offset: u64,
@@ -92,10 +97,12 @@ pub(crate) struct Progress {
     pub(crate) deadline: Option<Moment>,
     /// Whether the unconsumed bytes are whole container entries, which the next file may continue.
     pub(crate) may_continue: bool,
+    /// The caller keeps this while the file is idle, and across rotations.
+    pub(crate) previous: Option<Previous>,
 }
 
 impl Progress {
-    /// Whether there is nothing to remember.
+    /// Whether there is nothing to remember but `previous`.
     pub(crate) fn is_idle(&self) -> bool {
         let has_parts = self.streams.iter().any(|open| open.parts > 0);
         self.deadline.is_none() && !self.may_continue && !has_parts
@@ -174,6 +181,10 @@ impl Parser {
         };
         let text =
             charset.decode(input.bytes, input.boundary == Boundary::Final, &mut self.decoded);
+        let is_expected = || pod::is_container_path(input.path);
+        let is_container = self.joiner.recognizes(text, is_expected)
+            || self.joiner.recognizes(input.prefix, is_expected) && text.contains(&b'\n');
+        let links = is_container.then(input.links);
         let path = input.path.to_string_lossy();
         let fixed = format.attributes.iter().map(|(name, value)| (name.as_str(), value.as_slice()));
         let emitter = Emitter {
@@ -181,6 +192,8 @@ impl Parser {
             common: std::iter::once(("file", path.as_bytes())).chain(fixed).collect(),
             bytes_max: self.record_bytes_max,
             now: now.wall,
+            previous: progress.previous,
+            lookahead: text,
             scratch: self.scratch.reset(),
             counts: &mut self.counts,
             sink,
@@ -188,18 +201,16 @@ impl Parser {
         (progress.deadline, progress.may_continue) = (None, false);
         let splitter = Splitter { records: &format.records, bytes_max: self.record_bytes_max };
         let mut pass = Pass { input, text, charset, splitter, emitter, progress, now: now.moment };
-        let is_container = self.joiner.recognizes(text)
-            || self.joiner.recognizes(input.prefix) && text.contains(&b'\n');
-        let consumed = match is_container {
-            true => pass.container(&mut self.joiner),
-            false
-                if containers::is_unfinished(text)
-                    && !matches!(input.boundary, Boundary::Final | Boundary::BufferFull) =>
+        let consumed = match &links {
+            Some(links) => pass.container(&mut self.joiner, links),
+            None if containers::is_unfinished(text)
+                && !matches!(input.boundary, Boundary::Final | Boundary::BufferFull) =>
             {
                 0
             }
-            false => pass.plain(),
+            None => pass.plain(),
         };
+        pass.progress.previous = pass.emitter.previous;
         skipped + charset.encoded_length(input.bytes, &text[..consumed])
     }
 }
@@ -215,7 +226,7 @@ struct Pass<'a> {
     now: Moment,
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
     fn plain(&mut self) -> usize {
         let consumed = self.split(self.text, self.input.boundary == Boundary::Final);
         let (done, rest) = self.text.split_at(consumed);
@@ -239,8 +250,8 @@ impl Pass<'_> {
 
     fn split(&mut self, text: &[u8], flush: bool) -> usize {
         let OpenRecord { parts, heading, .. } = &mut self.progress.streams[0];
-        self.splitter.split(text, flush, parts, |text, part| {
-            self.emitter.emit(Raw { text, part, ..Raw::default() }, heading);
+        self.splitter.split(text, flush, parts, |text, whole, part| {
+            self.emitter.emit(Raw { text, whole, part, ..Raw::default() }, heading);
             !self.emitter.sink.is_full()
         })
     }
@@ -258,8 +269,9 @@ impl Pass<'_> {
         due <= self.now
     }
 
-    fn container(&mut self, joiner: &mut Joiner) -> usize {
-        self.emitter.add_resource(&containers::attributes(self.input.real_path));
+    fn container(&mut self, joiner: &mut Joiner, links: &'a [PathBuf]) -> usize {
+        self.emitter.lookahead = &[];
+        self.emitter.add_resource(&pod::attributes(self.input.path, links));
         joiner.join(self.text, self.splitter.records, self.input.boundary == Boundary::Final);
         self.close_records(joiner);
         let (mut released, mut consumed) = (0, 0);
@@ -299,12 +311,13 @@ impl Pass<'_> {
         let mut rest = if continues { text } else { self.splitter.trim(text) };
         let is_split = continues || open.parts > 0 || rest.len() > self.splitter.bytes_max;
         loop {
-            let text;
+            let (text, whole);
+            whole = rest;
             (text, rest) = rest.split_at(lines::character_boundary(rest, self.splitter.bytes_max));
             open.parts = open.parts.saturating_add(is_split.into());
             let (stream, labels) =
                 (Some(containers::STREAMS[envelope.stream]), record.labels(self.text));
-            let raw = Raw { text, part: open.parts, time: envelope.time, stream, labels };
+            let raw = Raw { text, whole, part: open.parts, time: envelope.time, stream, labels };
             self.emitter.emit(raw, &mut open.heading);
             if rest.is_empty() {
                 break;

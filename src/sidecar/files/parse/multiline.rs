@@ -14,7 +14,7 @@ const REGEX_SIGNS: [&str; 9] = ["\\d", "\\s", "\\S", "\\w", "\\[", "]{", "]+", "
 /// Unindented lines that an exception message may have.
 const MESSAGE_LINES_MAX: u8 = 16;
 /// Unindented lines that continue a trace in any state.
-const CONTINUATIONS: [&str; 17] = [
+const CONTINUATIONS: [&str; 18] = [
     "Caused by",
     "Suppressed:",
     "...",
@@ -28,6 +28,7 @@ const CONTINUATIONS: [&str; 17] = [
     "note: Some details are omitted",
     "Node.js v",
     "Stack trace:",
+    "*** Check failure stack trace: ***",
     "<asynchronous suspension>",
     "[SQL: ",
     "[parameters: ",
@@ -35,6 +36,10 @@ const CONTINUATIONS: [&str; 17] = [
 ];
 const GO_CONTINUATIONS: [&str; 5] =
     ["created by ", "[signal ", "exit status ", "runtime stack:", "PC="];
+/// The first line of a Python exception group. Unlike that of other traces, it is indented.
+const PYTHON_GROUP: &[u8] = b"  + Exception Group Traceback (most recent call last)";
+/// What PostgreSQL's drivers add to an exception's message.
+const PYTHON_DETAILS: [&str; 4] = ["LINE ", "DETAIL:  ", "HINT:  ", "CONTEXT:  "];
 const PYTHON_CHAINS: [&str; 2] = ["During handling of the above", "The above exception was"];
 
 /// The `records` option.
@@ -105,6 +110,10 @@ pub(crate) enum Trace {
     Frames,
     /// Python's frames, which end with the exception.
     Python,
+    /// Python's exception, which details may follow.
+    Raised,
+    /// pydantic's exception, which the path of each invalid field follows.
+    Fields,
     /// Another exception of the same trace follows.
     Chained,
     /// Node.js has printed a source location. The source line follows.
@@ -119,14 +128,23 @@ impl Trace {
             return None;
         }
         let state = match self {
+            Self::Start if record.starts_with(PYTHON_GROUP) => Self::Frames,
             Self::Start => crash(record).or_else(|| exception(record)).unwrap_or(Self::Log),
             state => state,
         };
         match (state, line.first()) {
+            (Self::Fields, None) => Some(Self::Frames),
             (_, None) => Some(state),
             (Self::Source, _) if !is_log_line(line) => Some(Self::Chained),
             (Self::Log | Self::Message(_), _) if is_frame(line) => Some(Self::Frames),
+            (Self::Log, _) if line.starts_with(PYTHON_GROUP) => {
+                is_warning(record).then_some(Self::Frames)
+            }
+            (Self::Chained, _) if line.starts_with(PYTHON_GROUP) => Some(Self::Frames),
+            _ if line.starts_with(PYTHON_GROUP) => None,
             (_, Some(b' ' | b'\t')) => Some(state),
+            // loguru marks the frame that caught the exception.
+            (Self::Python, _) if line.starts_with(b"> File \"") => Some(state),
             _ => state.after_unindented(record, line),
         }
     }
@@ -147,20 +165,23 @@ impl Trace {
         match (self, exception(line)) {
             (Self::Python, Some(Self::Python)) => None,
             (Self::Python, header) => {
-                (header.is_some() || !is_log_line(line)).then_some(Self::Frames)
+                let has_fields = memmem::find(line, b" validation error").is_some();
+                let next = if has_fields { Self::Fields } else { Self::Raised };
+                (header.is_some() || !is_log_line(line)).then_some(next)
             }
+            (Self::Raised, None) => starts_with_any(line, &PYTHON_DETAILS).then_some(self),
+            (Self::Fields, None) => (!line.contains(&b' ') && !is_log_line(line)).then_some(self),
             (Self::Chained, header) => header.or(line.starts_with(b"^").then_some(self)),
             // An uncaught exception must not hide in an unrelated INFO record. Java and .NET mark
             // those, so their bare class names always belong to the log line.
             (Self::Log, Some(header)) => {
                 let is_class = header == Self::Message(MESSAGE_LINES_MAX);
-                (severity::of(record)? >= Severity::Warn || is_class).then_some(header)
+                (severity::of(record, Severity::Info)? >= Severity::Warn || is_class)
+                    .then_some(header)
             }
-            (Self::Log, None) => {
-                (is_go_call(line) || is_go_name(line)).then_some(Self::Go).filter(|_| {
-                    severity::of(record).is_some_and(|severity| severity >= Severity::Warn)
-                })
-            }
+            (Self::Log, None) => (is_go_call(line) || is_go_name(line))
+                .then_some(Self::Go)
+                .filter(|_| is_warning(record)),
             (Self::Message(left @ 1..), header) if crash(line).is_none() => {
                 let is_announced = record.trim_ascii_end().ends_with(b":");
                 let is_text = is_announced || header.is_some() || !is_log_line(line);
@@ -179,7 +200,12 @@ impl Trace {
 pub(crate) fn is_bare_trace(record: &[u8]) -> bool {
     let Some(end) = memchr::memchr(b'\n', record) else { return false };
     let line = record[..end].trim_ascii_end();
-    crash(line).or_else(|| exception(line)).is_some()
+    line.starts_with(PYTHON_GROUP) || crash(line).or_else(|| exception(line)).is_some()
+}
+
+/// Whether a trace may belong to the log line `record`.
+fn is_warning(record: &[u8]) -> bool {
+    severity::of(record, Severity::Info).is_some_and(|severity| severity >= Severity::Warn)
 }
 
 /// The state after the first line of a runtime's crash report.
@@ -263,7 +289,7 @@ fn is_log_line(line: &[u8]) -> bool {
     let is_time = |text: &[u8]| matches!(text, [b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9', b':']);
     line.starts_with(b"{\"")
         || line.windows(5).take(64).any(is_time)
-        || severity::of(line).is_some()
+        || severity::of(line, Severity::Info).is_some()
 }
 
 fn starts_with_any(line: &[u8], prefixes: &[&str]) -> bool {

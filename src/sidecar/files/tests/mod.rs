@@ -17,10 +17,11 @@ pub(super) fn rules_of(section: &str) -> Vec<rules::Rule> {
     toml::from_str::<config::Tail>(section).unwrap().rules(None).unwrap()
 }
 
-struct Batch(Vec<String>);
+struct Batch(Vec<String>, Vec<Option<u64>>);
 
 impl Sink for Batch {
-    fn push(&mut self, record: Record<'_, Structured<'_>>, _time: Option<u64>) {
+    fn push(&mut self, record: Record<'_, Structured<'_>>, time: Option<u64>) {
+        self.1.push(time);
         self.0.push(String::from_utf8_lossy(record.body.text).into_owned());
     }
 
@@ -42,6 +43,8 @@ struct Rig {
     /// A sealed group, which the next round commits and a kill discards.
     in_flight: (Vec<String>, Vec<SourcePosition>),
     shipped: Vec<String>,
+    /// Of the records that were read.
+    times: Vec<Option<u64>>,
     warnings: String,
 }
 
@@ -59,6 +62,7 @@ impl Rig {
             is_spool_full: false,
             in_flight: Default::default(),
             shipped: Vec::new(),
+            times: Vec::new(),
             warnings: String::new(),
         };
         rig.path("any");
@@ -135,8 +139,9 @@ impl Rig {
         self.pass(millis);
         let Some(tailer) = &mut self.tailer else { return };
         if !self.is_spool_full {
-            let mut batch = Batch(Vec::new());
+            let mut batch = Batch(Vec::new(), Vec::new());
             tailer.drain(&mut batch, self.now);
+            self.times.append(&mut batch.1);
             let (records, positions) =
                 std::mem::replace(&mut self.in_flight, (batch.0, tailer.seal()));
             self.shipped.extend(records);

@@ -352,3 +352,29 @@ fn a_missed_rotation_is_read_before_a_newer_one_that_is_being_located() {
     rig.remove("app.log.1");
     assert_ships(&mut rig, &lines(0..2100));
 }
+
+#[test]
+fn the_repeated_hour_is_decided_across_idle_times_and_rotations() {
+    let mut rig = Rig::new("a.log", "timezone = 'Europe/Berlin'");
+    rig.append("a.log", "2023-10-29 01:50:00 a\n");
+    rig.start();
+    rig.run(3);
+    rig.append("a.log", "2023-10-29 02:50:00 b\n");
+    rig.run(3);
+    rig.rename("a.log", "a.log.1");
+    rig.append("a.log", "2023-10-29 02:10:00 c\n");
+    rig.run(15);
+    let minutes =
+        rig.times.iter().map(|time| (time.unwrap() - rig.times[0].unwrap()) / 60 / SECOND);
+    assert_eq!(minutes.collect::<Vec<_>>(), [0, 60, 80]);
+}
+
+#[test]
+fn read_times_increase_strictly_unless_the_clock_is_set_back() {
+    let mut times = ReadTimes::default();
+    let read = [9 * SECOND, 9 * SECOND, 9 * SECOND - 5, 10 * SECOND, SECOND].map(|wall| {
+        times.advance(wall);
+        times.next()
+    });
+    assert_eq!(read, [9 * SECOND + 1, 9 * SECOND + 2, 9 * SECOND + 3, 10 * SECOND + 1, SECOND + 1]);
+}

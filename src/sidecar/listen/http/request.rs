@@ -14,7 +14,6 @@ use tokio::time::timeout;
 
 use super::response::{Failure, Payload, Rejected, Response};
 use super::{body, response};
-use crate::Severity;
 use crate::sidecar::admission::{Message, Origin, Records, Source};
 use crate::sidecar::files::severity_of;
 use crate::sidecar::listen::listener::Listener;
@@ -182,7 +181,7 @@ fn decode(body: &[u8], payload: Payload, source: &Source) -> Result<Records, Fai
     let now = source.clock.wall_nanos();
     let mut add_text = |text: &[u8]| {
         add(&Message {
-            severity: severity_of(text).unwrap_or(Severity::Info),
+            severity: severity_of(text),
             wall_nanos: now,
             attributes: &[],
             fields: &[],

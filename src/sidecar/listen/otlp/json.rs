@@ -30,6 +30,8 @@ enum Type {
     Base64,
 }
 
+/// Nested messages. A level of a map takes three, so the decoder's limits apply before this one.
+const DEPTH_MAX: usize = 256;
 const DOUBLE_VALUE: u32 = 4;
 const REQUEST: &Schema = &[("resourceLogs", 1, Type::Repeated(RESOURCE_LOGS))];
 const RESOURCE_LOGS: &Schema = &[
@@ -83,10 +85,13 @@ static ANY_VALUE: [(&str, u32, Type); 7] = [
 /// Transcodes an `ExportLogsServiceRequest`.
 pub(crate) fn from_json(json: &[u8]) -> serde_json::Result<Vec<u8>> {
     let (mut input, mut out) = (serde_json::Deserializer::from_slice(json), Vec::new());
+    // serde_json's own limit ends at 30 levels of a map.
+    input.disable_recursion_limit();
     input.deserialize_map(Field {
         name: "request",
         number: 1,
         kind: Type::Message(REQUEST),
+        depth: 0,
         out: &mut out,
     })?;
     input.end()?;
@@ -100,6 +105,8 @@ struct Field<'a> {
     name: &'static str,
     number: u32,
     kind: Type,
+    /// The number of messages around it.
+    depth: usize,
     out: &'a mut Vec<u8>,
 }
 
@@ -221,19 +228,22 @@ impl<'de> Visitor<'de> for Field<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<(), A::Error> {
         let Type::Repeated(schema) = self.kind else { return Err(self.invalid()) };
-        let (Self { name, number, out, .. }, kind) = (self, Type::Message(schema));
-        while array.next_element_seed(Field { name, number, kind, out })?.is_some() {}
+        let (Self { name, number, depth, out, .. }, kind) = (self, Type::Message(schema));
+        while array.next_element_seed(Field { name, number, kind, depth, out })?.is_some() {}
         Ok(())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<(), A::Error> {
         let Type::Message(schema) = self.kind else { return Err(self.invalid()) };
-        let out = &mut Vec::new();
+        if self.depth == DEPTH_MAX {
+            return Err(Error::custom("a value is nested too deeply"));
+        }
+        let (out, depth) = (&mut Vec::new(), self.depth + 1);
         while let Some(mut key) = object.next_key::<String>()? {
             key.retain(|character| character != '_');
             match schema.iter().find(|(name, ..)| name.eq_ignore_ascii_case(&key)) {
                 Some(&(name, number, kind)) => {
-                    object.next_value_seed(Field { name, number, kind, out })?
+                    object.next_value_seed(Field { name, number, kind, depth, out })?
                 }
                 None => _ = object.next_value::<IgnoredAny>()?,
             }

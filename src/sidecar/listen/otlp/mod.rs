@@ -48,8 +48,7 @@ pub(crate) fn decode<E: From<Malformed>>(
                 let text = AnyValue::parse(record.body.unwrap_or_default())?.to_text()?;
                 emit(&Message {
                     severity: severity(record.severity_number, record.severity_text)
-                        .or_else(|| severity_of(&text))
-                        .unwrap_or(Severity::Info),
+                        .unwrap_or_else(|| severity_of(&text)),
                     wall_nanos: record.nanos().unwrap_or(context.now),
                     attributes: &[],
                     fields: &[resource.fields(), scope.fields(), own.fields()],

@@ -119,6 +119,20 @@ fn deep_nesting_becomes_text_and_deeper_nesting_is_rejected() {
     assert_eq!(lines(&nested(1_000)), Err(Malformed));
 }
 
+#[test]
+fn json_may_nest_as_deeply_as_protobuf() {
+    let nested = |depth| {
+        let (open, close) = (r#"{"kvlistValue":{"values":[{"key":"k","value":"#, "}]}}");
+        let body = format!(r#"{}{{"intValue":7}}{}"#, open.repeat(depth), close.repeat(depth));
+        let logs = format!(
+            r#"{{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{{"body":{body}}}]}}]}}]}}"#
+        );
+        from_json(logs.as_bytes())
+    };
+    assert!(lines(&nested(50).unwrap()).unwrap()[0].contains(r#"{"k":7}"#));
+    assert!(nested(100_000).unwrap_err().to_string().contains("nested too deeply"));
+}
+
 proptest! {
     #[test]
     fn a_damaged_request_never_yields_other_records_than_the_reference(

@@ -39,6 +39,8 @@ pub(crate) struct Deframer {
     is_continued: bool,
     /// Whether the sender ends messages with NUL, so that they may contain line feeds.
     uses_nul: bool,
+    /// Whether the last message had an octet count.
+    uses_counts: bool,
 }
 
 impl Deframer {
@@ -58,7 +60,7 @@ impl Deframer {
         if self.remaining.is_none() && !self.is_continued {
             self.remaining = match &mut self.relp {
                 Some(session) => session.next_message(input)?,
-                None => take_octet_count(input),
+                None => self.take_octet_count(input),
             };
             if self.relp.is_some() && self.remaining.is_none() {
                 return Ok(None);
@@ -102,6 +104,18 @@ impl Deframer {
         self.relp.as_mut().map(|session| std::mem::take(&mut session.responses)).unwrap_or_default()
     }
 
+    /// Removes `LENGTH SP`. A line of text may start like that too, so a priority must follow, or
+    /// the sender must be known to count octets.
+    fn take_octet_count(&mut self, input: &mut &[u8]) -> Option<usize> {
+        let (length, rest) = octet_count(input)?;
+        let has_priority = matches!(rest, [b'<', b'0'..=b'9', ..]);
+        self.uses_counts |= has_priority || !self.has_started && is_counted(length, rest);
+        self.uses_counts.then(|| {
+            *input = rest;
+            length
+        })
+    }
+
     /// A NUL ends a message if nothing or a new message follows it. Once a sender has used NUL, the
     /// same holds for line feeds, which keeps stack traces together.
     fn find_trailer(&mut self, input: &[u8]) -> Option<usize> {
@@ -118,19 +132,35 @@ impl Deframer {
             None if self.uses_nul => return None,
             _ => first()?,
         };
+        // Some senders add a line feed that their count does not include.
+        self.uses_counts &= end == 0;
         self.uses_nul = input[end] == 0;
         Some(end)
     }
 }
 
-/// Removes `LENGTH SP` if a priority follows it.
-fn take_octet_count(input: &mut &[u8]) -> Option<usize> {
+/// Splits off `LENGTH SP`.
+fn octet_count(input: &[u8]) -> Option<(usize, &[u8])> {
     let digits =
         input.iter().take(LENGTH_DIGITS_MAX).take_while(|byte| byte.is_ascii_digit()).count();
-    let [b' ', b'<', b'0'..=b'9', ..] = input[digits..] else { return None };
-    let length = str::from_utf8(&input[..digits]).ok()?.parse().ok()?;
-    *input = &input[digits + 1..];
-    Some(length)
+    let rest = input[digits..].strip_prefix(b" ")?;
+    Some((str::from_utf8(&input[..digits]).ok()?.parse().ok()?, rest))
+}
+
+/// Whether the first message of a stream has `length` bytes, judging by what follows them.
+fn is_counted(length: usize, input: &[u8]) -> bool {
+    let starts_count =
+        |rest: &[u8]| rest.iter().all(u8::is_ascii_digit) || octet_count(rest).is_some();
+    let Some((message, rest)) = input.split_at_checked(length).filter(|_| length > 0) else {
+        return false;
+    };
+    match message.contains(&b'\n') {
+        false => starts_count(rest),
+        // A line may have that length by chance, so the next count must fit too.
+        true => {
+            octet_count(rest).and_then(|(next, rest)| rest.get(next..)).is_some_and(starts_count)
+        }
+    }
 }
 
 #[cfg(test)]
@@ -191,6 +221,20 @@ mod tests {
     fn the_other_trailer_stays_inside_a_message() {
         assert_eq!(deframe("<11>a\n  b\0<11>c\nd\0", 99).unwrap().0, ["<11>a\n  b", "<11>c\nd"]);
         assert_eq!(deframe("<11>a\0b\n12 c\nend", 99).unwrap().0, ["<11>a\0b", "12 c", "end"]);
+    }
+
+    #[test]
+    fn octet_counts_need_no_priority_and_numbers_in_lines_stay_text() {
+        for step in [1, 3, 99] {
+            let messages = |stream| deframe(stream, step).unwrap().0;
+            assert_eq!(messages("5 hello8 one\ntwo!2 {}"), ["hello", "one\ntwo!", "{}"]);
+            assert_eq!(messages("5 <14>a5 plain"), ["<14>a", "plain"]);
+            assert_eq!(messages("404 not found\n2 ab\n"), ["404 not found", "2 ab"]);
+            assert_eq!(messages("5 <14>a<14>b\n2 of 3\n"), ["<14>a", "<14>b", "2 of 3"]);
+        }
+        assert_eq!(deframe("6 hello\n3 ab\n", 99).unwrap().0, ["hello\n", "ab\n"]);
+        assert_eq!(deframe("7 apples\n13 pears\n", 99).unwrap().0, ["7 apples", "13 pears"]);
+        assert_eq!(deframe("3 apples\n", 99).unwrap().0, ["3 apples"]);
     }
 
     #[test]

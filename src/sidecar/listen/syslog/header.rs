@@ -3,10 +3,13 @@
 //! Devices deviate from both, so a field is taken only if it validates. Parsing stops at the first
 //! one that does not, and everything from there on is the message text.
 
-use chrono::{DateTime, Datelike, Local, Month, NaiveDate, NaiveTime, SecondsFormat};
+use std::iter;
+
+use chrono::{DateTime, Local, SecondsFormat};
 
 use crate::common::names::SYSLOG_HEADER;
 use crate::sidecar::admission::Attribute;
+use crate::sidecar::time::{Previous, SECOND, Written, Zone, skip_spaces};
 
 const FACILITIES: [&str; 24] = [
     "kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv",
@@ -20,15 +23,65 @@ const FIELD_BYTES_MAX: usize = 255;
 const NAME_BYTES_MAX: usize = 64;
 /// Structured data with more parameters stays in the text.
 const PARAMETERS_MAX: usize = Attribute::COUNT_MAX / 2;
+/// How long before its arrival a time without a year may be. A device without a clock starts on
+/// 1 January.
+const AGE_MAX: u64 = 30 * 86_400 * SECOND;
+
+/// A header's timestamp.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timestamp<'a> {
+    /// As it was written.
+    pub(super) text: &'a [u8],
+    form: Form<'a>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Form<'a> {
+    /// RFC 3339, in nanoseconds since the Unix epoch. `None` outside the supported range.
+    Instant(Option<u64>),
+    Bsd(Written<'a>),
+}
+
+impl<'a> Timestamp<'a> {
+    fn rfc3339(text: &'a str) -> Option<Self> {
+        let nanos = DateTime::parse_from_rfc3339(text).ok()?.timestamp_nanos_opt();
+        let form = Form::Instant(nanos.and_then(|nanos| nanos.try_into().ok()));
+        Some(Self { text: text.as_bytes(), form })
+    }
+
+    /// Splits off `MONTH DAY [YEAR] HH:MM:SS[.FRACTION] [ZONE] [YEAR][:]` and one space.
+    fn bsd(input: &'a [u8]) -> Option<(Self, &'a [u8])> {
+        let (written, after) = Written::month_first(input)?;
+        let rest = match after.strip_prefix(b":").unwrap_or(after) {
+            [b' ', rest @ ..] | rest @ [] => rest,
+            rest => Some(skip_spaces(rest)).filter(|it| it.len() < rest.len())?,
+        };
+        Some((Self { text: &input[..input.len() - after.len()], form: Form::Bsd(written) }, rest))
+    }
+
+    /// The time of a message that arrives `now`, if it is certain.
+    pub(super) fn resolve(
+        &self,
+        zone: &Zone,
+        previous: &mut Option<Previous>,
+        now: u64,
+    ) -> Option<u64> {
+        match self.form {
+            Form::Instant(nanos) => nanos,
+            Form::Bsd(written) => {
+                let time = zone.read(&written, now)?.resolve(previous, iter::empty(), now)?;
+                (written.year.is_some() || now.saturating_sub(time) <= AGE_MAX).then_some(time)
+            }
+        }
+    }
+}
 
 /// A parsed syslog message.
 #[derive(Debug, Default)]
 pub(crate) struct Parsed<'a> {
     pub(super) priority: Option<u8>,
-    pub(super) wall_nanos: Option<u64>,
+    pub(super) timestamp: Option<Timestamp<'a>>,
     pub(super) attributes: Vec<Attribute<'a>>,
-    /// The timestamp as written, if it is in RFC 3339 format.
-    time: Option<&'a str>,
     /// The values of [`FIELDS`].
     fields: [Option<&'a str>; 4],
     /// The IDs of the structured data.
@@ -40,15 +93,14 @@ pub(crate) struct Parsed<'a> {
 }
 
 /// Parses one message. `is_local` messages come from a Unix socket and usually have no hostname.
-/// `now`, in nanoseconds since the Unix epoch, supplies a missing year.
-pub(crate) fn parse(message: &[u8], is_local: bool, now: u64) -> Parsed<'_> {
+pub(crate) fn parse(message: &[u8], is_local: bool) -> Parsed<'_> {
     let Some((priority, rest)) = priority(message) else {
         return Parsed { text: message, ..Parsed::default() };
     };
-    let mut parsed = rfc5424(rest).or_else(|| rfc3164(rest, is_local, now)).unwrap_or_default();
+    let mut parsed = rfc5424(rest).or_else(|| rfc3164(rest, is_local)).unwrap_or_default();
     parsed.text = parsed.text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(parsed.text);
     if parsed.text.is_empty() {
-        parsed.is_header_only = parsed.wall_nanos.is_some() || !parsed.attributes.is_empty();
+        parsed.is_header_only = parsed.timestamp.is_some() || !parsed.attributes.is_empty();
         parsed.text = rest;
     }
     parsed.priority = Some(priority);
@@ -75,18 +127,23 @@ impl<'a> Parsed<'a> {
         }
     }
 
-    /// The attribute from which the syslog output restores the header. `host` and `now` replace a
-    /// missing hostname and timestamp.
+    /// The attribute from which the syslog output restores the header. `host` replaces a missing
+    /// hostname, and `nanos` is the time of the record.
     pub(super) fn relay_attribute(
         &self,
         host: Option<&str>,
-        now: u64,
+        nanos: u64,
     ) -> Option<Attribute<'static>> {
         let local_time = || {
-            let time = DateTime::from_timestamp_nanos(self.wall_nanos.unwrap_or(now).cast_signed());
+            let time = DateTime::from_timestamp_nanos(nanos.cast_signed());
             time.with_timezone(&Local).to_rfc3339_opts(SecondsFormat::Micros, true)
         };
-        let time = self.time.map_or_else(local_time, str::to_owned);
+        let time = match self.timestamp {
+            Some(Timestamp { text, form: Form::Instant(own) }) if own == Some(nanos) => {
+                String::from_utf8_lossy(text).into_owned()
+            }
+            _ => local_time(),
+        };
         let mut fields = self.fields;
         fields[0] = fields[0].or(host);
         let words = [&fields.map(|field| field.unwrap_or("-"))[..], &self.elements].concat();
@@ -122,15 +179,10 @@ fn word(input: &[u8]) -> Option<(&str, &[u8])> {
     Some((str::from_utf8(word).ok()?, parts.next().unwrap_or_default()))
 }
 
-/// A time outside the supported range is negative, so that the time of arrival replaces it.
-fn rfc3339(text: &str) -> Option<i64> {
-    Some(DateTime::parse_from_rfc3339(text).ok()?.timestamp_nanos_opt().unwrap_or(-1))
-}
-
 fn rfc5424(input: &[u8]) -> Option<Parsed<'_>> {
     let (time, mut rest) = word(input.strip_prefix(b"1 ")?)?;
-    let wall_nanos = if time == "-" { None } else { rfc3339(time)?.try_into().ok() };
-    let mut parsed = Parsed { wall_nanos, time: wall_nanos.and(Some(time)), ..Parsed::default() };
+    let timestamp = if time == "-" { None } else { Some(Timestamp::rfc3339(time)?) };
+    let mut parsed = Parsed { timestamp, ..Parsed::default() };
     for name in FIELDS {
         let value;
         (value, rest) = word(rest)?;
@@ -146,13 +198,13 @@ fn rfc5424(input: &[u8]) -> Option<Parsed<'_>> {
     Some(parsed)
 }
 
-fn rfc3164(input: &[u8], is_local: bool, now: u64) -> Option<Parsed<'_>> {
+fn rfc3164(input: &[u8], is_local: bool) -> Option<Parsed<'_>> {
     let (first, rest) = word(input)?;
-    let (nanos, text) = match rfc3339(first.trim_end_matches(':')) {
-        Some(nanos) => (nanos, rest),
-        None => bsd_time(first.parse().ok()?, rest, now)?,
+    let (timestamp, text) = match Timestamp::rfc3339(first.trim_end_matches(':')) {
+        Some(timestamp) => (timestamp, rest),
+        None => Timestamp::bsd(input.trim_ascii_start())?,
     };
-    let mut parsed = Parsed { wall_nanos: nanos.try_into().ok(), text, ..Parsed::default() };
+    let mut parsed = Parsed { timestamp: Some(timestamp), text, ..Parsed::default() };
     // Cisco ends the header with a colon, after the time or after the hostname.
     let has_ended = input[..input.len() - text.len()].ends_with(b": ");
     if let Some((host, rest)) =
@@ -169,25 +221,6 @@ fn rfc3164(input: &[u8], is_local: bool, now: u64) -> Option<Parsed<'_>> {
     }
     parsed.take_structured_data(false);
     Some(parsed)
-}
-
-/// Parses `DAY [YEAR] HH:MM:SS[.FRACTION][:]` in the local time zone.
-fn bsd_time(month: Month, input: &[u8], now: u64) -> Option<(i64, &[u8])> {
-    let (day, rest) = word(input)?;
-    let (mut time, mut rest) = word(rest)?;
-    let today = DateTime::from_timestamp_nanos(now.cast_signed());
-    let year = match (time.parse(), month, today.month()) {
-        (Ok(year), ..) => {
-            (time, rest) = word(rest)?;
-            year
-        }
-        (_, Month::December, 1) => today.year() - 1,
-        (_, Month::January, 12) => today.year() + 1,
-        _ => today.year(),
-    };
-    let time: NaiveTime = time.trim_end_matches(':').parse().ok()?;
-    let date = NaiveDate::from_ymd_opt(year, month.number_from_month(), day.parse().ok()?)?;
-    Some((date.and_time(time).and_local_timezone(Local).earliest()?.timestamp_nanos_opt()?, rest))
 }
 
 fn is_hostname(word: &str) -> bool {
@@ -259,7 +292,7 @@ mod tests {
     /// The attributes without the facility, then `|` and the text.
     fn summary(message: &str, is_local: bool) -> String {
         let message = format!("<14>{message}");
-        let mut parsed = parse(message.as_bytes(), is_local, NOW);
+        let mut parsed = parse(message.as_bytes(), is_local);
         assert_eq!(parsed.attributes.pop(), Some(Attribute::new("facility", &b"user"[..])));
         let pairs = parsed
             .attributes
@@ -283,6 +316,13 @@ mod tests {
             ("Dec 24 10:00:01 pa 1,2026/12/24 10:00:01,x", "host=pa|1,2026/12/24 10:00:01,x"),
             ("Dec 24 10:00:01 gw CEF:0|Acme|a b", "host=gw|CEF:0|Acme|a b"),
             (r#"Dec 24 10:00:01 {"a": "b c"}"#, r#"|{"a": "b c"}"#),
+            ("Dec 20 09:00:00 2026 sw1 a: b", "host=sw1 app=a|b"),
+            ("Dec 20 09:00:00 CET fw1 a: b", "host=fw1 app=a|b"),
+            ("Dec 20 09:00:00 CET 2026 fw1 a: b", "host=fw1 app=a|b"),
+            ("Dec 20 09:00:00.123 UTC: %LINK: a", "|%LINK: a"),
+            ("Dec 20 09:00:00 EST-fw1 a: b", "host=EST-fw1 app=a|b"),
+            ("Dec 20 09:00:00 2026.example.com a: b", "host=2026.example.com app=a|b"),
+            ("Dec\u{a0}20\u{a0}09:00:00\u{a0}web a: b", "host=web app=a|b"),
             ("41: Dec 24 10:00:01 UTC: %LINK: a", "|41: Dec 24 10:00:01 UTC: %LINK: a"),
             ("date=2026-12-24 devname=fw", "|date=2026-12-24 devname=fw"),
             ("1 - h a 1 m - \u{feff}[x] a", "host=h app=a procid=1 msgid=m|[x] a"),
@@ -303,9 +343,27 @@ mod tests {
     }
 
     #[test]
-    fn a_december_message_in_january_is_from_last_year() {
-        let nanos = parse(b"<14>Dec 31 23:59:59 h a: x", false, NOW).wall_nanos.unwrap();
-        assert!(nanos.abs_diff(NOW) < 86_400_000_000_000);
+    fn a_header_time_is_used_only_if_it_is_certain() {
+        let zone = Zone::new(Some("Europe/Berlin")).unwrap();
+        for (time, minutes_ago) in [
+            ("Dec 31 23:59:00", Some(61)),
+            ("Jan  1 00:59:00", Some(1)),
+            ("Jan  1 00:59:00 CET", Some(1)),
+            ("Dec 31 23:59:00 UTC", Some(1)),
+            ("Dec 31 18:59:00 -0500", Some(1)),
+            ("Dec 31 23:00:00 2025", Some(366 * 1440 - 1320)),
+            ("Dec 31 18:59:00 EST", None),
+            ("Jan  1 09:00:00", None),
+            ("Jun  1 00:00:12", None),
+            ("Feb 30 00:00:00", None),
+            ("9999-01-01T00:00:00Z", None),
+        ] {
+            let message = format!("<14>{time} h a: x");
+            let timestamp = parse(message.as_bytes(), false).timestamp.unwrap();
+            let expected = minutes_ago.map(|minutes| NOW - minutes * 60 * SECOND);
+            assert_eq!(timestamp.resolve(&zone, &mut None, NOW), expected, "{time}");
+            assert_eq!(timestamp.text, time.as_bytes());
+        }
     }
 
     proptest! {

@@ -15,6 +15,7 @@ use crate::Severity;
 use crate::sidecar::admission::{Attribute, Message, Records};
 use crate::sidecar::fields;
 use crate::sidecar::files::severity_of;
+use crate::sidecar::time::Previous;
 pub(super) use datagram::Datagrams;
 use framing::Frame;
 pub(super) use stream::serve;
@@ -30,6 +31,7 @@ struct Encoder<'a> {
     /// Severity and time of the current message, which its later fragments share.
     severity: Severity,
     wall_nanos: u64,
+    previous: Option<Previous>,
     /// The header of the current message, if the destination is a syslog server.
     relayed: Option<Attribute<'static>>,
     /// `None` if the current message was filtered out.
@@ -48,9 +50,32 @@ impl<'a> Encoder<'a> {
             needs_host: is_remote && !has_static_host,
             severity: Severity::Info,
             wall_nanos: 0,
+            previous: None,
             relayed: None,
             next_part: None,
         }
+    }
+
+    /// The time in the header. One that is not used becomes an attribute.
+    fn time_of(&mut self, parsed: &mut header::Parsed<'_>) -> Option<u64> {
+        let (timestamp, source) = (parsed.timestamp?, &self.listener.source);
+        if let Some(zone) = &self.listener.zone {
+            let time = timestamp.resolve(zone, &mut self.previous, source.clock.wall_nanos());
+            if time.is_some() {
+                return time;
+            }
+            source.unparsed_times.add(1);
+            let text = String::from_utf8_lossy(timestamp.text);
+            source.warn(
+                "timestamp",
+                format_args!(
+                    "using the time of arrival instead of {text:?}; set `timezone` to the \
+                     sender's zone, or `timestamp = \"none\"`"
+                ),
+            );
+        }
+        parsed.attributes.push(Attribute::new("header_time", timestamp.text));
+        None
     }
 
     fn encode(&mut self, frame: Frame<'_>, records: &mut Records) {
@@ -65,18 +90,15 @@ impl<'a> Encoder<'a> {
             if text.is_empty() && frame.is_last {
                 return;
             }
-            let now = source.clock.wall_nanos();
-            let parsed = header::parse(text, self.peer.is_none(), now);
-            self.severity = parsed
-                .priority
-                .map(fields::severity_of_priority)
-                .or_else(|| severity_of(text))
-                .unwrap_or(Severity::Info);
-            self.wall_nanos = parsed.wall_nanos.unwrap_or(now);
+            let mut parsed = header::parse(text, self.peer.is_none());
+            self.severity =
+                parsed.priority.map_or_else(|| severity_of(text), fields::severity_of_priority);
+            self.wall_nanos =
+                self.time_of(&mut parsed).unwrap_or_else(|| source.clock.wall_nanos());
             self.next_part = (!frame.is_last).then_some(1);
             if source.policy.limits.is_syslog {
                 let host = self.peer.as_deref().filter(|_| self.needs_host);
-                self.relayed = parsed.relay_attribute(host, now);
+                self.relayed = parsed.relay_attribute(host, self.wall_nanos);
             }
             attributes = parsed.attributes;
             if !self.listener.config.raw {

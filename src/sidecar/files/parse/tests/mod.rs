@@ -3,9 +3,14 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::common::clock::{UtcNanos, parse_rfc3339};
 use crate::record::value::Value;
 use crate::record::{Record, Structured};
 use crate::sidecar::files::tests::rules_of;
+
+mod programs;
+mod severities;
+mod times;
 
 const AT_END: Boundary = Boundary::EndOfFile { flush: false };
 const TRACES: &str = "records = 'traces'";
@@ -15,6 +20,8 @@ struct Collected {
     texts: Vec<String>,
     /// Severity, seconds and the attributes after `file`.
     details: Vec<String>,
+    severities: Vec<Severity>,
+    times: Vec<Option<u64>>,
 }
 
 impl Sink for Collected {
@@ -32,6 +39,8 @@ impl Sink for Collected {
             record.severity,
             attributes.collect::<String>()
         ));
+        self.severities.push(record.severity);
+        self.times.push(time);
         self.texts.push(text(record.body.text));
     }
 
@@ -47,6 +56,9 @@ struct Feed {
     progress: Progress,
     bytes: Vec<u8>,
     offset: usize,
+    path: &'static str,
+    /// The read time.
+    wall: u64,
     out: Collected,
 }
 
@@ -54,21 +66,30 @@ impl Feed {
     fn new(options: &str, bytes_max: usize) -> Self {
         let format = rules_of(&format!("path = '/a'\n{options}")).remove(0).format;
         let (progress, bytes, offset, out) = Default::default();
-        Self { parser: Parser::new(bytes_max), format, progress, bytes, offset, out }
+        Self {
+            parser: Parser::new(bytes_max),
+            format,
+            progress,
+            bytes,
+            offset,
+            path: "/a",
+            wall: 0,
+            out,
+        }
     }
 
     fn add(&mut self, bytes: impl AsRef<[u8]>, boundary: Boundary, second: u64) -> &[String] {
         self.bytes.extend(bytes.as_ref());
-        let (path, bytes) = (Path::new("/a"), &self.bytes[self.offset..]);
+        let (path, bytes) = (Path::new(self.path), &self.bytes[self.offset..]);
         let input = Input {
             path,
-            real_path: path,
+            links: &Default::default,
             prefix: &self.bytes,
             offset: self.offset as u64,
             bytes,
             boundary,
         };
-        let now = Now { moment: Moment(0).after(Duration::from_secs(second)), wall: 0 };
+        let now = Now { moment: Moment(0).after(Duration::from_secs(second)), wall: self.wall };
         self.offset +=
             self.parser.parse(input, &self.format, &mut self.progress, &mut self.out, now);
         &self.out.texts
@@ -84,6 +105,17 @@ fn parse(options: &str, bytes_max: usize, bytes: impl AsRef<[u8]>) -> Collected 
     assert_eq!(whole.add(&bytes, Boundary::Final, 0), slow.add("", Boundary::Final, 0));
     assert_eq!((&whole.out.details, whole.offset), (&slow.out.details, bytes.as_ref().len()));
     whole.out
+}
+
+fn nanos(time: &str) -> u64 {
+    parse_rfc3339(time.as_bytes()).unwrap()
+}
+
+fn read_at(now: &str, options: &str, text: &str) -> Collected {
+    let mut feed = Feed::new(options, 9999);
+    feed.wall = nanos(now);
+    feed.add(text, Boundary::Final, 0);
+    feed.out
 }
 
 fn cri(entries: &[&str]) -> String {
@@ -206,6 +238,23 @@ fn a_container_log_survives_damage_and_a_last_partial_entry() {
     feed.add(format!("x\ny\n\0\0{}", cri(&["stdout P b"])), AT_END, 0);
     assert_eq!(feed.add("", AT_END, 9), ["a", "x", "y"]);
     assert_eq!(feed.add("", AT_END, 10), ["a", "x", "y", "b"]);
+}
+
+#[test]
+fn a_container_log_may_start_with_other_lines_and_a_text_log_may_quote_an_entry() {
+    let entry = cri(&["stdout F a"]);
+    for (path, before, after, is_unwrapped) in [
+        ("/a", 2, "", true),
+        ("/a", 2, "text\n", false),
+        ("/a", 50, "", false),
+        ("/pods/shop_cart_1/app/0.log", 2, "text\n", true),
+        ("/pods/shop_cart_1/app/0.log", 50, "", true),
+    ] {
+        let mut feed = Feed::new("", 99);
+        feed.path = path;
+        let texts = feed.add("text\n".repeat(before) + &entry + after, AT_END, 0);
+        assert_eq!(texts[before] == "a", is_unwrapped, "{path}, {before}");
+    }
 }
 
 #[test]

@@ -1,0 +1,116 @@
+//! Formats that have their level in a fixed place.
+
+use super::{of_name, text};
+use crate::record::Severity;
+use crate::sidecar::time::{Stated, Written, split_digits};
+
+/// Room for PostgreSQL's longest user and database names, and for the level after them.
+const POSTGRES_PREFIX_BYTES: usize = 192;
+/// The columns of `csvlog` between the time and the level.
+const POSTGRES_COLUMNS: usize = 10;
+
+/// The level of a line in one of the formats.
+#[inline]
+pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
+    match line {
+        [b'I' | b'W' | b'E' | b'F', b'0'..=b'9', ..] => glog(line),
+        // .NET's `fail: `.
+        [b'a'..=b'z', _, _, _, b':', b' ', ..] => of_name(&line[..4]),
+        [b'2', _, _, _, b'-', ..] => after_time(after_iso_time(line)?, line, default),
+        // An access log's address.
+        [b'1'..=b'9', _, b'.', ..] | [b'1'..=b'9', _, _, b'.', ..] => None,
+        [b'1'..=b'9', ..] => redis(line),
+        _ => None,
+    }
+}
+
+/// `E1223 10:00:00`, with or without a year.
+#[inline(never)]
+fn glog(line: &[u8]) -> Option<Severity> {
+    let (digits, [b' ', _, _, b':', ..]) = split_digits(&line[1..]) else { return None };
+    mongodb(&line[..1]).filter(|_| matches!(digits.len(), 4 | 8))
+}
+
+pub(super) fn mongodb(letter: &[u8]) -> Option<Severity> {
+    match letter {
+        [b'D'] | [b'D', b'1'..=b'5'] => Some(Severity::Debug),
+        b"I" => Some(Severity::Info),
+        b"W" => Some(Severity::Warn),
+        b"E" => Some(Severity::Error),
+        b"F" => Some(Severity::Fatal),
+        _ => None,
+    }
+}
+
+/// `7:M 23 Dec 2026 10:00:00.000 # `.
+#[inline(never)]
+fn redis(line: &[u8]) -> Option<Severity> {
+    let [b':', b'M' | b'S' | b'C' | b'X', b' ', rest @ ..] = split_digits(line).1 else {
+        return None;
+    };
+    match Written::parse(rest)?.1 {
+        [b' ', b'.' | b'-', b' ', ..] => Some(Severity::Debug),
+        [b' ', b'*', b' ', ..] => Some(Severity::Info),
+        [b' ', b'#', b' ', ..] => Some(Severity::Warn),
+        _ => None,
+    }
+}
+
+/// Skips `2026-12-23 10:00:00` and a fraction, without validating them.
+#[inline(always)]
+pub(super) fn after_iso_time(line: &[u8]) -> Option<&[u8]> {
+    let (time, rest) = line.split_first_chunk::<19>()?;
+    if !matches!([time[0], time[4], time[7], time[13], time[16]], [b'2', b'-', b'-', b':', b':']) {
+        return None;
+    }
+    Some(if let [b'.' | b',', rest @ ..] = rest { split_digits(rest).1 } else { rest })
+}
+
+/// Most lines have their level directly after the time, which saves the search.
+#[inline(always)]
+fn after_time(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
+    match rest.strip_prefix(b"Z").unwrap_or(rest).strip_prefix(b" ")? {
+        word if word.starts_with(b"INFO ") => Some(Severity::Info),
+        word if word.starts_with(b"DEBUG ") => Some(Severity::Debug),
+        word if word.starts_with(b"WARN ") => Some(Severity::Warn),
+        word if word.starts_with(b"ERROR ") => Some(Severity::Error),
+        [b'A'..=b'Z' | b'+' | b'-', b'0'..=b'z', ..] => postgres(rest, line, default),
+        _ => None,
+    }
+}
+
+/// PostgreSQL writes the client's user and database names before the level, in `csvlog` and with
+/// the usual values of `log_line_prefix`. They are not quoted there, so the highest level wins.
+#[inline(never)]
+fn postgres(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
+    match Stated::parse(rest) {
+        (Stated::None, _) => None,
+        (_, [b',', columns @ ..]) => {
+            let mut is_quoted = false;
+            let mut columns = columns.split(|byte| {
+                is_quoted ^= *byte == b'"';
+                *byte == b',' && !is_quoted
+            });
+            postgres_level(columns.nth(POSTGRES_COLUMNS)?, default)
+        }
+        (_, rest @ ([b' ', b'[', b'1'..=b'9', ..] | [b':', ..])) => {
+            let prefix = &rest[..rest.len().min(POSTGRES_PREFIX_BYTES)];
+            let ends =
+                memchr::memchr_iter(b':', prefix).filter(|at| rest[*at..].starts_with(b":  "));
+            let names =
+                ends.filter_map(|at| rest[..at].rsplit(|it| !it.is_ascii_uppercase()).next());
+            let highest = names.filter_map(|name| postgres_level(name, default)).max()?;
+            // Another program's line may only mention such a level.
+            Some(highest).max(text::of(line, default))
+        }
+        _ => None,
+    }
+}
+
+fn postgres_level(name: &[u8], default: Severity) -> Option<Severity> {
+    match name {
+        b"LOG" => Some(Severity::Info),
+        b"STATEMENT" | b"DETAIL" | b"HINT" | b"CONTEXT" | b"QUERY" | b"LOCATION" => Some(default),
+        _ => of_name(name),
+    }
+}

@@ -1,0 +1,340 @@
+//! Finds a level's name in the header of a text line, or in the level field of logfmt.
+
+use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
+use std::sync::LazyLock;
+
+use aho_corasick::packed::Searcher;
+
+use super::formats::after_iso_time;
+use super::{is_field, of_name, of_object, of_value};
+use crate::record::Severity;
+use crate::sidecar::files::parse::header::{Token, Tokens, is_weekday};
+use crate::sidecar::files::parse::json::Members;
+use crate::sidecar::time::{Stated, Written, split_digits};
+
+/// How far into a text line a level may start. logfmt lines are searched further.
+const SEARCH_BYTES: usize = 128;
+const LOGFMT_BYTES_MAX: usize = 4096;
+/// The names, such as those of a thread and a logger, between the time and a level.
+const WORDS_MAX: usize = 2;
+const PHP_RELAY: &[u8] = b": PHP message: ";
+/// Enough for `PHP Fatal error:` and `PHP Warning:`.
+const PHP_LEVEL_BYTES: usize = 20;
+/// The first letters of the names that [`of_name`] knows, except those that only start a line.
+const STEMS: [&str; 17] = [
+    "trac", "fine", "debu", "dbg", "inf", "noti", "warn", "wrn", "err", "seve", "fata", "ftl",
+    "crit", "aler", "emer", "pani", "vrb",
+];
+
+static SEARCHER: LazyLock<Option<Searcher>> = LazyLock::new(|| {
+    Searcher::new(STEMS.iter().flat_map(|stem| {
+        [stem.to_string(), stem.to_uppercase(), stem[..1].to_uppercase() + &stem[1..]]
+    }))
+});
+
+/// How a level's name is set off from its surroundings.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mark {
+    /// Only by its upper case.
+    Bare,
+    /// Only by its upper case, and it ends a longer name.
+    Suffix,
+    /// By brackets, a colon, a column separator or colour.
+    Delimited,
+    /// In lower case before a colon, as in `error: `.
+    Prefix,
+    /// By `level=`.
+    Field,
+    /// By `"level":`.
+    Member,
+}
+
+/// What precedes a level.
+#[derive(Default)]
+struct Header {
+    has_time: bool,
+    /// The tokens other than timestamps and logfmt pairs.
+    fields: usize,
+    /// Words that could be a logger's name, or the start of the message.
+    words: usize,
+    /// Whether the last word ends with a colon.
+    is_labelled: bool,
+    /// Whether syslog's `app[7]:` precedes, after which the message begins.
+    has_tag: bool,
+    /// Whether a client's address or an upper-case word precedes, which a user's name may follow.
+    is_doubtful: bool,
+}
+
+/// The first level in the header of `line`.
+pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
+    let is_logfmt = line.iter().find(|byte| !byte.is_ascii_lowercase()) == Some(&b'=');
+    let limit = line.len().min(if is_logfmt { LOGFMT_BYTES_MAX } else { SEARCH_BYTES });
+    let mut at = 0;
+    while at < limit {
+        let start = SEARCHER.as_ref()?.find_in(line, (at..limit).into())?.start();
+        at = start + line[start..].iter().take_while(|byte| is_word(**byte)).count();
+        let before = &line[..start];
+        // The usual field needs no proof if it has the default, outside any quotes.
+        if before.ends_with(b" level=")
+            && of_name(&line[start..at]) == Some(default)
+            && matches!(line.get(at), None | Some(b' '))
+            && memchr::memchr(b'"', before).is_none()
+        {
+            return Some(default);
+        }
+        if let [name @ .., b'='] | [name @ .., b'=', b'"'] = before {
+            if ends_with_field(name) {
+                return of_logfmt(line, limit, default);
+            }
+        } else if start < SEARCH_BYTES
+            && let Some(severity) = of_word(line, start..at, default)
+        {
+            return Some(severity);
+        }
+    }
+    None
+}
+
+/// Returns `None` unless the word at `span` is the line's level.
+#[inline]
+fn of_word(line: &[u8], span: Range<usize>, default: Severity) -> Option<Severity> {
+    let (before, after) = (without_colour(&line[..span.start]), &line[span.end..]);
+    let word = &line[span.clone()];
+    let severity = of_name(word)?;
+    if let Some((before, severity)) = php(before, severity, after) {
+        return judge(line, before.len(), Mark::Delimited, severity, default);
+    }
+    match mark(before, word, after)? {
+        Mark::Member => of_embedded_json(line, span.start, default),
+        // java.util.logging starts the second line with it.
+        Mark::Delimited if before.ends_with(b"\n") => Some(severity.max(default)),
+        // php-fpm relays every level as a notice.
+        mark if after.starts_with(PHP_RELAY) => {
+            let message = &after[PHP_RELAY.len()..];
+            let own = of(&message[..message.len().min(PHP_LEVEL_BYTES)], default);
+            judge(line, before.len(), mark, own.unwrap_or(severity).max(severity), default)
+        }
+        mark => judge(line, before.len(), mark, severity, default),
+    }
+}
+
+#[inline(always)]
+fn is_word(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_'
+}
+
+/// Removes ANSI colour sequences from the end of `text`.
+fn without_colour(mut text: &[u8]) -> &[u8] {
+    while let Some(rest) = text.strip_suffix(b"m")
+        && let Some(at) = rest.iter().rposition(|byte| !matches!(byte, b'0'..=b'9' | b';'))
+        && let Some(rest) = rest[..=at].strip_suffix(b"\x1b[")
+    {
+        text = rest;
+    }
+    text
+}
+
+/// `PHP Warning:  `, `PHP Fatal error:  ` and `PHP Parse error:  `, with the text before them.
+fn php<'a>(before: &'a [u8], severity: Severity, after: &[u8]) -> Option<(&'a [u8], Severity)> {
+    if !matches!(before, [.., b'P' | b'e', b' ']) {
+        return None;
+    }
+    let parse_error = || Some((before.strip_suffix(b"PHP Parse ")?, Severity::Fatal));
+    let found = before.strip_suffix(b"PHP ").map(|before| (before, severity)).or_else(parse_error);
+    found.filter(|_| after.starts_with(b": ") || after.starts_with(b" error: "))
+}
+
+/// Returns `None` unless `word` is written like a level.
+fn mark(before: &[u8], word: &[u8], after: &[u8]) -> Option<Mark> {
+    let is_upper = word.iter().all(u8::is_ascii_uppercase);
+    match (before, after) {
+        ([name @ .., b'"', b':', b'"'] | [name @ .., b'"', b':', b' ', b'"'], _) => {
+            ends_with_field(name).then_some(Mark::Member)
+        }
+        ([.., last], _) if is_word(*last) || matches!(last, b'@' | b'=') => None,
+        ([.., b'-'], [b'-', ..]) if is_upper => Some(Mark::Delimited),
+        (_, [b'=' | b'@', ..] | [b'-' | b'.', b'a'..=b'z', ..]) => None,
+        (_, [b' ', b'/', ..]) if word == b"TRACE" => None,
+        // A CSV column.
+        ([b'"'] | [.., b',' | b';', b'"'], [b'"', ..]) if is_upper => Some(Mark::Delimited),
+        ([.., b'"' | b'\''], _) => None,
+        ([.., b'[' | b':'], _) if after.trim_ascii_start().starts_with(b"]") => {
+            Some(Mark::Delimited)
+        }
+        ([.., b'\t'], [b'\t', ..])
+        | ([.., b'|'], [b'|', ..])
+        | ([.., b'<'], [b'>', ..])
+        | (_, [b'\x1b', ..]) => Some(Mark::Delimited),
+        (_, [b':' | b']', ..] | [b' ', b' ' | b'-' | b'[' | b'|', ..]) if is_upper => {
+            Some(Mark::Delimited)
+        }
+        ([.., b'.' | b'-' | b':' | b'/'], _) if is_upper => Some(Mark::Suffix),
+        _ if is_upper => Some(Mark::Bare),
+        // Windows pads `Info` and `Warning` to a column.
+        ([.., b',', b' '], [b' ', b' ', ..]) => Some(Mark::Delimited),
+        ([] | [.., b' '], [b':', ..]) => Some(Mark::Prefix),
+        _ => None,
+    }
+}
+
+fn ends_with_field(text: &[u8]) -> bool {
+    text.rsplit(|byte| !is_word(*byte)).next().is_some_and(is_field)
+}
+
+/// The severity of a line that names `severity` at `start`.
+#[inline(always)]
+fn judge(
+    line: &[u8],
+    start: usize,
+    mark: Mark,
+    severity: Severity,
+    default: Severity,
+) -> Option<Severity> {
+    // The default needs no proof, unless it would hide a level after a quoted value.
+    let is_harmless = severity == default && memchr::memchr(b'=', &line[..start]).is_none();
+    if is_harmless || mark != Mark::Suffix && is_plain_header(&line[..start]) {
+        return Some(severity);
+    }
+    judge_by_tokens(line, start, mark, severity, default)
+}
+
+/// Whether `text` has only numbers and simple bracketed fields, and no IP address. Most headers do,
+/// and this is much faster than [`Header::before`].
+fn is_plain_header(text: &[u8]) -> bool {
+    let (mut is_bracketed, mut dots, mut colons) = (false, 0, 0);
+    for byte in after_iso_time(text).unwrap_or(text) {
+        match byte {
+            b'0'..=b'9' | b' ' | b'-' => {}
+            b'.' => dots += 1,
+            b':' => colons += 1,
+            b'[' | b']' => is_bracketed = *byte == b'[',
+            b',' | b'+' | b'|' | b'\t' | b'T' | b'Z' => {}
+            b'a'..=b'z' | b'A'..=b'Z' | b'_' | b'#' if is_bracketed => {}
+            _ => return false,
+        }
+    }
+    dots < 3 && colons < 4 && (colons < 2 || !text.windows(2).any(|pair| pair == b"::"))
+}
+
+#[inline(never)]
+fn judge_by_tokens(
+    line: &[u8],
+    start: usize,
+    mark: Mark,
+    severity: Severity,
+    default: Severity,
+) -> Option<Severity> {
+    let header = Header::before(line, start)?;
+    let words_max = match (mark, header.has_time) {
+        _ if header.has_tag => 0,
+        (Mark::Prefix | Mark::Suffix, _) => usize::from(header.is_labelled),
+        (Mark::Bare, true) | (_, false) => 1,
+        (_, true) => WORDS_MAX,
+    };
+    let is_certain =
+        header.words == 0 && !header.has_tag && !header.is_doubtful && mark != Mark::Suffix;
+    (header.words <= words_max).then_some(if is_certain { severity } else { severity.max(default) })
+}
+
+/// The first level field outside the values of other fields.
+#[inline(never)]
+fn of_logfmt(line: &[u8], limit: usize, default: Severity) -> Option<Severity> {
+    let mut has_only_pairs = true;
+    let mut tokens = Tokens::of(line).take_while(|token| line.len() - token.onward.len() < limit);
+    let (key, value) = tokens.find_map(|token| {
+        let value = token.value();
+        has_only_pairs &= value.is_some();
+        value.filter(|_| is_field(token.text)).map(|value| (token, value))
+    })?;
+    let is_name = |byte: &&u8| is_word(**byte) || matches!(byte, b'+' | b'-');
+    let severity = of_value(&value[..value.iter().take_while(is_name).count()])?;
+    match has_only_pairs {
+        true => Some(severity),
+        false => judge(line, line.len() - key.onward.len(), Mark::Field, severity, default),
+    }
+}
+
+/// The level of a JSON object that follows a header, and has a level field at `level`.
+#[inline(never)]
+fn of_embedded_json(line: &[u8], level: usize, default: Severity) -> Option<Severity> {
+    let start = memchr::memchr(b'{', &line[..level])?;
+    let severity = of_object(Members::of(&line[start..])?, &line[start..], default)?;
+    judge(line, start, Mark::Bare, severity, default)
+}
+
+impl Header {
+    /// Returns `None` if `end` is in a sentence, a URL, quotes, a logfmt value or a later line.
+    fn before(line: &[u8], end: usize) -> Option<Self> {
+        let (mut header, mut tokens) = (Self::default(), Tokens::of(line));
+        loop {
+            let token = tokens.next()?;
+            let start = line.len() - token.onward.len();
+            let gap = line.get(start - token.gap.len()..start.min(end))?;
+            // Only the columns of CSV are quoted in a header.
+            if gap.contains(&b'"') {
+                if start > 1 && !gap.iter().all(|byte| matches!(byte, b'"' | b',' | b';')) {
+                    return None;
+                }
+                header.is_doubtful |= header.fields > 0;
+            }
+            let is_url = token.text.starts_with(b"/") && !token.is_bracketed
+                || token.text.iter().any(|byte| matches!(byte, b'?' | b'&'))
+                || token.text.windows(2).any(|pair| pair == b"//");
+            if is_url && start < end {
+                return None;
+            }
+            if start + token.text.len() > end {
+                return Some(header);
+            }
+            if let Some((_, rest)) = Written::parse(token.onward) {
+                // After a tag, the program's own header begins.
+                header.is_doubtful |= header.has_tag;
+                (header.has_time, header.has_tag) = (true, header.has_tag && header.words > 0);
+                tokens.resume(rest);
+            } else if !header.has_time && token.has_time_of_day() {
+                header.has_time = true;
+                tokens.resume(Stated::parse(token.rest()).1);
+            } else if token.value().is_none() {
+                header.add(&token);
+            }
+            if header.words > if header.has_time { WORDS_MAX } else { 1 } {
+                return None;
+            }
+        }
+    }
+
+    fn add(&mut self, token: &Token<'_>) {
+        self.fields += 1;
+        match token.word() {
+            _ if token.is_bracketed => self.is_doubtful |= is_address(token.text),
+            Some(_) if self.has_tag => self.words += 1,
+            // The word before a tag is the hostname.
+            _ if self.has_time && self.words <= 1 && is_tag(token) => {
+                (self.has_tag, self.words) = (true, 0);
+            }
+            None => self.is_doubtful |= is_address(token.text),
+            Some(word) if !self.has_time && (word.len() == 1 || is_weekday(word)) => {}
+            Some(_) if self.words == 0 && token.ends_column() => {}
+            Some(word) if word.iter().all(u8::is_ascii_uppercase) => self.is_doubtful = true,
+            Some(_) => {
+                (self.words, self.is_labelled) = (self.words + 1, token.text.ends_with(b":"))
+            }
+        }
+    }
+}
+
+/// `app:` or `app[7]:`.
+fn is_tag(token: &Token<'_>) -> bool {
+    match (token.text, token.rest()) {
+        ([_, .., b':'], _) => true,
+        (_, [b'[', rest @ ..]) => split_digits(rest).1.starts_with(b"]:"),
+        _ => false,
+    }
+}
+
+fn is_address(text: &[u8]) -> bool {
+    let parses = |text: &str| text.parse::<IpAddr>().is_ok() || text.parse::<SocketAddr>().is_ok();
+    text.iter().filter(|byte| matches!(byte, b'.' | b':')).count() > 1
+        && str::from_utf8(text).is_ok_and(parses)
+}

@@ -1,0 +1,31 @@
+//! The paths through which a matched path reaches its file.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Kubernetes needs two.
+const LINKS_MAX: usize = 8;
+
+/// The target of each link from `path` on, and last the resolved `location` of the file.
+pub(crate) fn follow(path: &Path, location: &Path) -> Arc<[PathBuf]> {
+    let resolved = location.canonicalize().unwrap_or_else(|_| location.to_owned());
+    let (mut paths, mut current) = (Vec::new(), path.to_owned());
+    for _ in 0..LINKS_MAX {
+        let Ok(target) = fs::read_link(&current) else { break };
+        // A directory on the way may be a link too.
+        let directory = current.parent().and_then(|parent| parent.canonicalize().ok());
+        let Some((directory, name)) = directory.zip(current.file_name()) else { break };
+        paths.push(directory.join(name));
+        current = directory.join(target);
+        paths.push(current.clone());
+    }
+    // By now the links may lead to another container's file.
+    if !paths.is_empty()
+        && current.canonicalize().is_ok_and(|end| end.parent() != resolved.parent())
+    {
+        paths.clear();
+    }
+    paths.push(resolved);
+    paths.into()
+}

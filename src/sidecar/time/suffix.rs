@@ -1,0 +1,186 @@
+//! What may follow the seconds of a timestamp: a fraction and a zone.
+
+use jiff::tz::Offset;
+
+use super::skip_spaces;
+
+/// Those of the IANA database since 2000, and the common ones that only Java still writes.
+#[rustfmt::skip]
+const ABBREVIATIONS: [&str; 74] = [
+    "ACDT", "ACST", "ADT", "AEDT", "AEST", "AKDT", "AKST", "AMT", "ART", "AST", "AWST", "BDT",
+    "BOT", "BRST", "BRT", "BST", "CAT", "CDT", "CEST", "CET", "CLST", "CLT", "COT", "CST", "ChST",
+    "EAT", "ECT", "EDT", "EEST", "EET", "EST", "GST", "HDT", "HKT", "HST", "ICT", "IDT", "IRST",
+    "IST", "JST", "KST", "MDT", "MEST", "MET", "MMT", "MSD", "MSK", "MST", "MYT", "NDT", "NPT",
+    "NST", "NZDT", "NZST", "PDT", "PET", "PHT", "PKT", "PST", "PYT", "SAST", "SGT", "SST", "TRT",
+    "UYT", "UZT", "VET", "WAT", "WEST", "WET", "WIB", "WIT", "WITA", "YEKT",
+];
+/// The first parts of IANA names.
+#[rustfmt::skip]
+const AREAS: [&str; 16] = [
+    "Africa", "America", "Antarctica", "Arctic", "Asia", "Atlantic", "Australia", "Brazil",
+    "Canada", "Chile", "Etc", "Europe", "Indian", "Mexico", "Pacific", "US",
+];
+const NAME_BYTES_MAX: usize = 40;
+/// How spelled-out names such as `Pacific Standard Time` end.
+const NAME_ENDINGS: [&str; 5] =
+    [" Standard Time", " Daylight Time", " Summer Time", " Mean Time", " Universal Time"];
+
+/// The zone that a timestamp states.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Stated<'a> {
+    #[default]
+    None,
+    Offset(Offset),
+    /// An IANA name.
+    Name(&'a str),
+    Abbreviation(&'a str),
+    /// A zone whose offset is not known.
+    Unknown,
+}
+
+impl<'a> Stated<'a> {
+    pub(crate) const UTC: Self = Self::Offset(Offset::UTC);
+
+    /// Splits a zone, which may be in brackets, off the `text` after a time of day.
+    #[inline]
+    pub(crate) fn parse(text: &'a [u8]) -> (Self, &'a [u8]) {
+        let found = match (text, skip_spaces(text)) {
+            ([b'Z' | b'z', rest @ ..], _) => Some((Self::UTC, rest)),
+            (_, [open @ (b'[' | b'('), rest @ ..]) => Self::bare(rest).and_then(|(zone, rest)| {
+                Some((zone, rest.strip_prefix(if *open == b'[' { b"]" } else { b")" })?))
+            }),
+            (_, rest) => Self::bare(rest),
+        };
+        found.unwrap_or((Self::None, text))
+    }
+
+    #[inline]
+    fn bare(text: &'a [u8]) -> Option<(Self, &'a [u8])> {
+        match text.first()? {
+            b'A'..=b'Z' | b'u' | b'g' => Self::named(text),
+            _ => Self::offset(text, 2),
+        }
+    }
+
+    fn named(text: &'a [u8]) -> Option<(Self, &'a [u8])> {
+        let (word, rest) =
+            text.split_at(text.iter().take_while(|it| it.is_ascii_alphabetic()).count());
+        let find = |names: &[&'static str]| names.iter().copied().find(|it| it.as_bytes() == word);
+        match (word, rest) {
+            (b"UTC" | b"GMT" | b"UT" | b"Z" | b"utc" | b"gmt", _) => {
+                let offset = Self::offset(rest, 1).or_else(|| Self::offset(skip_spaces(rest), 4));
+                offset.or(ends_word(rest).then_some((Self::UTC, rest)))
+            }
+            (_, [b'/', b'A'..=b'Z', ..]) => {
+                find(&AREAS)?;
+                let is_name = |byte: &&u8| byte.is_ascii_alphanumeric() || b"/_+-".contains(byte);
+                let (name, rest) = text.split_at(text.iter().take_while(is_name).count());
+                Some((Self::Name(str::from_utf8(name).ok()?), rest))
+            }
+            // The last letter excludes most levels without a search.
+            ([_, _, .., b'T' | b'D' | b'K' | b'B' | b'A'], _) => {
+                let name = find(&ABBREVIATIONS)?;
+                // POSIX and RFC 822 give such an offset opposite signs.
+                let offset = Self::offset(rest, 1).map(|(_, rest)| (Self::Unknown, rest));
+                offset.or(ends_word(rest).then_some((Self::Abbreviation(name), rest)))
+            }
+            ([_, b'a'..=b'z', ..], [b' ', b'A'..=b'Z', ..]) => {
+                let letters = text.iter().take_while(|it| it.is_ascii_alphabetic() || **it == b' ');
+                let words = str::from_utf8(&text[..letters.take(NAME_BYTES_MAX).count()]).ok()?;
+                let (name, _) = words.split_once(" Time")?;
+                let (name, rest) = text.split_at(name.len() + " Time".len());
+                let is_zone = NAME_ENDINGS.iter().any(|ending| name.ends_with(ending.as_bytes()));
+                is_zone.then_some((Self::Unknown, rest))
+            }
+            _ => None,
+        }
+    }
+
+    /// `+01`, `+0100` or `+01:00`. Without a colon, it must have `digits_min` digits and be an
+    /// offset that some zone has, since it could be any number.
+    fn offset(text: &'a [u8], digits_min: usize) -> Option<(Self, &'a [u8])> {
+        let (sign, rest) = match text {
+            [b'+', rest @ ..] => (1, rest),
+            [b'-', rest @ ..] | [0xe2, 0x88, 0x92, rest @ ..] => (-1, rest),
+            _ => return None,
+        };
+        let (digits, rest) = split_digits(rest);
+        let (hours, minutes, rest) = match (digits.len(), rest) {
+            (1 | 2, [b':', tens @ b'0'..=b'9', ones @ b'0'..=b'9', rest @ ..]) => {
+                (number(digits)?, number(&[*tens, *ones])?, rest)
+            }
+            (length @ 1..=4, _) if length >= digits_min && length != 3 => {
+                let (hours, minutes) = digits.split_at(length.min(2));
+                let (hours, minutes) = (number(hours)?, number(minutes)?);
+                let is_offset = hours <= 14 && minutes.is_multiple_of(15) && minutes < 60;
+                let is_quantity =
+                    matches!(rest, [b'.', b'0'..=b'9', ..] | [b'%' | b'a'..=b'z', ..]);
+                (is_offset && !is_quantity).then_some((hours, minutes, rest))?
+            }
+            _ => return None,
+        };
+        let offset = Offset::from_seconds(sign * (hours * 3600 + minutes * 60) as i32).ok();
+        let offset = offset.filter(|_| hours < 24 && minutes < 60);
+        Some((offset.map_or(Self::Unknown, Self::Offset), rest))
+    }
+}
+
+/// Whether a word ends before `rest`, rather than continuing as a name such as `EST-fw1`.
+#[inline]
+pub(super) fn ends_word(rest: &[u8]) -> bool {
+    match rest {
+        [b'-' | b'.' | b'_' | b'@' | b'=', next, ..] | [next, ..] => !next.is_ascii_alphanumeric(),
+        [] => true,
+    }
+}
+
+/// Parses at most 19 digits, which cannot overflow.
+#[inline]
+pub(super) fn number(digits: &[u8]) -> Option<u64> {
+    digits.iter().try_fold(0_u64, |sum, digit| {
+        digit.is_ascii_digit().then(|| 10 * sum + u64::from(digit - b'0'))
+    })
+}
+
+#[inline]
+pub(crate) fn split_digits(text: &[u8]) -> (&[u8], &[u8]) {
+    text.split_at(text.iter().take_while(|byte| byte.is_ascii_digit()).count())
+}
+
+/// Splits an optional fraction off `text`, in billionths. A colon may precede milliseconds.
+#[inline]
+pub(crate) fn fraction(text: &[u8]) -> (i32, &[u8]) {
+    let [mark @ (b'.' | b',' | b':'), rest @ ..] = text else { return (0, text) };
+    let (mut nanos, mut unit, mut rest) = (0, 1_000_000_000, rest);
+    while let [digit @ b'0'..=b'9', after @ ..] = rest {
+        unit /= 10_u32;
+        (nanos, rest) = (nanos + u32::from(digit - b'0') * unit, after);
+    }
+    match (mark, text.len() - rest.len() - 1) {
+        (b':', 3) | (b'.' | b',', 1..) => (nanos.cast_signed(), rest),
+        _ => (0, text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_current_name_and_abbreviation_is_recognized() {
+        let names: Vec<_> = jiff::tz::db().available().map(|name| name.to_string()).collect();
+        let names = names.iter().filter(|name| name.contains('/') && name.as_bytes()[0] <= b'Z');
+        assert!(names.clone().count() > 400);
+        for name in names {
+            assert_eq!(Stated::parse(name.as_bytes()), (Stated::Name(name), &b""[..]));
+            let zone = jiff::tz::TimeZone::get(name).unwrap();
+            for at in ["2026-01-15T00:00Z", "2026-07-15T00:00Z"] {
+                let info = zone.to_offset_info(at.parse().unwrap());
+                let known =
+                    [Stated::Offset(info.offset()), Stated::Abbreviation(info.abbreviation())];
+                let (stated, _) = Stated::parse(info.abbreviation().as_bytes());
+                assert!(known.contains(&stated), "{name}: {info:?}");
+            }
+        }
+    }
+}
