@@ -15,7 +15,7 @@ pub(crate) type Narrow =
     Encoder<{ (64 << 10) + SPARE_BYTES }, { (128 << 10) + SPARE_BYTES }, { 1 << 13 }>;
 
 /// For blocks of 256 KiB, in which most bytes have the format's full window of 64 KiB behind them.
-/// It also finds matches of six bytes.
+/// It also finds matches of five bytes.
 pub(crate) type Wide =
     Encoder<{ (256 << 10) + SPARE_BYTES }, { (512 << 10) + SPARE_BYTES }, { 1 << 15 }>;
 
@@ -70,6 +70,10 @@ impl<const IN: usize, const OUT: usize, const PLACES: usize> Encoder<IN, OUT, PL
                 let beyond = end - start - MATCH_BYTES_MIN;
                 output.push_literals(input, done, start, beyond);
                 output.push_match((at - before) as u16, beyond);
+                // The next line is more likely to repeat this occurrence than the earlier one.
+                for inside in [end - 2, end - 4, at + 1, at + 2] {
+                    places.note(input, inside);
+                }
                 done = end;
                 from = end + LEAD_BYTES;
             }
@@ -205,7 +209,7 @@ const fn is_wide(input_bytes: usize) -> bool {
 
 /// Bytes that must be the same for a match.
 const fn seed_bytes(input_bytes: usize) -> usize {
-    if is_wide(input_bytes) { 6 } else { 8 }
+    if is_wide(input_bytes) { 5 } else { 8 }
 }
 
 #[inline(always)]
