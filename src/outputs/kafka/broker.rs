@@ -294,6 +294,7 @@ impl Broker {
     fn metadata<'a>(&'a self, topics: impl Iterator<Item = &'a str>) -> metadata::Response<'a> {
         let topics = topics.map(|name| self.topic(name)).collect();
         metadata::Response {
+            error: ErrorCode::None,
             throttle_ms: 0,
             brokers: vec![metadata::Broker {
                 node_id: NODE_ID,

@@ -1,9 +1,8 @@
 //! Kafka's error codes, and what each one in a Produce response means for the batch.
 //!
 //! Owns the numbers, the names and the table of fates and actions; the actions are carried out
-//! elsewhere. A code that is not in the table keeps its number. Invariant: only a batch whose fate
-//! is "not appended" may ever get another binding (I4), so no action that binds anew goes with any
-//! other fate.
+//! elsewhere. A code that is not in the table keeps its number. Invariant: an action that
+//! renumbers a batch goes only with the fate "not appended" (I4).
 //!
 //! Sources: Java's `TransactionManager.canRetry` and `Sender`, librdkafka's
 //! `rd_kafka_handle_Produce_error`, franz-go's `sink.handleReqRespBatch`.
@@ -97,6 +96,7 @@ error_codes! {
     ProducerFenced = 90, "PRODUCER_FENCED";
     UnknownTopicId = 100, "UNKNOWN_TOPIC_ID";
     TransactionAbortable = 120, "TRANSACTION_ABORTABLE";
+    RebootstrapRequired = 129, "REBOOTSTRAP_REQUIRED";
 }
 
 impl fmt::Display for ErrorCode {
@@ -132,7 +132,7 @@ impl ErrorCode {
 pub enum Fate {
     /// It certainly has not.
     NotAppended,
-    /// It may have: send the same bytes again, never bind anew.
+    /// It may have: send the same bytes again.
     PossiblyAppended,
     /// It has.
     Appended,
@@ -265,6 +265,7 @@ impl ErrorCode {
             | ErrorCode::InvalidRequest
             | ErrorCode::ConcurrentTransactions
             | ErrorCode::SaslAuthenticationFailed
+            | ErrorCode::RebootstrapRequired
             | ErrorCode::Other(_) => (PossiblyAppended, Suspect),
         };
         Verdict { fate, action }
@@ -341,6 +342,7 @@ mod tests {
         (42, PossiblyAppended, Suspect),
         (51, PossiblyAppended, Suspect),
         (58, PossiblyAppended, Suspect),
+        (129, PossiblyAppended, Suspect),
         (999, PossiblyAppended, Suspect),
     ];
 

@@ -172,7 +172,7 @@ fn produce_of_several_topics_and_partitions_is_understood() {
 
 #[test]
 fn metadata_is_the_same() {
-    for version in 0..=12 {
+    for version in 0..=13 {
         for names in [Some(vec!["logs", "audit"]), Some(vec![]), None] {
             if version == 0 && names.is_none() {
                 continue; // Version 0 has no null; "all topics" is the empty list.

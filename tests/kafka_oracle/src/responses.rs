@@ -99,7 +99,7 @@ fn unsupported_api_versions_is_in_the_layout_of_version_0() {
 
 #[test]
 fn metadata_is_the_same() {
-    for version in 0..=12 {
+    for version in 0..=13 {
         let at = |since: i16| version >= since;
         let partition = metadata::Partition {
             error: ErrorCode::LeaderNotAvailable,
@@ -124,6 +124,7 @@ fn metadata_is_the_same() {
             rack: if at(1) { Some("r") } else { None },
         };
         let response = metadata::Response {
+            error: if at(13) { 129.into() } else { ErrorCode::None },
             throttle_ms: if at(3) { 11 } else { 0 },
             brokers: vec![broker.clone()],
             cluster_id: if at(2) { Some("c") } else { None },
@@ -150,6 +151,7 @@ fn metadata_is_the_same() {
             .with_rack(broker.rack.map(text));
         let expected = MetadataResponse::default()
             .with_throttle_time_ms(response.throttle_ms)
+            .with_error_code(response.error.number())
             .with_brokers(vec![their_broker])
             .with_cluster_id(response.cluster_id.map(text))
             .with_controller_id(BrokerId(response.controller_id))

@@ -25,6 +25,9 @@ pub(crate) enum SessionError {
         /// What is wrong.
         source: WireError,
     },
+    /// Metadata was refused. Once no broker answers, the hosts of the URL are asked again.
+    #[error("the metadata request failed: {0}")]
+    MetadataRefused(ErrorCode),
     /// A response is too short for a correlation id.
     #[error("a response without a correlation id")]
     NoCorrelationId,

@@ -21,7 +21,7 @@ pub(crate) struct Versions {
 /// Lowest and highest version of Produce that we speak; 13 names topics by id.
 const PRODUCE: (i16, i16) = (3, 12);
 /// Of Metadata; version 0 cannot ask for no topics, as a heartbeat does.
-const METADATA: (i16, i16) = (1, 12);
+const METADATA: (i16, i16) = (1, 13);
 /// Of InitProducerId; 5 differs only for transactions.
 const INIT_PRODUCER_ID: (i16, i16) = (0, 4);
 
@@ -91,7 +91,7 @@ mod tests {
             offer(ApiKey::Metadata, 0, 13),
             offer(ApiKey::InitProducerId, 0, 5),
         ];
-        let versions = Versions { metadata: 12, produce: 12, init_producer_id: Some(4) };
+        let versions = Versions { metadata: 13, produce: 12, init_producer_id: Some(4) };
         assert_eq!(Versions::negotiate(&kafka_4), Ok(versions));
     }
 

@@ -1,4 +1,4 @@
-//! Metadata (3), versions 0-12: brokers, topics, partitions and their leaders.
+//! Metadata (3), versions 0-13: brokers, topics, partitions and their leaders.
 
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::ApiKey;
@@ -130,6 +130,8 @@ pub struct Response<'a> {
     pub controller_id: i32,
     /// The topics.
     pub topics: Vec<Topic<'a>>,
+    /// The error of the whole request (version 13). A proxy asks with 129 for a new bootstrap.
+    pub error: ErrorCode,
 }
 
 impl<'a> Response<'a> {
@@ -150,6 +152,9 @@ impl<'a> Response<'a> {
         if (8..=10).contains(&version) {
             writer.i32(OPERATIONS_NOT_ASKED_FOR);
         }
+        if version >= 13 {
+            writer.i16(self.error.number());
+        }
         writer.no_tags();
     }
 
@@ -162,6 +167,7 @@ impl<'a> Response<'a> {
             cluster_id: if version >= 2 { reader.nullable_string()? } else { None },
             controller_id: if version >= 1 { reader.i32()? } else { -1 },
             topics: reader.array(8, |reader| Topic::decode(version, reader))?,
+            error: if version >= 13 { reader.i16()?.into() } else { ErrorCode::None },
         };
         if (8..=10).contains(&version) {
             reader.i32()?;

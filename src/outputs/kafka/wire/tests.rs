@@ -101,7 +101,8 @@ prop_compose! {
         controller_id in any::<i32>(),
         topics in few(metadata_topic()),
     ) -> metadata::Response<'static> {
-        metadata::Response { throttle_ms, brokers, cluster_id, controller_id, topics }
+        let error = ErrorCode::None;
+        metadata::Response { throttle_ms, brokers, cluster_id, controller_id, topics, error }
     }
 }
 
@@ -224,7 +225,7 @@ proptest! {
         allow in any::<bool>(),
         response in metadata_response(),
     ) {
-        for version in 0..=12 {
+        for version in 0..=13 {
             let request =
                 metadata::Request { topics: topics.clone(), allow_auto_topic_creation: allow };
             let bytes = body(|writer| request.encode(version, writer));

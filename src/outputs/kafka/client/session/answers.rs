@@ -84,6 +84,9 @@ impl Session {
             Kind::Metadata => {
                 let response = metadata::Response::decode(version, reader).map_err(malformed)?;
                 self.mute(now, api, version, response.throttle_ms);
+                if response.error != ErrorCode::None {
+                    return Err(SessionError::MetadataRefused(response.error));
+                }
                 self.events.push_back(Event::Metadata(ClusterView::from_wire(&response)?));
                 Ok(())
             }

@@ -343,6 +343,7 @@ fn partition(index: i32, leader_id: i32) -> metadata::Partition {
 
 fn metadata_answer(port: i32, partitions: Vec<metadata::Partition>) -> Vec<u8> {
     let response = metadata::Response {
+        error: ErrorCode::None,
         throttle_ms: 0,
         brokers: vec![metadata::Broker { node_id: 1, host: "b1", port, rack: None }],
         cluster_id: None,
@@ -360,6 +361,7 @@ fn metadata_answer(port: i32, partitions: Vec<metadata::Partition>) -> Vec<u8> {
 
 fn empty_metadata(correlation_id: i32) -> Vec<u8> {
     let response = metadata::Response {
+        error: ErrorCode::None,
         throttle_ms: 0,
         brokers: vec![],
         cluster_id: None,
@@ -391,6 +393,28 @@ fn metadata_becomes_a_view_by_rising_partition_or_is_refused_as_impossible() {
     ] {
         assert!(matches!(ask(&impossible), Err(SessionError::ImpossibleAnswer { .. })));
     }
+}
+
+#[test]
+fn a_request_to_bootstrap_again_ends_the_session() {
+    let apis = server::SUPPORTED.map(|api| match api.api_key == ApiKey::Metadata as i16 {
+        true => ApiRange { version_max: 13, ..api },
+        false => api,
+    });
+    let mut session = ready_with(Acks::All, &apis);
+    session.request_metadata(START, &["logs"], true).unwrap();
+    session.poll_transmit().unwrap();
+    let (error, brokers, topics) = (ErrorCode::RebootstrapRequired, vec![], vec![]);
+    let response = metadata::Response {
+        throttle_ms: 0,
+        brokers,
+        cluster_id: None,
+        controller_id: -1,
+        topics,
+        error,
+    };
+    let bytes = answer(ApiKey::Metadata, 13, 1, |writer| response.encode(13, writer));
+    assert_eq!(session.handle_bytes(START, &bytes), Err(SessionError::MetadataRefused(error)));
 }
 
 #[test]
