@@ -11,11 +11,8 @@ use logdrive::ids::InstanceId;
 use logdrive::ids::Moment;
 use logdrive::internals::spool;
 use logdrive::internals::spool::Batch;
-use logdrive::internals::spool::Binding;
 use logdrive::internals::spool::Group;
 use logdrive::internals::spool::Options;
-use logdrive::internals::spool::Origin;
-use logdrive::internals::spool::Part;
 use logdrive::internals::spool::Reader;
 use logdrive::internals::spool::Resolution;
 use logdrive::internals::spool::StoreKind;
@@ -88,22 +85,10 @@ impl Spool {
             body_crc: 0,
         };
         let group = Group { first_record: number, positions: &[], batches: &[batch] };
-        let binding = Binding {
-            producer_id: 1,
-            epoch: 0,
-            base_sequence: 0,
-            partition: 0,
-            batch_crc: 0,
-            member: None,
-            is_passed: false,
-            origin: Origin::default(),
-            part: Part::default(),
-        };
         let start = std::time::Instant::now();
         self.writer.commit(&group).expect("receivers keep up");
         self.writer.publish();
         let frame = self.reader.next().expect("just published");
-        self.reader.bind(&frame, &binding).expect("not resolved yet");
         self.reader.resolve(&frame, Resolution::Delivered);
         start.elapsed()
     }

@@ -108,15 +108,13 @@ pub mod sender {
     pub mod fleet {
         pub use crate::sender::fleet::{Action, Batch, Endpoint, Fleet, Options};
     }
-    pub mod sequence {
-        pub use crate::sender::sequence::{AssignError, Binding, SequenceSpace};
-    }
+    pub use crate::sender::producer::Sequence;
 }
 
 pub mod spool {
     pub use crate::spool::{
-        Batch, Binding, Group, Options, Origin, Part, Reader, Resolution, SpoolError, StoreKind,
-        Sync, Writer, create, recover,
+        Batch, Group, Options, Reader, Resolution, SpoolError, StoreKind, Sync, Writer, create,
+        recover,
     };
     pub mod format {
         pub use crate::spool::format::{

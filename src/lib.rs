@@ -42,8 +42,8 @@
 //! ├── ring/         per-thread ring buffers in shared memory
 //! ├── pipeline/     background threads, batching, crash recovery
 //! ├── batch/        Kafka RecordBatch v2 and compression
-//! ├── spool/        persistent queue of batches
-//! ├── sender/       routing, load balancing, retries
+//! ├── spool/        persistent queues of batches, compaction, the send log
+//! ├── sender/       backlog, routers, exactly-once delivery, retries
 //! ├── outputs/      protocols: Kafka, Elasticsearch, OTLP, HTTP, syslog
 //! ├── transport/    sockets, TLS, DNS, discovery
 //! │                 SUPPORT

@@ -51,6 +51,9 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
     ("cli", &["ring", "spool"]),
 ];
 
+/// Test code that drives several layers at once.
+const SIMULATION: &str = "src/sender/simulation/";
+
 /// Code that sends batches knows no protocol by its name: (folder, words that it may not have).
 const NAMELESS: (&str, &[&str]) = ("src/sender/", &["kafka", "syslog"]);
 
@@ -262,6 +265,7 @@ impl<'a> Source<'a> {
     /// Whether the file is part of what users get, and not a test.
     fn ships(&self) -> bool {
         let test = self.path.ends_with("/tests.rs") || self.path.contains("/tests/");
+        let test = test || self.path.starts_with(SIMULATION);
         (self.path.starts_with("src/") || self.path.contains("/src/")) && !test
     }
 
@@ -295,7 +299,8 @@ impl<'a> Source<'a> {
     }
 
     fn dependencies(&self, problems: &mut Vec<String>) {
-        let Some(rest) = self.path.strip_prefix("src/") else { return };
+        let path = self.path.strip_prefix("src/").filter(|_| !self.path.starts_with(SIMULATION));
+        let Some(rest) = path else { return };
         let module = rest.split(['/', '.']).next().unwrap_or_default();
         let Some(level) = LAYERS.iter().position(|layer| *layer == module) else {
             problems.push(format!("{}: module {module} is not in LAYERS", self.path));

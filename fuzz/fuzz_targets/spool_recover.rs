@@ -2,9 +2,15 @@
 //!
 //! Checksums keep random bytes out, so the input is also read as a recipe: a good segment is built
 //! from it and harmed by it, and whatever the scan then gives must be in order and within bounds.
+//! A second recipe gives a compacted segment and a send log with valid checksums and any contents.
+//! Recovery must account for every record in them.
 #![no_main]
 
+use std::fs;
+use std::os::unix::fs::DirBuilderExt;
+
 use libfuzzer_sys::fuzz_target;
+use logdrive::checksum::crc32c;
 use logdrive::ids::InstanceId;
 use logdrive::internals::spool::format::Address;
 use logdrive::internals::spool::format::DATA_START;
@@ -17,6 +23,7 @@ use logdrive::internals::spool::scan::Sections;
 use logdrive::internals::spool::scan::Survey;
 use logdrive::internals::spool::scan::Trust;
 use logdrive::internals::spool::scan::next_item;
+use logdrive::internals::spool::{self, Batch, Options, Resolution};
 
 const ADDRESS: Address = Address { instance: InstanceId([1; 16]), segment: 1 };
 
@@ -32,6 +39,7 @@ fuzz_target!(|input: &[u8]| {
     }
     walk(&built, Some(end - DATA_START));
     walk(&built, committed);
+    recover(input).expect("the temporary directory is writable");
 });
 
 /// A segment of one group per input byte, up to 32, its first byte saying how long the body is.
@@ -40,7 +48,7 @@ fn build(recipe: &[u8]) -> Vec<u8> {
     let header = [0; 61];
     for (number, length) in (0u64..).zip(recipe.iter().take(32)) {
         let body = vec![*length; usize::from(*length)];
-        let batch = logdrive::internals::spool::Batch {
+        let batch = Batch {
             topic: "t",
             partition: 0,
             severity_max: 0,
@@ -50,7 +58,7 @@ fn build(recipe: &[u8]) -> Vec<u8> {
             max_timestamp: 0,
             header: &header,
             body: &body,
-            body_crc: logdrive::checksum::crc32c(&body),
+            body_crc: crc32c(&body),
         };
         let Some(frame) = FrameHeader::of(&batch) else { return bytes };
         let group = GroupHeader {
@@ -90,4 +98,94 @@ fn walk(bytes: &[u8], committed: Option<usize>) {
         }
     }
     Survey::of(bytes, &ADDRESS, &sections);
+}
+
+/// Recovers a spool that is built from the recipe, and delivers all of it.
+fn recover(recipe: &[u8]) -> std::io::Result<()> {
+    let dir = std::env::temp_dir().join(format!("logdrive-fuzz-spool-{}", std::process::id()));
+    // Left by a run that failed.
+    let _ = fs::remove_dir_all(&dir);
+    fs::DirBuilder::new().mode(0o700).create(&dir)?;
+    let options = Options::default();
+    drop(spool::create(&dir, ADDRESS.instance, &options));
+    let mut ledger = fs::read(dir.join("ledger"))?;
+    ledger.extend([0; 64]);
+    for entry in recipe.chunks(80).take(4) {
+        let mut fields = entry.to_vec();
+        fields.resize(112, 0);
+        // The number of ranges.
+        let ranges = usize::from(fields[40] % 6);
+        fields[40..44].copy_from_slice(&(ranges as u32).to_le_bytes());
+        let crc = crc32c(&fields[..48 + 12 * ranges]).to_le_bytes();
+        ledger.extend([&b"LDB1"[..], &crc, &[entry[0] % 3; 8], &fields].concat());
+    }
+    fs::write(dir.join("ledger"), ledger)?;
+    fs::write(dir.join("00000000000000000001.seg"), build_compacted(recipe))?;
+    let mut reader = spool::recover(&dir, &options).expect("contents cause no error").reader;
+    let mut end = 0;
+    while let Some(frame) = reader.next() {
+        assert!(end <= frame.first_record());
+        end = frame.records().end;
+        reader.resolve(&frame, Resolution::Delivered);
+    }
+    let totals = reader.totals();
+    let dropped: u64 = totals.dropped.iter().sum();
+    assert_eq!(totals.records, totals.delivered + totals.unconfirmed + totals.damaged + dropped);
+    assert!(reader.is_drained());
+    fs::remove_dir_all(&dir)
+}
+
+/// A compacted segment with a frame of mixed keys per ten input bytes. Its summary is right until
+/// the rest of the input changes it.
+fn build_compacted(recipe: &[u8]) -> Vec<u8> {
+    let (frames, changes) = recipe[1..].split_at(usize::from(recipe[0]).min(recipe.len() - 1));
+    let mut bytes = vec![0; DATA_START];
+    // The words of a ledger slot, which the kept ranges follow.
+    let mut summary = vec![0; 217];
+    summary[1] = ADDRESS.segment;
+    for frame in frames.chunks_exact(10) {
+        let (omitted, record_count) = (u64::from(frame[0]), u32::from(frame[1] % 24 + 1));
+        let first_record = summary[3] + omitted;
+        let batch = Batch {
+            topic: "t",
+            partition: i32::MAX,
+            severity_max: 0,
+            batch_number: first_record,
+            first_record,
+            record_count,
+            max_timestamp: 0,
+            header: &[0; 61],
+            body: &[],
+            body_crc: 0,
+        };
+        let Some(header) = FrameHeader::of(&batch) else { continue };
+        let start = bytes.len();
+        bytes.extend(header.encode(&ADDRESS, start, &batch));
+        bytes.extend([0; FRAME_WORDS_BYTES]);
+        bytes.extend(b"t");
+        bytes.resize(start + header.frame_bytes as usize - 64, 0);
+        let codes: Vec<u8> = frame[2..8].iter().map(|byte| byte & 0x7f).chain([0; 2]).collect();
+        let crc = crc32c(&[&first_record.to_le_bytes()[..], &codes].concat());
+        bytes.extend([&codes[..6], &crc.to_le_bytes()[2..], &frame[2..], &[0; 48]].concat());
+        (summary[3], summary[5]) = (first_record + u64::from(record_count), summary[5] + omitted);
+        summary.extend([first_record, summary[3]]);
+    }
+    for change in changes.chunks_exact(3).take(4) {
+        let at = usize::from(change[0]) % summary.len();
+        summary[at] ^= u64::from(change[1]).rotate_left(change[2].into());
+    }
+    let signed = |magic: &[u8], rest: &[u8]| [magic, &crc32c(rest).to_le_bytes(), rest].concat();
+    let version_3 = |words: &[u64]| {
+        let words: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
+        [&3_u32.to_le_bytes()[..], &ADDRESS.instance.0, &words].concat()
+    };
+    let mut account = signed(b"LDLEDGR1", &version_3(&summary[..217]));
+    account.extend(summary[217..].iter().flat_map(|word| word.to_le_bytes()));
+    let start = bytes.len();
+    bytes.extend(signed(b"", &account));
+    let header = version_3(&[ADDRESS.segment, bytes.len() as u64, 3, start as u64]);
+    let units = ((start - DATA_START) / 64) as u32;
+    let committed = [units, !units].map(u32::to_le_bytes).concat();
+    bytes[..72].copy_from_slice(&[signed(b"LDSEG001", &header), committed].concat());
+    bytes
 }

@@ -237,45 +237,50 @@ impl Builder {
         self.seal_as_is(compressor, out)
     }
 
-    /// Appends the uncompressed `records` of a sealed batch, with new offset and timestamp deltas.
-    /// Keys, values and headers are copied unparsed. On an error the builder is unchanged.
-    pub(super) fn push_batch(
+    /// Appends a record that brings its own identity header, if it needs one.
+    pub(super) fn push_as_is<'a, H>(&mut self, record: &Record<'a, H>)
+    where
+        H: Iterator<Item = RecordHeader<'a>> + Clone,
+    {
+        self.note_timestamp(record.timestamp_ms);
+        self.append(record, None, false);
+    }
+
+    /// Appends encoded `records` of a batch with this `base_timestamp`, with new offset and
+    /// timestamp deltas. Keys, values and headers are copied unparsed.
+    pub(super) fn push_encoded(
         &mut self,
-        header: &Header,
         mut records: &[u8],
+        base_timestamp: i64,
     ) -> Result<(), RecordProblem> {
-        if self.is_empty() {
-            self.base_timestamp = header.base_timestamp;
-            self.max_timestamp = header.max_timestamp;
+        while !records.is_empty() {
+            let mut rest = reader::take_bytes(&mut records)?;
+            let attributes = *rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;
+            let timestamp_ms = base_timestamp.wrapping_add(varint::read_i64(&mut rest)?);
+            let _old_offset_delta = varint::read_i32(&mut rest)?;
+            self.note_timestamp(timestamp_ms);
+            let time_delta = varint::zigzag(timestamp_ms.wrapping_sub(self.base_timestamp));
+            let offset_delta = varint::zigzag(i64::from(self.record_count));
+            let deltas = varint::encoded_bytes(time_delta) + varint::encoded_bytes(offset_delta);
+            let mut prefix = [0; PREFIX_BYTES];
+            let mut at =
+                varint::write(&mut prefix, 0, varint::zigzag_length(1 + deltas + rest.len()));
+            prefix[at] = attributes;
+            at = varint::write(&mut prefix, at + 1, time_delta);
+            at = varint::write(&mut prefix, at, offset_delta);
+            self.append_start(&prefix[..PIECE_BYTES], at);
+            self.records.extend_from_slice(rest);
+            self.record_count += 1;
         }
-        let (raw_bytes, record_count) = (self.raw_bytes(), self.record_count);
-        let shift_ms = header.base_timestamp.wrapping_sub(self.base_timestamp);
-        let pushed =
-            (0..header.record_count).try_for_each(|_| self.push_encoded(&mut records, shift_ms));
-        if pushed.is_err() || !records.is_empty() {
-            self.records.truncate(raw_bytes);
-            self.record_count = record_count;
-            return pushed.and(Err(RecordProblem::TrailingBytes { bytes: records.len() }));
-        }
-        self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
         Ok(())
     }
 
-    /// Moves the first record of `input` into the builder.
-    fn push_encoded(&mut self, input: &mut &[u8], shift_ms: i64) -> Result<(), RecordProblem> {
-        let mut rest = reader::take_bytes(input)?;
-        let attributes = *rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;
-        let timestamp_delta = varint::zigzag(varint::read_i64(&mut rest)?.wrapping_add(shift_ms));
-        let _old_offset_delta = varint::read_i32(&mut rest)?;
-        let offset_delta = varint::zigzag(i64::from(self.record_count));
-        let deltas = varint::encoded_bytes(timestamp_delta) + varint::encoded_bytes(offset_delta);
-        varint::append(&mut self.records, varint::zigzag_length(1 + deltas + rest.len()));
-        self.records.push(attributes);
-        varint::append(&mut self.records, timestamp_delta);
-        varint::append(&mut self.records, offset_delta);
-        self.records.extend_from_slice(rest);
-        self.record_count += 1;
-        Ok(())
+    #[inline]
+    fn note_timestamp(&mut self, timestamp_ms: i64) {
+        if self.is_empty() {
+            (self.base_timestamp, self.max_timestamp) = (timestamp_ms, timestamp_ms);
+        }
+        self.max_timestamp = self.max_timestamp.max(timestamp_ms);
     }
 
     /// Bytes allocated for records.

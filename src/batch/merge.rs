@@ -1,15 +1,17 @@
-//! Merges sealed batches into one RecordBatch.
+//! Builds one RecordBatch from records of sealed batches.
 //!
-//! Every input keeps its identity header (I11), so readers find the same record numbers as in the
-//! separate batches. The output depends only on the inputs and the codec, so a retry can rebuild
-//! it byte for byte.
+//! Every run of records starts with its identity header (I11), so readers find the same record
+//! numbers as in the sealed batches. The output depends only on the inputs and the codec, so a
+//! retry can rebuild it byte for byte.
 
-use crate::batch::{Builder, Codec, Compressor, Header, Sealed, decompress};
+use std::ops::Range;
 
-/// Limit on the uncompressed records of a merged batch.
+use crate::batch::{Builder, Codec, Compressor, Record, Rewrite, Sealed, Unpacked};
+
+/// Limit on the uncompressed records of a batch that has several inputs.
 const RAW_BYTES_MAX: usize = 4 << 20;
 
-/// Several batches, sealed as one.
+/// A sealed batch that [`Merger`] has built.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct MergedBatch {
     /// Header and checksums.
@@ -22,7 +24,6 @@ pub(crate) struct MergedBatch {
 #[derive(Default)]
 pub(crate) struct Merger {
     builder: Builder,
-    scratch: Vec<u8>,
     compressor: Option<Compressor>,
 }
 
@@ -32,14 +33,35 @@ impl Merger {
         self.builder.clear();
     }
 
-    /// Appends a batch. Returns false, and changes nothing, if it is malformed or does not fit.
-    pub(crate) fn push(&mut self, header: &Header, body: &[u8]) -> bool {
-        let room = RAW_BYTES_MAX.saturating_sub(self.builder.raw_bytes());
-        decompress(header.codec, body, room, &mut self.scratch).is_ok()
-            && self.builder.push_batch(header, &self.scratch).is_ok()
+    /// Appends `records` of a batch. Returns false if they are malformed or do not fit; the merger
+    /// must then be cleared.
+    pub(crate) fn push(
+        &mut self,
+        batch: &Unpacked,
+        records: Range<u32>,
+        rewrite: &Rewrite<'_>,
+    ) -> bool {
+        let raw_bytes = self.builder.raw_bytes() + batch.raw_bytes(&records);
+        (self.builder.is_empty() || raw_bytes <= RAW_BYTES_MAX)
+            && batch.append(&mut self.builder, records.clone(), records.end, rewrite).is_ok()
     }
 
-    /// Compresses the appended batches. Returns `None` if there are none or the codec fails.
+    /// Appends the records of a batch from the first of `kept` to the last, under one identity.
+    /// Those between the ranges keep their places but are empty.
+    pub(crate) fn push_sparse(&mut self, batch: &Unpacked, kept: &[Range<u32>]) -> bool {
+        let Some((first, last)) = kept.first().zip(kept.last()) else { return false };
+        let (timestamp_ms, headers) = (batch.header().base_timestamp, std::iter::empty());
+        let blank = Record { timestamp_ms, key: None, value: None, headers };
+        let is_started =
+            batch.append(&mut self.builder, first.clone(), last.end, &Rewrite::default());
+        is_started.is_ok()
+            && kept.windows(2).all(|pair| {
+                (pair[0].end..pair[1].start).for_each(|_| self.builder.push_as_is(&blank));
+                batch.copy(&mut self.builder, pair[1].clone()).is_ok()
+            })
+    }
+
+    /// Compresses the appended records. Returns `None` if there are none or the codec fails.
     ///
     /// Ignores `codec.level`, because a process with other options may repeat the merge.
     pub(crate) fn seal(&mut self, codec: Codec) -> Option<MergedBatch> {
@@ -61,6 +83,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::batch::{Header, decompress};
+
+    fn push(merger: &mut Merger, header: &Header, body: &[u8]) -> bool {
+        Unpacked::new(&header.encode(), body)
+            .is_ok_and(|it| merger.push(&it, 0..it.record_count(), &Rewrite::default()))
+    }
     use crate::batch::{self, Record, RecordIter, Rewrite};
     use crate::common::ids::{BatchIdentity, InstanceId};
 
@@ -104,7 +132,7 @@ mod tests {
     fn a_large_merged_batch_is_bounded_and_readable() {
         let (header, body) = sealed(0, &[(0, vec![7; 1_000_000])], Codec::Lz4);
         let mut merger = Merger::default();
-        assert_eq!((0..9).filter(|_| merger.push(&header, &body)).count(), 4);
+        assert_eq!((0..9).filter(|_| push(&mut merger, &header, &body)).count(), 4);
         let merged = merger.seal(Codec::Lz4).unwrap();
         assert_eq!(read(&Header::decode(&merged.sealed.header).unwrap(), &merged.body).len(), 4);
     }
@@ -121,9 +149,9 @@ mod tests {
             for (index, records) in batches.iter().enumerate() {
                 let (header, body) = sealed(index as u64 * 100, records, Codec::ALL[index]);
                 for wrong in [header.record_count - 1, header.record_count + 1] {
-                    assert!(!merger.push(&Header { record_count: wrong, ..header }, &body));
+                    assert!(!push(&mut merger, &Header { record_count: wrong, ..header }, &body));
                 }
-                assert!(merger.push(&header, &body));
+                assert!(push(&mut merger, &header, &body));
                 expected.extend(read(&header, &body));
             }
             let MergedBatch { sealed, body } = merger.seal(codec).unwrap();

@@ -172,7 +172,16 @@ impl<'a> Iterator for Headers<'a> {
     }
 }
 
-fn parse_record<'a>(
+/// The key of an encoded record, without parsing what follows it.
+pub(super) fn parse_key(mut input: &[u8]) -> Result<Option<&[u8]>, RecordProblem> {
+    let mut rest = take_bytes(&mut input)?;
+    rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;
+    varint::read_i64(&mut rest)?;
+    varint::read_i32(&mut rest)?;
+    take_nullable(&mut rest)
+}
+
+pub(super) fn parse_record<'a>(
     input: &mut &'a [u8],
     base_timestamp: i64,
 ) -> Result<RecordView<'a>, RecordProblem> {

@@ -150,7 +150,7 @@ impl Summary {
             let reports = counted(self.loss_reports, "loss report");
             let _infallible = write!(text, "; the totals include {reports}");
         }
-        if self.dropped.iter().any(|(reason, _)| *reason == "rejected") {
+        if self.dropped.iter().any(|(reason, _)| ["rejected", "too_large"].contains(reason)) {
             text.push_str("; list rejected records with `logdrive spool [DIR] --dead-letters`");
         }
         if self.damaged > 0 {

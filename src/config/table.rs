@@ -124,7 +124,7 @@ options! {
         /// bottleneck.
         compression: Compression = ("codec", "lz4", choice(&Compression::NAMES));
         /// Compression level of `lz4` (1 or 2), `gzip` (1 to 9) or `zstd` (1 to 19). Higher is
-        /// smaller and slower.
+        /// smaller and slower. Kafka batches that are merged or partitioned at send time ignore it.
         codec_level: Option<u32> =
             ("codec.level", "0", Accepts::or_unset(Kind::Count(1, 19), "the codec's default"));
         /// Record encoding; see docs/records.md. `text` sends the message unchanged, with severity
@@ -198,14 +198,15 @@ options! {
         segment_bytes: u64 = (
             "spool.segment_bytes", "4MiB", Accepts::of(Kind::Pages(4 * MIB, 256 * MIB))
         );
-        /// Backpressure policy at the spool quota. `drop_oldest` drops the oldest batches, starting
-        /// with those of dead processes. `drop_newest` and `block` never drop an accepted record:
-        /// above 90% they admit only WARN and above, then the rings fill. With both, `ring.full`
-        /// decides whether the log call fails or waits.
+        /// Backpressure policy at the spool quota. `drop_oldest` drops the oldest records of the
+        /// topics with the largest backlogs. `drop_newest` and `block` never drop an accepted
+        /// record: above 90%, or earlier for a blocked or dominant topic, they admit only WARN and
+        /// above, then the rings fill. With both, `ring.full` decides whether the log call fails or
+        /// waits.
         full: SpoolFull = ("spool.full", "drop_oldest", choice(SpoolFull::NAMES));
-        /// Delivery order after an outage. `strict` sends the oldest records first. `fresh_first`
-        /// prefers those of the last one to two seconds; order then holds only within the fresh
-        /// records and within the backlog.
+        /// Delivery order after an outage. `strict` sends each topic's oldest records first.
+        /// `fresh_first` prefers those of the last one to two seconds; order then holds only within
+        /// the fresh records and within the backlog.
         order: SpoolOrder = ("spool.order", "strict", choice(SpoolOrder::NAMES));
         /// Percentage of batches taken from the backlog with `spool.order=fresh_first`.
         backlog_share: u32 = ("spool.backlog_share", "20", count(1, 90));
@@ -235,7 +236,8 @@ options! {
         /// How often to look for orphaned spools. A process counts as dead once its file lock is
         /// released; idle processes keep their spools.
         adoption_interval: Duration = ("adoption.interval", "5s", duration(100, 3_600_000));
-        /// Maximum number of orphaned spools recovered concurrently.
+        /// Maximum number of orphaned spools that are open at a time. Further ones are indexed,
+        /// closed, and reopened in order of age when their records can be sent.
         adoption_slots_max: u32 = ("adoption.slots_max", "16", count(1, 1_024));
         /// Previous addresses of the destination, such as `old1:9092,old2:9092`. Normally an
         /// orphaned spool is recovered only if its URL has the same scheme and shares a host or
@@ -286,7 +288,8 @@ options! {
         /// month. A URL path such as `/shop-{date}` selects `daily`.
         elasticsearch_index: ByName =
             ("elasticsearch.index", "topic", choice(&["topic", "daily", "monthly"]));
-        /// Refresh interval of Kafka cluster metadata.
+        /// Refresh interval of Kafka cluster metadata. Size and timestamp limits that were learned
+        /// from a server's errors expire after this time too.
         metadata_age_max: Duration = ("metadata.age_max", "5m", duration(1_000, 3_600_000));
     }
 

@@ -8,8 +8,9 @@
 
 mod segment;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 
@@ -20,6 +21,9 @@ use crate::inspect::source::SourceError;
 use crate::inspect::spool::segment::Contents;
 use crate::inspect::spool::segment::Stored;
 use crate::spool;
+use crate::spool::ledger;
+use crate::spool::send_log::{SavedBatch, SendLog};
+use crate::sys::file;
 
 /// What waits in one spool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,7 +34,7 @@ pub struct SpoolView {
     pub segment_bytes: u64,
     /// Batches that wait for an acknowledgement.
     pub batches: u64,
-    /// Records in them.
+    /// Their unresolved records.
     pub records: u64,
     /// Bytes that they take.
     pub bytes: u64,
@@ -80,6 +84,13 @@ pub fn read(dir: &Path, instance: InstanceId) -> Result<SpoolView, SourceError> 
     }
     paths.sort();
     let mut reader = Reader::default();
+    let path = dir.join(ledger::LEDGER_FILE);
+    match reader.read_ledger(&path, instance) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            reader.view.problems.push((path, segment::Problem::Io(error).to_string()));
+        }
+        _read_or_absent => {}
+    }
     for path in paths {
         reader.add(path, instance);
     }
@@ -94,9 +105,25 @@ struct Reader {
     view: SpoolView,
     bound: BTreeMap<(String, i32, i64, i16), Bound>,
     scratch: Vec<u8>,
+    /// Segments up to this number are released or replaced. Files that remain of them are outdated.
+    obsolete_through: u64,
+    /// The send log's unacknowledged batches, by their first record.
+    saved: BTreeMap<u64, SavedBatch>,
+    /// A record of each frame that the batches listed so far draw from.
+    saved_frames: BTreeSet<u64>,
 }
 
 impl Reader {
+    fn read_ledger(&mut self, path: &Path, instance: InstanceId) -> io::Result<()> {
+        let file = file::open_private(path, fs::OpenOptions::new().read(true))?;
+        if let Some((_, ledger)) = ledger::read(&file)?.filter(|it| it.1.instance == instance) {
+            self.obsolete_through = ledger.released_through;
+            let saved = SendLog::read(&file)?.1.into_iter().filter(|it| it.1.outcome.is_none());
+            self.saved = saved.map(|(_, batch)| (batch.records[0].start, batch)).collect();
+        }
+        Ok(())
+    }
+
     fn add(&mut self, path: PathBuf, instance: InstanceId) {
         let mut scratch = std::mem::take(&mut self.scratch);
         match segment::read(&path, instance, &mut scratch) {
@@ -112,6 +139,13 @@ impl Reader {
     }
 
     fn add_contents(&mut self, path: &Path, contents: &Contents<'_>) {
+        let segments = contents.segments();
+        if *segments.start() <= self.obsolete_through {
+            return;
+        }
+        if segments.end() > segments.start() {
+            self.obsolete_through = *segments.end();
+        }
         let damaged = contents.visit(|stored| self.add_batch(&stored));
         if damaged > 0 {
             let problem = format!("{damaged} bytes among its batches are unreadable");
@@ -122,25 +156,45 @@ impl Reader {
     fn add_batch(&mut self, stored: &Stored<'_>) {
         let view = &mut self.view;
         view.batches += 1;
-        view.records += u64::from(stored.header.record_count);
+        view.records += stored.outcomes.unresolved_count();
         view.bytes += u64::from(stored.header.frame_bytes);
         let sealed = Header::decode(stored.batch_header);
         let time = sealed.map_or(stored.header.max_timestamp, |sealed| sealed.base_timestamp);
         view.oldest_ms = Some(view.oldest_ms.map_or(time, |oldest| oldest.min(time)));
-        let Some(binding) = stored.binding else { return };
-        let records = i32::try_from(stored.header.record_count).unwrap_or(i32::MAX);
-        let last_sequence = binding.base_sequence.saturating_add(records - 1);
-        let key = (stored.topic.to_owned(), binding.partition, binding.producer_id, binding.epoch);
+        let records = stored.outcomes.records();
+        let saved: Vec<_> = self.saved.extract_if(records.clone(), |_, _| true).collect();
+        for (_, batch) in saved {
+            self.add_bound(stored.topic, &batch);
+            self.saved_frames.extend(batch.records.iter().map(|it| it.start));
+        }
+        // Recovery copies the Kafka bindings of earlier releases to the send log.
+        let is_progress =
+            |it: &spool::Binding| it.producer_id < 0 && it.part != spool::Part::default();
+        let is_saved = self.saved_frames.range(records.clone()).next().is_some();
+        if let Some(binding) = stored.binding.filter(|it| !is_saved && !is_progress(it)) {
+            let spool::Binding { partition, producer_id, epoch, base_sequence, .. } = binding;
+            let (records, rest) = (vec![records], SavedBatch::default());
+            let batch =
+                SavedBatch { records, partition, producer_id, epoch, base_sequence, ..rest };
+            self.add_bound(stored.topic, &batch);
+        }
+    }
+
+    fn add_bound(&mut self, topic: &str, batch: &SavedBatch) {
+        let SavedBatch { partition, producer_id, epoch, base_sequence, .. } = *batch;
+        let records = i32::try_from(batch.record_count()).unwrap_or(i32::MAX);
+        let last_sequence = base_sequence.saturating_add(records - 1);
+        let key = (topic.to_owned(), partition, producer_id, epoch);
         let bound = self.bound.entry(key).or_insert_with(|| Bound {
-            topic: stored.topic.to_owned(),
-            partition: binding.partition,
-            producer_id: binding.producer_id,
-            epoch: binding.epoch,
-            first_sequence: binding.base_sequence,
+            topic: topic.to_owned(),
+            partition,
+            producer_id,
+            epoch,
+            first_sequence: base_sequence,
             last_sequence,
             batches: 0,
         });
-        bound.first_sequence = bound.first_sequence.min(binding.base_sequence);
+        bound.first_sequence = bound.first_sequence.min(base_sequence);
         bound.last_sequence = bound.last_sequence.max(last_sequence);
         bound.batches += 1;
     }

@@ -1,12 +1,13 @@
 //! What the batcher's and the sender's threads tell each other beside the spool: a few flags and
 //! the spools of dead processes. Plain state behind atomics and one lock; nobody waits here.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::MutexGuard;
 use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use thiserror::Error;
 
@@ -77,6 +78,24 @@ pub(crate) struct Handover {
     adoption_done: AtomicBool,
     /// Adopted sources that were given and are not removed yet.
     adopted_slots: AtomicUsize,
+    parking: Mutex<Parking>,
+    /// The timestamp of the oldest record of a queue that is not blocked, or 0.
+    oldest_flowing_ms: AtomicU64,
+}
+
+/// Adopted spools that the sender has closed to stay within `adoption.slots_max`.
+///
+/// It remembers their queues and holds back newer records of those, so that keys stay in order.
+#[derive(Default)]
+pub(crate) struct Parking {
+    /// They are adopted again only once they are recalled.
+    pub(crate) parked: BTreeSet<InstanceId>,
+    /// Those that the sender needs now, most urgent first.
+    pub(crate) recalled: Vec<InstanceId>,
+    /// Recalled ones that could not be adopted again.
+    pub(crate) gone: Vec<InstanceId>,
+    /// Whether an orphan waits for the sender to close a spool.
+    pub(crate) wants_slot: bool,
 }
 
 impl Handover {
@@ -92,7 +111,24 @@ impl Handover {
             sender_stops: AtomicBool::new(false),
             adoption_done: AtomicBool::new(false),
             adopted_slots: AtomicUsize::new(0),
+            parking: Mutex::default(),
+            oldest_flowing_ms: AtomicU64::new(0),
         }
+    }
+
+    pub(crate) fn parking(&self) -> MutexGuard<'_, Parking> {
+        self.parking.lock()
+    }
+
+    /// The timestamp of the oldest record of a queue that is not blocked, or 0.
+    pub(crate) fn oldest_flowing_ms(&self) -> u64 {
+        // Relaxed: a hint for the linger.
+        self.oldest_flowing_ms.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_oldest_flowing_ms(&self, oldest_ms: u64) {
+        // Relaxed: as above.
+        self.oldest_flowing_ms.store(oldest_ms, Ordering::Relaxed);
     }
 
     /// Gives the spool of a dead process to the sender.
@@ -112,6 +148,11 @@ impl Handover {
     pub(crate) fn note_adopted_removed(&self) {
         // Relaxed: as in `give`.
         self.adopted_slots.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Whether [`Handover::take`] would return a spool.
+    pub(crate) fn has_adopted(&self) -> bool {
+        !self.adopted.lock().is_empty()
     }
 
     /// The spools given since the last call.

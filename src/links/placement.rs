@@ -1,9 +1,7 @@
-//! What the sender learns of topics and the encoder needs when it seals: how many partitions each
-//! has, and how large a batch it takes. This table is between them.
+//! What the sender learns about topics and the encoder uses: partition counts and size limits.
 //!
-//! Keyed records go to the partition of their key, as every Kafka client that follows Java's places
-//! it. A batch of keyed records holds one partition's keys only. Where the count is not known yet,
-//! it holds the keys of one hash, and the sender places it: [`place`].
+//! Both are hints. The sender partitions keyed records itself and can split any batch, but that is
+//! cheaper if the encoder has sorted the records by partition and kept to the limit.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -73,7 +71,7 @@ impl Placement {
         self.learn(topic, |known| known.partition_count = partition_count);
     }
 
-    /// The topic did not take a batch of so many bytes: half of that is the limit from now on, as
+    /// The topic did not take a batch of so many bytes: half of that becomes its limit, as
     /// long as no smaller one is refused. So it is never below half of the true one.
     pub(crate) fn learn_refused_bytes(&self, topic: &str, bytes: usize) {
         let half = u32::try_from(bytes / 2).unwrap_or(u32::MAX);
@@ -92,11 +90,11 @@ impl Placement {
         bytes.map_or(u32::MAX, |bytes| bytes.load(Ordering::Relaxed)) as usize
     }
 
-    /// The least of the limits of all streams.
-    pub(crate) fn smallest_bytes_max(&self) -> usize {
-        // Relaxed: as above.
-        let all = self.bytes_by_stream.iter().map(|bytes| bytes.load(Ordering::Relaxed));
-        all.min().unwrap_or(u32::MAX) as usize
+    /// Forgets the size limits, since the topics may accept larger batches by now.
+    pub(crate) fn forget_limits(&self) {
+        self.by_topic.lock().values_mut().for_each(|known| known.batch_bytes_max = u32::MAX);
+        // Release: partner is `take_news`.
+        self.has_news.store(true, Ordering::Release);
     }
 
     /// Lets the encoder know what is known; `topics` are the names of the streams.
@@ -104,7 +102,7 @@ impl Placement {
         let by_topic = self.by_topic.lock();
         for (stream, topic) in topics.iter().enumerate().take(STREAMS_MAX) {
             let Some(known) = by_topic.get(topic) else { continue };
-            // Relaxed: numbers on their own; who reads an old count places by hash.
+            // Relaxed: numbers on their own; an old count only sorts less well.
             self.by_stream[stream].store(known.partition_count, Ordering::Relaxed);
             self.bytes_by_stream[stream].store(known.batch_bytes_max, Ordering::Relaxed);
         }
@@ -126,49 +124,27 @@ impl Placement {
         }
     }
 
-    /// The current partition counts. A slice uses one snapshot, so that a key has one batch.
-    pub(crate) fn partition_counts(&self) -> PartitionCounts {
+    /// The current partition count of each stream. A slice uses one snapshot, so that all records
+    /// of a key sort alike.
+    pub(crate) fn partition_counts(&self) -> [Option<NonZeroU32>; STREAMS_MAX] {
         // Relaxed: as in `spread`.
-        PartitionCounts(self.by_stream.each_ref().map(|count| count.load(Ordering::Relaxed)))
+        self.by_stream.each_ref().map(|count| NonZeroU32::new(count.load(Ordering::Relaxed)))
     }
 }
 
-/// Partitions by stream; 0 for unknown.
-pub(crate) struct PartitionCounts([u32; STREAMS_MAX]);
-
-impl PartitionCounts {
-    /// What the batch of a record with this key is marked with: its partition, or the key's hash.
-    pub(crate) fn mark_of(&self, stream: StreamId, key: &[u8]) -> i32 {
-        let hash = (murmur2(key) & POSITIVE).cast_signed();
-        let count = self.0.get(usize::from(stream.0)).copied().unwrap_or(0);
-        match NonZeroU32::new(count) {
-            Some(count) => (hash.cast_unsigned() % count).cast_signed(),
-            // Whatever the count, this one's partition is 0; its mark would be that of any
-            // partition.
-            None if hash == 0 => 0,
-            None => ANY - hash,
-        }
+/// The mark of a batch whose records all have this key: its hash, as a number below [`ANY`].
+pub(crate) fn mark_of(key: &[u8]) -> i32 {
+    match (murmur2(key) & POSITIVE).cast_signed() {
+        // Its partition is 0 whatever the count, and its mark would be `ANY`.
+        0 => 0,
+        hash => ANY - hash,
     }
 }
 
-/// The partition that a batch's mark stands for; none for any. A hash needs the topic's count.
-pub(crate) fn place(
-    mark: i32,
-    partition_count: Option<NonZeroU32>,
-) -> Result<Option<i32>, CountUnknown> {
-    match mark {
-        ANY => Ok(None),
-        0.. => Ok(Some(mark)),
-        _ => {
-            let count = partition_count.ok_or(CountUnknown)?;
-            Ok(Some((mark.abs_diff(ANY) % count).cast_signed()))
-        }
-    }
+/// The partition of a batch that is marked with a partition or with a hash.
+pub(crate) fn place(mark: i32, partition_count: NonZeroU32) -> i32 {
+    if mark >= 0 { mark } else { (mark.abs_diff(ANY) % partition_count).cast_signed() }
 }
-
-/// The batch cannot be placed before the number of the topic's partitions is known.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CountUnknown;
 
 /// Java's `toPositive`.
 const POSITIVE: u32 = 0x7fff_ffff;
@@ -179,31 +155,22 @@ mod tests {
     use crate::outputs::kafka::murmur2::partition_of;
 
     #[test]
-    fn a_key_has_one_partition_whether_the_count_is_known_early_or_late() {
-        let topics = ["other".to_owned(), "topic".to_owned()];
+    fn the_mark_of_a_key_stands_for_its_partition() {
         let count = NonZeroU32::new(7).unwrap();
-        let (early, late) = (Placement::new(true), Placement::new(true));
-        early.publish("topic", 7);
-        early.spread(&topics);
         for number in 0..1_000 {
             let key = format!("key {number}");
             let expected = partition_of(key.as_bytes(), count).cast_signed();
-            assert_eq!(early.partition_counts().mark_of(StreamId(1), key.as_bytes()), expected);
-            let mark = late.partition_counts().mark_of(StreamId(1), key.as_bytes());
-            assert!(mark < ANY);
-            assert_eq!(place(mark, Some(count)), Ok(Some(expected)));
-            assert_eq!(place(mark, None), Err(CountUnknown));
-            assert_eq!(place(expected, None), Ok(Some(expected)), "placed already");
+            assert!(mark_of(key.as_bytes()) < ANY);
+            assert_eq!(place(mark_of(key.as_bytes()), count), expected);
+            assert_eq!(place(expected, count), expected, "placed already");
         }
-        assert_eq!(place(ANY, None), Ok(None));
-        assert_eq!(place(i32::MIN, Some(count)), Ok(Some((i32::MAX.cast_unsigned() % 7) as i32)));
+        assert_eq!(place(i32::MIN, count), (i32::MAX.cast_unsigned() % 7) as i32);
     }
 
     #[test]
     fn a_learned_limit_reaches_the_encoder_and_is_never_below_half_of_the_true_one() {
         let topics = ["other".to_owned(), "topic".to_owned()];
         let placement = Placement::new(false);
-        assert_eq!(placement.smallest_bytes_max(), u32::MAX as usize);
         placement.learn_refused_bytes("topic", 100_001);
         placement.learn_refused_bytes("topic", 300_000);
         assert!(placement.take_news());
@@ -211,6 +178,8 @@ mod tests {
         assert_eq!(placement.batch_bytes_max("topic"), 50_000);
         assert_eq!(placement.stream_bytes_max(StreamId(1)), 50_000);
         assert_eq!(placement.stream_bytes_max(StreamId(0)), u32::MAX as usize);
-        assert_eq!(placement.smallest_bytes_max(), 50_000);
+        placement.forget_limits();
+        placement.spread(&topics);
+        assert_eq!(placement.stream_bytes_max(StreamId(1)), u32::MAX as usize);
     }
 }

@@ -21,7 +21,6 @@ use crate::config::Settings;
 use crate::links::handover::Source;
 use crate::pipeline::encode::EncodeError;
 use crate::pipeline::encode::Encoder;
-use crate::pipeline::encode::KEYED_RECORDS_MAX;
 use crate::pipeline::encode::SLICE_BYTES_MAX;
 use crate::pipeline::encode::Ticket;
 use crate::pipeline::prepare;
@@ -41,6 +40,8 @@ use crate::sys::faults::Point;
 use crate::sys::faults::crash_point;
 use crate::sys::mapping::Mapping;
 
+/// Ring records per commit, which keeps each step short.
+const SLICE_RECORDS_MAX: u32 = 1 << 14;
 /// Numbers beyond this are not believed, whatever an arena says.
 const COUNT_MAX: u64 = 1 << 62;
 
@@ -181,7 +182,7 @@ impl Adopting {
             return Ok(None);
         };
         writer.sync_rest()?;
-        writer.publish();
+        writer.close();
         crash_point(Point::AdoptedCommitted);
         slot.remove_arena()?;
         crash_point(Point::ArenaRemoved);
@@ -366,7 +367,7 @@ impl LeftRings {
     /// Seals and commits the next slice; false where the rings are empty.
     fn commit_next(&mut self, writer: &mut spool::Writer) -> Result<bool, AdoptError> {
         let mut slice = Slice::default();
-        let limits = Limits { bytes: SLICE_BYTES_MAX / 2, records: KEYED_RECORDS_MAX };
+        let limits = Limits { bytes: SLICE_BYTES_MAX / 2, records: SLICE_RECORDS_MAX };
         self.consumer.drain(&mut slice, limits);
         self.consumer.seal(&mut slice);
         self.is_damaged |= slice.damaged_bytes() > 0;

@@ -3,7 +3,8 @@
 //!
 //! * Every `adoption.interval` one process of the name lists its slots (see `slots/lookout.rs`). A
 //!   slot is left when its record lock is free; of several that try, the kernel lets one have it.
-//! * At most `adoption.slots_max` adopted slots are open at a time.
+//! * At most `adoption.slots_max` adopted slots are open at a time. If more wait, the sender parks
+//!   one that it does not need yet, and recalls it later.
 //! * It works in small steps between the batcher's own rounds, so that a left slot with much in it
 //!   does not keep our own rings waiting.
 //!
@@ -107,10 +108,19 @@ impl Adoption {
         if self.waiting.is_empty() {
             self.list_if_due();
         }
+        let recalled = mem::take(&mut self.shared.handover.parking().recalled);
+        for instance in recalled {
+            let is_there = |roots: &Roots| roots.spool_dir(instance).is_dir();
+            let roots = self.searched.iter().position(is_there).unwrap_or(0);
+            self.waiting.insert(self.recalled_waiting(), Candidate::new(roots, instance));
+        }
         let slots_max = self.shared.settings.spool.adoption_slots_max as usize;
-        if self.shared.handover.adopted_slots() < slots_max
-            && let Some(candidate) = self.waiting.pop_front()
-        {
+        let has_room = self.shared.handover.adopted_slots() < slots_max;
+        let wants_slot = !has_room && !self.waiting.is_empty();
+        if !mem::replace(&mut self.shared.handover.parking().wants_slot, wants_slot) && wants_slot {
+            self.shared.sender.wake();
+        }
+        if has_room && let Some(candidate) = self.waiting.pop_front() {
             self.begin(candidate);
             return true;
         }
@@ -119,6 +129,21 @@ impl Adoption {
             self.shared.sender.wake();
         }
         false
+    }
+
+    /// The number of recalled slots at the front of the queue.
+    fn recalled_waiting(&self) -> usize {
+        let parking = self.shared.handover.parking();
+        self.waiting.iter().take_while(|it| parking.parked.contains(&it.instance)).count()
+    }
+
+    /// Tells the sender if a slot that could not be adopted is one that it has recalled.
+    fn give_up(&self, instance: InstanceId) {
+        let mut parking = self.shared.handover.parking();
+        if parking.parked.remove(&instance) {
+            parking.gone.push(instance);
+            self.shared.sender.wake();
+        }
     }
 
     fn list_if_due(&mut self) {
@@ -145,6 +170,9 @@ impl Adoption {
         let is_there = |instance: &InstanceId| candidates.iter().any(|c| c.instance == *instance);
         self.refused.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);
         candidates.retain(|candidate| !self.refused.contains_key(&candidate.instance));
+        let parking = self.shared.handover.parking();
+        candidates.retain(|candidate| !parking.parked.contains(&candidate.instance));
+        drop(parking);
         let (ours, others) = candidates.into_iter().partition::<Vec<_>, _>(|c| self.is_ours(c));
         self.waiting = ours.into();
         self.tell_of_others(others);
@@ -166,7 +194,9 @@ impl Adoption {
     }
 
     fn begin(&mut self, candidate: Candidate) {
-        let Some(slot) = self.searched[candidate.roots].adopt(candidate.instance) else { return };
+        let Some(slot) = self.searched[candidate.roots].adopt(candidate.instance) else {
+            return self.give_up(candidate.instance);
+        };
         let rings_to = self.roots_for_rings(candidate);
         let (clock, roots) = (&self.shared.clock, &self.searched[rings_to]);
         match caught(|| Adopting::begin(slot, &self.options, clock, roots, candidate.moves_rings)) {
@@ -220,10 +250,11 @@ impl Adoption {
             // Files that nobody knows keep its directory: no reason to look at it all the time.
             Ok(None) => self.refuse(candidate.instance),
             Ok(Some(source)) => {
-                self.shared.notifier.notify(Event::SlotAdopted {
-                    instance: source.slot.instance(),
-                    stored: source.reader.totals().stored_records,
-                });
+                let (instance, stored) =
+                    (candidate.instance, source.reader.totals().stored_records);
+                if !self.shared.handover.parking().parked.remove(&instance) {
+                    self.shared.notifier.notify(Event::SlotAdopted { instance, stored });
+                }
                 self.shared.handover.give(source);
                 self.shared.sender.wake();
             }
@@ -249,6 +280,7 @@ impl Adoption {
     }
 
     fn refuse(&mut self, instance: InstanceId) {
+        self.give_up(instance);
         self.refused.insert(instance, self.shared.clock.moment());
     }
 }

@@ -128,7 +128,7 @@ impl Stores {
         adopt::Options::new(settings.clone(), self.options.clone())
     }
 
-    /// Batches in flight hold their segments, so `drop_oldest` needs most of the spool free of
+    /// Batches in flight are not evicted, so `drop_oldest` needs most of the spool free of
     /// them. If the spool is not mapped they also take memory.
     fn in_flight_bytes_total(&self, settings: &Settings) -> u64 {
         let drops = settings.spool.full == SpoolFull::DropOldest;

@@ -17,7 +17,6 @@ use crate::links::handover::Moved;
 use crate::pipeline::assembly::Shared;
 use crate::pipeline::bottleneck::Bottleneck;
 use crate::pipeline::console::Console;
-use crate::pipeline::encode::KEYED_RECORDS_MAX;
 use crate::pipeline::encode::SealedGroup;
 use crate::pipeline::encode::Ticket;
 use crate::pipeline::intake::Intake;
@@ -212,7 +211,7 @@ impl Batcher {
     fn drain(&mut self) -> bool {
         let batch = &self.shared.settings.batch;
         let before = self.slice.records();
-        let limits = Limits { bytes: self.workers.slice_bytes(), records: self.records_max() };
+        let limits = Limits { bytes: self.workers.slice_bytes(), records: batch.records_max };
         let mut more = false;
         for intake in &mut self.intakes {
             more |= intake.drain(&mut self.slice, limits);
@@ -240,18 +239,9 @@ impl Batcher {
         self.intakes.iter().map(|intake| intake.used_share()).fold(0.0, f64::max)
     }
 
-    fn records_max(&self) -> u32 {
-        let configured = self.shared.settings.batch.records_max;
-        if self.shared.placement.places_keys() {
-            configured.min(KEYED_RECORDS_MAX)
-        } else {
-            configured
-        }
-    }
-
     /// An extended linger ends as soon as the rings begin to fill.
     fn linger(&self) -> Duration {
-        let oldest_ms = self.shared.counters.sender().oldest_ms;
+        let oldest_ms = self.shared.handover.oldest_flowing_ms();
         let lag = match oldest_ms > 0 && self.used_share() < ROOMY {
             true => Duration::from_nanos(self.shared.clock.wall_nanos())
                 .saturating_sub(Duration::from_millis(oldest_ms)),
@@ -267,7 +257,7 @@ impl Batcher {
         }
         more || is_urgent
             || self.slice.bytes() >= self.workers.slice_bytes()
-            || self.slice.records() >= self.records_max()
+            || self.slice.records() >= self.shared.settings.batch.records_max
             || self.age() >= self.linger()
             || (self.used_share() >= PRESSURE && self.slice.bytes() >= PRESSURE_BYTES_MIN)
     }

@@ -6,7 +6,6 @@
 //! Invariants: every record of the slice is in exactly one batch of the group, or counted as
 //! malformed. Record numbers follow on without holes.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -28,9 +27,10 @@ use crate::common::names::HOST_NAME;
 use crate::common::names::PROCESS_ID;
 use crate::config::Settings;
 use crate::links::placement;
-use crate::links::placement::PartitionCounts;
 use crate::links::placement::Placement;
+use crate::outputs::kafka::murmur2::partition_of;
 use crate::pipeline::mapping::Mapping;
+use crate::record;
 use crate::record::ParseError;
 use crate::record::Reader;
 use crate::record::RecordView;
@@ -50,10 +50,8 @@ const RATIO_WEIGHT: f64 = 0.2;
 /// Raw bytes of the slices of all workers, if the records spread over many topics or partitions.
 const SPREAD_BYTES_MAX: usize = 4 << 20;
 
-/// Records of a slice at most, if keys select partitions. Until the partition count is known each
-/// key needs its own batch, and all of them must fit in one group.
-pub(super) const KEYED_RECORDS_MAX: u32 = 1 << 14;
-
+/// Partitions whose keyed records share one batch of a slice, as far as memory allows.
+const PARTITIONS_PER_BATCH: usize = 16;
 /// Approximate spool bytes of a frame beside its batch.
 const FRAME_OVERHEAD_BYTES: u64 = 256;
 
@@ -185,15 +183,17 @@ struct OpenBatch {
     severity_max: u8,
     /// Raw bytes that were sealed from the current slice.
     sealed_bytes: usize,
+    /// Raw bytes that are expected to compress to the size that its topic accepts.
+    raw_bytes_max: usize,
 }
 
 impl OpenBatch {
     /// Whether it is to be sealed before `bytes` more. A slice has the bytes of about one batch;
     /// the slack avoids a second, tiny one.
     #[inline]
-    fn is_full(&self, bytes: usize, raw_bytes_max: usize) -> bool {
+    fn is_full(&self, bytes: usize) -> bool {
         let raw_bytes = self.builder.raw_bytes();
-        raw_bytes + bytes > raw_bytes_max + raw_bytes_max / 4 && raw_bytes > 0
+        raw_bytes + bytes > self.raw_bytes_max + self.raw_bytes_max / 4 && raw_bytes > 0
     }
 }
 
@@ -207,11 +207,10 @@ pub(crate) struct Encoder {
     /// The call-site descriptors of a recovered arena.
     stored_sites: Option<Arc<[u8]>>,
     mapping: Mapping,
-    /// First the unkeyed batches, by stream; then the keyed ones.
+    /// By stream: first the batches without keys, then those with keys.
     open: Vec<OpenBatch>,
-    /// Indexes into `open`, by stream and mark of the partition.
-    keyed: BTreeMap<(StreamId, i32), usize>,
-    partition_counts: PartitionCounts,
+    /// The most partitions of a stream that had keyed records in the last slice.
+    keyed_partitions: usize,
     /// The slice size that suits the spread of the last slice over topics and partitions.
     spread_bytes: usize,
     arena_bytes: usize,
@@ -244,7 +243,7 @@ impl Encoder {
         let mapping = Mapping::new(&settings.batch, origin.fields(), settings.target.scheme);
         let ratio = if codec == Codec::None { 1.0 } else { RATIO_AT_START };
         Ok(Self {
-            partition_counts: placement.partition_counts(),
+            keyed_partitions: 0,
             spread_bytes: 0,
             arena_bytes: 0,
             settings,
@@ -253,8 +252,7 @@ impl Encoder {
             reader: None,
             stored_sites: None,
             mapping,
-            open: Vec::new(),
-            keyed: BTreeMap::new(),
+            open: Vec::from_iter((0..2 * STREAMS_MAX).map(|_| OpenBatch::default())),
             spare_bodies: Vec::new(),
             ratio,
         })
@@ -275,6 +273,8 @@ impl Encoder {
     fn note_spread(&mut self, slice: &Slice, group: &SealedGroup) {
         let sizes = self.open.iter().map(|open| open.sealed_bytes);
         let spread = sizes.clone().sum::<usize>() / sizes.max().unwrap_or(0).max(1);
+        // Each partition's records need an identity header per slice.
+        let spread = spread.max(self.keyed_partitions / PARTITIONS_PER_BATCH);
         let stored = group.bytes_out + group.batches.len() as u64 * FRAME_OVERHEAD_BYTES;
         let storable =
             slice.bytes() as u64 * (self.settings.spool.segment_bytes * 3 / 10) / stored.max(1);
@@ -291,9 +291,7 @@ impl Encoder {
 
     /// Empties the open batches, and frees the builders beyond [`BUILDER_BYTES_MAX`].
     fn reset(&mut self) {
-        self.open.resize_with(STREAMS_MAX + self.keyed.len(), OpenBatch::default);
-        self.keyed.clear();
-        self.partition_counts = self.placement.partition_counts();
+        self.keyed_partitions = 0;
         let mut room = BUILDER_BYTES_MAX;
         for open in &mut self.open {
             open.sealed_bytes = 0;
@@ -307,14 +305,11 @@ impl Encoder {
 
     /// Raw bytes that are expected to compress to `batch.bytes`.
     fn raw_batch_bytes(&self) -> usize {
-        let bytes = self.batch_bytes();
-        let target = bytes as f64 * self.ratio;
-        (target as usize).clamp(bytes, SLICE_BYTES_MAX)
+        self.raw_bytes_for(self.settings.batch.bytes as usize)
     }
 
-    /// Bytes at which a batch is sealed.
-    fn batch_bytes(&self) -> usize {
-        self.placement.smallest_bytes_max().min(self.settings.batch.bytes as usize)
+    fn raw_bytes_for(&self, bytes: usize) -> usize {
+        ((bytes as f64 * self.ratio) as usize).clamp(bytes, SLICE_BYTES_MAX)
     }
 
     /// Takes the memory of a committed group back.
@@ -351,8 +346,6 @@ impl Encoder {
         read: impl for<'a> Fn(&'a mut Reader, &'a [u8]) -> Result<RecordView<'a>, ParseError>,
     ) -> Result<SealedGroup, EncodeError> {
         let slice_bytes = self.slice_bytes();
-        let raw_bytes_max =
-            if ticket.compresses { self.raw_batch_bytes() } else { self.batch_bytes() };
         let mut group = SealedGroup {
             ticket,
             batches: Vec::new(),
@@ -364,35 +357,41 @@ impl Encoder {
             slice_bytes,
         };
         self.reset();
+        for stream in 0..STREAMS_MAX {
+            let limit = self.placement.stream_bytes_max(StreamId(stream as u16));
+            let bytes = limit.min(self.settings.batch.bytes as usize);
+            let raw_bytes_max = if ticket.compresses { self.raw_bytes_for(bytes) } else { bytes };
+            self.open[stream].raw_bytes_max = raw_bytes_max;
+            self.open[STREAMS_MAX + stream].raw_bytes_max = raw_bytes_max;
+        }
         let mut reader = self.reader.take().unwrap_or_else(|| {
             Reader::new(self.settings.batch.redact.as_deref())
                 .with_sites(self.stored_sites.clone(), self.settings.sends_types())
         });
+        // Keyed records are sorted by partition, so that the sender copies them in runs.
+        let counts = self.placement.places_keys().then(|| self.placement.partition_counts());
+        let mut keyed = Vec::new();
         for encoded in slice.encoded_records() {
-            // By reference: a copy would have to wait until all of it is stored.
-            match &read(&mut reader, encoded) {
-                Ok(record) if usize::from(record.stream.0) < STREAMS_MAX => {
-                    group.bytes_in += record.body.len() as u64;
-                    let bytes =
-                        encoded.len().max(record.body.len() + record.encoded_attributes().len());
-                    self.push(record, bytes, raw_bytes_max, &mut group)?;
-                }
-                Ok(_) | Err(_) => {
-                    group.malformed += 1;
-                    let body = self.mapping.notice(UNREADABLE);
-                    let placeholder =
-                        RecordView::plain(Severity::Error, ticket.calibration.ticks, &body);
-                    self.push(&placeholder, body.len(), raw_bytes_max, &mut group)?;
-                }
+            if let Some(counts) = &counts
+                && let Some((stream, key)) = record::stream_and_key(encoded)
+                && let Some(Some(count)) = counts.get(usize::from(stream.0))
+            {
+                self.keyed_partitions = self.keyed_partitions.max(count.get() as usize);
+                keyed.push((partition_of(key, *count), keyed.len() as u32, encoded));
+            } else {
+                self.push(read(&mut reader, encoded), encoded.len(), &mut group)?;
             }
         }
+        keyed.sort_unstable_by_key(|(partition, index, _)| {
+            u64::from(*partition) << 32 | u64::from(*index)
+        });
+        for (_, _, encoded) in keyed {
+            self.push(read(&mut reader, encoded), encoded.len(), &mut group)?;
+        }
         self.reader = Some(reader);
-        let unkeyed =
-            (0..STREAMS_MAX).map(|index| ((StreamId(index as u16), placement::ANY), index));
-        let keyed = Vec::from_iter(self.keyed.iter().map(|(place, index)| (*place, *index)));
-        for (place, index) in unkeyed.chain(keyed) {
+        for index in 0..self.open.len() {
             if !self.open[index].builder.is_empty() {
-                self.seal(place, index, &mut group)?;
+                self.seal(index, &mut group)?;
             }
         }
         self.note_spread(slice, &group);
@@ -400,25 +399,42 @@ impl Encoder {
         Ok(group)
     }
 
-    #[inline]
+    /// Appends a record that was read from `encoded_bytes`, or a placeholder if it is malformed.
+    #[inline(always)]
     fn push(
+        &mut self,
+        read: Result<RecordView<'_>, ParseError>,
+        encoded_bytes: usize,
+        group: &mut SealedGroup,
+    ) -> Result<(), EncodeError> {
+        // By reference: a copy would have to wait until all of it is stored.
+        match &read {
+            Ok(record) if usize::from(record.stream.0) < STREAMS_MAX => {
+                group.bytes_in += record.body.len() as u64;
+                let bytes =
+                    encoded_bytes.max(record.body.len() + record.encoded_attributes().len());
+                self.append(record, bytes, group)
+            }
+            Ok(_) | Err(_) => {
+                group.malformed += 1;
+                let ticks = group.ticket.calibration.ticks;
+                let body = self.mapping.notice(UNREADABLE);
+                self.append(&RecordView::plain(Severity::Error, ticks, &body), body.len(), group)
+            }
+        }
+    }
+
+    #[inline]
+    fn append(
         &mut self,
         record: &RecordView<'_>,
         bytes: usize,
-        raw_bytes_max: usize,
         group: &mut SealedGroup,
     ) -> Result<(), EncodeError> {
-        let (mut mark, mut index) = (placement::ANY, usize::from(record.stream.0));
-        if let Some(key) = record.key.filter(|_| self.placement.places_keys()) {
-            mark = self.partition_counts.mark_of(record.stream, key);
-            let unused = STREAMS_MAX + self.keyed.len();
-            index = *self.keyed.entry((record.stream, mark)).or_insert(unused);
-            if index == self.open.len() {
-                self.open.push(OpenBatch::default());
-            }
-        }
-        if self.open[index].is_full(bytes, raw_bytes_max) {
-            self.seal((record.stream, mark), index, group)?;
+        let is_keyed = record.key.is_some() && self.placement.places_keys();
+        let index = usize::from(record.stream.0) + usize::from(is_keyed) * STREAMS_MAX;
+        if self.open[index].is_full(bytes) {
+            self.seal(index, group)?;
         }
         let open = &mut self.open[index];
         open.severity_max = open.severity_max.max(record.severity as u8);
@@ -426,12 +442,9 @@ impl Encoder {
         Ok(())
     }
 
-    fn seal(
-        &mut self,
-        (stream, partition): (StreamId, i32),
-        index: usize,
-        group: &mut SealedGroup,
-    ) -> Result<(), EncodeError> {
+    fn seal(&mut self, index: usize, group: &mut SealedGroup) -> Result<(), EncodeError> {
+        let stream = StreamId((index % STREAMS_MAX) as u16);
+        let partition = if index < STREAMS_MAX { placement::ANY } else { spool::MIXED_KEYS };
         let open = &mut self.open[index];
         open.sealed_bytes += open.builder.raw_bytes();
         let identity = BatchIdentity {

@@ -21,14 +21,13 @@ use crate::batch::Header;
 use crate::common::checksum;
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
-use crate::common::ids::StreamId;
 use crate::common::loss::Cause;
 use crate::config::Adopter;
 use crate::config::Settings;
 use crate::links::gate::Gate;
 use crate::links::handover::Handover;
 use crate::links::handover::Source;
-use crate::links::placement::ANY;
+use crate::links::placement::{self, ANY};
 use crate::pipeline;
 use crate::pipeline::StartError;
 use crate::pipeline::assembly::Shared;
@@ -193,13 +192,10 @@ impl Relay {
     pub(crate) fn ingest(&mut self, batch: &Incoming<'_>) -> Result<u64, IngestError> {
         let number = self.writer.next_record();
         let header = unbound(batch.header);
-        let placement = &self.shared.placement;
-        let key = batch.key.filter(|_| placement.places_keys());
+        let key = batch.key.filter(|_| self.shared.placement.places_keys());
         let frame = spool::Batch {
             topic: batch.topic,
-            // A relay has no streams with known partitions, so the mark is the key's hash.
-            partition: key
-                .map_or(ANY, |key| placement.partition_counts().mark_of(StreamId(0), key)),
+            partition: key.map_or(ANY, placement::mark_of),
             severity_max: 0,
             batch_number: number,
             first_record: number,
@@ -269,9 +265,9 @@ impl Relay {
 
     /// Ends the threads and deletes the spool, for a caller that still has the undelivered batches.
     pub(crate) fn discard(self) -> Discarded {
-        let sender = self.join();
-        let ended = sender.iter().flat_map(Sender::ended_in_flight).collect();
-        if let Some(Source { reader, slot, .. }) = sender.and_then(Sender::into_own) {
+        let own = self.join().and_then(Sender::into_own);
+        let ended = own.iter().flat_map(|own| own.reader.resolved_in_part()).collect();
+        if let Some(Source { reader, slot, .. }) = own {
             drop((reader, self.writer));
             // A spool that stays is delivered by the next relay, which only causes duplicates.
             let _ = std::fs::remove_dir_all(slot.spool_dir());

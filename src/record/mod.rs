@@ -286,6 +286,15 @@ impl<B: Body> Record<'_, B> {
     }
 }
 
+/// The stream and the key of an encoded record that has a key, without parsing the rest.
+#[inline]
+pub(crate) fn stream_and_key(encoded: &[u8]) -> Option<(StreamId, &[u8])> {
+    let (head, rest) = encoded.split_first_chunk::<HEAD_BYTES>()?;
+    let (length, rest) = rest.split_first_chunk().filter(|_| head[1] & FLAG_KEY != 0)?;
+    let key = rest.get(..u32::from_le_bytes(*length) as usize)?;
+    Some((StreamId(u16::from_le_bytes([head[2], head[3]])), key))
+}
+
 /// Gives an encoded record a time of its own, in nanoseconds since 1970: it was written elsewhere.
 pub fn set_wall_time(encoded: &mut [u8], wall_nanos: u64) {
     if let Some(head) = encoded.first_chunk_mut::<HEAD_BYTES>() {

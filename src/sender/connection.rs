@@ -4,7 +4,7 @@
 //! A body that goes as it is stored travels from the spool's mapping to the kernel without a copy
 //! (with TLS, by way of a bounded buffer); its payload handle keeps the mapping.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::io::IoSlice;
 
@@ -64,7 +64,7 @@ pub(crate) enum ConnectionError {
 
 /// The records of a request that carries a batch.
 enum Body {
-    /// None: the request is all in its head, or its batch is gone.
+    /// None: the request is all in its head.
     None,
     /// As they are stored.
     Stored(Payload),
@@ -139,6 +139,8 @@ pub(crate) struct Connection {
     pub is_open: bool,
     stream: Box<dyn Stream>,
     session: Option<Box<dyn Session>>,
+    /// The batches that the session has taken and not transmitted, by token.
+    payloads: HashMap<u64, Payload>,
     outgoing: VecDeque<Outgoing>,
     /// The job that produces the body of the last of `outgoing`.
     encoding: Option<Pending>,
@@ -165,6 +167,7 @@ impl Connection {
             is_open,
             stream,
             session: None,
+            payloads: HashMap::new(),
             outgoing,
             encoding: None,
             unwritten_bytes: 0,
@@ -221,8 +224,14 @@ impl Connection {
     }
 
     /// Passes a batch to the session. Returns false if the session has ended.
-    pub(super) fn send(&mut self, now: Moment, batch: session::Outgoing<'_>) -> bool {
+    pub(super) fn send(
+        &mut self,
+        now: Moment,
+        batch: session::Outgoing<'_>,
+        payload: Payload,
+    ) -> bool {
         let is_taken = self.session().is_some_and(|session| session.send(now, batch));
+        self.payloads.extend(is_taken.then_some((batch.token, payload)));
         self.unwritten_bytes += if is_taken { batch.body_bytes as usize } else { 0 };
         is_taken
     }
@@ -304,15 +313,10 @@ impl Connection {
         }
     }
 
-    /// Writes what the session wants written, as far as the kernel takes it. `payload_of` finds the
-    /// bytes of a batch by its token; a batch that is gone is not written at all.
-    pub(super) fn write(
-        &mut self,
-        encoders: &mut Encoders,
-        mut payload_of: impl FnMut(u64) -> Option<Payload>,
-    ) -> Result<(), ConnectionError> {
+    /// Writes the session's requests, as far as the kernel accepts them.
+    pub(super) fn write(&mut self, encoders: &mut Encoders) -> Result<(), ConnectionError> {
         loop {
-            self.fill(encoders, &mut payload_of);
+            self.fill(encoders);
             if self.awaits_body() {
                 return Ok(self.stream.flush()?);
             }
@@ -352,7 +356,12 @@ impl Connection {
 
     /// What the session reports next.
     pub(crate) fn poll_event(&mut self) -> Option<Event> {
-        self.session.as_mut()?.poll_event()
+        let event = self.session.as_mut()?.poll_event()?;
+        if let Event::Answered { token, .. } = &event {
+            // The session may return a batch without transmitting it.
+            self.payloads.remove(token);
+        }
+        Some(event)
     }
 
     /// Takes the result of a finished job. Returns whether a job is still running.
@@ -366,11 +375,7 @@ impl Connection {
         self.encoding.is_some()
     }
 
-    fn fill(
-        &mut self,
-        encoders: &mut Encoders,
-        payload_of: &mut impl FnMut(u64) -> Option<Payload>,
-    ) {
+    fn fill(&mut self, encoders: &mut Encoders) {
         let Some(session) = &mut self.session else { return };
         let encoded = |outgoing: &Outgoing| match &outgoing.body {
             Body::Encoded(bytes) => bytes.len(),
@@ -381,7 +386,8 @@ impl Connection {
         while self.encoding.is_none() && pieces < PIECES_MAX && encoded_bytes < ENCODED_BYTES_MAX {
             let Some(transmit) = session.poll_transmit() else { return };
             let batch = transmit.batch.as_ref();
-            let payload = batch.and_then(|batch| Some((batch, payload_of(batch.token)?)));
+            let payload =
+                batch.and_then(|batch| Some((batch, self.payloads.remove(&batch.token)?)));
             let body = match payload {
                 None => Body::None,
                 Some((batch, payload)) => match session.encode(batch, payload.body()) {

@@ -33,7 +33,7 @@ use crate::log_files::End;
 use crate::log_files::Segment;
 use crate::log_files::layout;
 use crate::log_files::layout::TopicPartition;
-use crate::sender::Payload;
+use crate::sender::payload::Payload;
 use crate::sys::file;
 
 /// The directory's name, beside the slots of an application.

@@ -3,7 +3,7 @@
 //! Owns connections, names and credentials. Whatever happens on a connection is told to the fleet.
 //! Batches of a lane that is gone are kept until somebody takes them by [`Lanes::take_lost`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,12 +30,13 @@ use crate::sender::fleet::Action;
 use crate::sender::fleet::CloseReason;
 use crate::sender::fleet::Endpoint;
 use crate::sender::fleet::Fleet;
-use crate::sender::fleet::Target;
+use crate::sender::fleet::{CANDIDATES_MAX, LaneState, Target};
 use crate::sender::hosts::Hosts;
 use crate::sender::hosts::is_host;
 use crate::sender::options::fleet_options;
 use crate::sender::payload::Payload;
 use crate::sender::world::World;
+use crate::stats::{ANSWER_SECONDS, ReceiverStats, SenderStats};
 use crate::transport::Resolved;
 use crate::transport::Resolver;
 use crate::transport::SocketOptions;
@@ -130,6 +131,7 @@ impl Lanes {
     /// Drops every connection and begins with a new fleet.
     pub(crate) fn start_over(&mut self, now: Moment) {
         self.connections.clear();
+        self.lost = None;
         self.seed = self.seed.wrapping_add(1);
         self.fleet = Fleet::new(now, self.fleet_options.clone(), self.seed);
     }
@@ -183,21 +185,26 @@ impl Lanes {
 
 /// Batches on lanes.
 impl Lanes {
-    /// Reserves any lane for a batch, preferably one with a request that it can join.
+    /// Reserves any lane for a batch, preferably one with a request that it can join. With `joins`,
+    /// only that lane's request will do.
     pub(super) fn assign(
         &mut self,
         now: Moment,
         batch: fleet::Batch,
         offer: &Offer<'_>,
+        joins: Option<LaneId>,
         allows: impl Fn(Target) -> bool,
-    ) -> Option<LaneId> {
+    ) -> Option<(LaneId, Target)> {
         let Self { fleet, connections, .. } = self;
-        [Room::Joins, Room::Free].into_iter().find_map(|wanted| {
+        let target = |lane: LaneId| Some(connections.get(lane.0 as usize)?.as_ref()?.target);
+        let lane = [Room::Joins, Room::Free].into_iter().find_map(|wanted| {
             fleet.assign(now, batch, None, |lane| {
-                room(connections, lane, offer) == wanted
-                    && connections[lane.0 as usize].as_ref().is_some_and(|it| allows(it.target))
+                joins.is_none_or(|joined| (joined, Room::Joins) == (lane, wanted))
+                    && room(connections, lane, offer) == wanted
+                    && target(lane).is_some_and(&allows)
             })
-        })
+        })?;
+        Some((lane, target(lane)?))
     }
 
     /// Reserves the lane of one of `leaders` that is not throttled. Each has the partition of the
@@ -224,12 +231,20 @@ impl Lanes {
         Some((lane, index_of(lane)?))
     }
 
-    /// Gives a batch to its lane's session; false where that has ended a moment ago.
-    pub(crate) fn send(&mut self, now: Moment, lane: LaneId, batch: Outgoing<'_>) -> bool {
+    /// Gives a batch to its lane's session. If that has just ended, the batch counts as lost.
+    pub(super) fn send(
+        &mut self,
+        now: Moment,
+        lane: LaneId,
+        batch: Outgoing<'_>,
+        payload: Payload,
+    ) {
         let connection = self.connections.get_mut(lane.0 as usize).and_then(Option::as_mut);
-        let is_taken = connection.is_some_and(|connection| connection.send(now, batch));
+        if !connection.is_some_and(|connection| connection.send(now, batch, payload)) {
+            self.fleet.handle_returned(now, lane, batch.token);
+            self.lost.get_or_insert_default().push(batch.token);
+        }
         self.drain_full(now, lane);
-        is_taken
     }
 
     /// Gives no more batches to a session that answers when it ends.
@@ -263,11 +278,6 @@ impl Lanes {
         self.settings.transport.standby.is_some()
             || self.endpoints.len() > 1
             || self.fleet.candidates().any(|it| it.target != server)
-    }
-
-    /// Batches on lanes.
-    pub(crate) fn in_flight(&self) -> usize {
-        self.fleet.lanes().map(|lane| lane.in_flight_batches).sum()
     }
 
     /// A request left batches behind. Adds lanes if each carries one request at a time.
@@ -397,17 +407,12 @@ impl Lanes {
     }
 
     /// Writes a lane's requests. Returns true if that made room for more batches, or failed.
-    pub(super) fn write(
-        &mut self,
-        now: Moment,
-        lane: LaneId,
-        payload_of: impl FnMut(u64) -> Option<Payload>,
-    ) -> bool {
+    pub(super) fn write(&mut self, now: Moment, lane: LaneId) -> bool {
         let Some(Some(connection)) = self.connections.get_mut(lane.0 as usize) else {
             return false;
         };
         let before = connection.unwritten_bytes();
-        match connection.write(&mut self.encoders, payload_of) {
+        match connection.write(&mut self.encoders) {
             Ok(()) => connection.unwritten_bytes() < before,
             Err(failed) => {
                 self.fail(now, lane, &failed);
@@ -562,6 +567,104 @@ impl Lanes {
                 None => {}
             }
         }
+    }
+}
+
+/// Statistics.
+impl Lanes {
+    /// A server's name in the statistics. Behind a proxy, all servers have the same address.
+    pub(super) fn label(&self, target: Target) -> String {
+        let Target { endpoint, address } = target;
+        if self.settings.proxy.url.is_none() {
+            return address.to_string();
+        }
+        match self.fleet.endpoint(endpoint).or(self.hosts.standby(endpoint)) {
+            Some(server) => format!("{} via {address}", authority(&server.host, server.port)),
+            None => format!("removed server {} via {address}", endpoint.0),
+        }
+    }
+
+    /// Records a failure in the statistics of the lane's server.
+    pub(crate) fn note_failure(&mut self, lane: LaneId, reason: String) {
+        if let Some(connection) = self.connection(lane) {
+            self.note_failure_of(self.label(connection.target), reason);
+        }
+    }
+
+    /// Something went wrong with the receiver at `address`.
+    pub(super) fn note_failure_of(&mut self, address: String, reason: String) {
+        if self.failures.len() >= CANDIDATES_MAX && !self.failures.contains_key(&address) {
+            self.failures.pop_first();
+        }
+        self.failures.insert(address, reason);
+    }
+
+    /// Records why ready servers give no producer ID. Returns false if one may, or none is ready.
+    pub(crate) fn note_lack_of_producers(&mut self) -> bool {
+        let mut lacking = Vec::new();
+        for lane in self.ids() {
+            if let Some(cluster) = self.cluster(lane) {
+                let Some(words) = ClusterSession::lacks_producers(cluster) else { return false };
+                lacking.push((lane, words));
+            }
+        }
+        let some_lack = !lacking.is_empty();
+        lacking.into_iter().for_each(|(lane, words)| self.note_failure(lane, words));
+        some_lack
+    }
+
+    pub(super) fn stats(&self) -> SenderStats {
+        let (receivers, answers) = (self.receivers(), self.fleet.answers());
+        SenderStats {
+            answers: ANSWER_SECONDS
+                .into_iter()
+                .zip(answers.batches)
+                .filter(|(_, batches)| *batches > 0)
+                .collect(),
+            answers_ms: answers.time.as_millis() as u64,
+            rebinds: self.rebinds,
+            discovery_failures: self.hosts.failures(),
+            discovery_failure: self.hosts.last_failure(),
+            credentials_reloads: u64::from(self.credentials.generation),
+            credentials_failures: self.credentials.failures,
+            credentials_failure: self.credentials.last_failure.clone(),
+            bytes_wire: receivers.iter().map(|receiver| receiver.bytes).sum(),
+            receivers,
+            ..SenderStats::default()
+        }
+    }
+
+    fn receivers(&self) -> Vec<ReceiverStats> {
+        let connected: Vec<_> = self
+            .fleet
+            .lanes()
+            .filter(|lane| matches!(lane.state, LaneState::Ready | LaneState::Draining))
+            .filter_map(|lane| lane.target)
+            .collect();
+        let known = self.fleet.candidates().map(|candidate| {
+            let address = self.label(candidate.target);
+            ReceiverStats {
+                is_connected: connected.contains(&candidate.target),
+                batches: candidate.acknowledged.batches,
+                records: candidate.acknowledged.records,
+                bytes: candidate.acknowledged.bytes,
+                failures: candidate.failures,
+                last_failure: self.failures.get(&address).cloned().unwrap_or_default(),
+                address,
+            }
+        });
+        known.chain(self.nameless()).collect()
+    }
+
+    /// Names of which no address is known, since looking them up failed.
+    fn nameless(&self) -> impl Iterator<Item = ReceiverStats> {
+        let found: BTreeSet<_> = self.fleet.candidates().map(|it| it.target.endpoint).collect();
+        let names = self.endpoints.iter().filter(move |endpoint| !found.contains(&endpoint.id));
+        names.filter_map(|endpoint| {
+            let address = authority(&endpoint.host, endpoint.port);
+            let last_failure = self.failures.get(&address)?.clone();
+            Some(ReceiverStats { address, failures: 1, last_failure, ..ReceiverStats::default() })
+        })
     }
 }
 

@@ -1,390 +1,509 @@
-//! Sends batches from the spool to the destination and records each outcome in the spool.
+//! Sends records from the spools to the destination, and stores each outcome.
 //!
 //! ```text
-//! spool::Reader --> Flights --> Route: which lane? --> Lanes --> Session --bytes--> receiver
-//!       ^                                                          |
-//!       '------------------ Carrier <----------- answer -----------'
+//! Backlog --pull--> Router --batch--> Lanes --> Session --bytes--> server
+//!    ^                | ^                          |
+//!    |     settlement | '-- verdict -- retry <-----' response
+//!    '---- Sender <---'
 //! ```
 //!
-//! One thread runs the event loop in this file. [`fleet`] manages connections, a `Route` assigns
-//! batches to them, and `carrier` follows a batch until it is resolved. Protocol details stay
-//! behind [`Session`](crate::outputs::session::Session): no code here names a protocol.
+//! One thread runs the event loop in this file. A record is either in the [`backlog`], or in a
+//! batch that one router owns. Protocol details stay behind
+//! [`Session`](crate::outputs::session::Session).
 
+mod announce;
+mod backlog;
+mod backoff;
+mod balanced;
+mod batch;
+mod connection;
+mod context;
+pub(crate) mod credentials;
+pub(crate) mod dead_letters;
+mod dial;
+mod encoders;
+pub(crate) mod fleet;
+pub(crate) mod hosts;
+mod lanes;
+mod options;
+mod partitioned;
+mod payload;
+pub(crate) mod producer;
+mod quota;
+mod retry;
+mod router;
+#[cfg(feature = "receiver")]
+#[cfg(test)]
+mod tests;
+mod world;
+
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::LaneId;
-use crate::common::ids::Moment;
-use crate::config::Settings;
-use crate::config::SpoolOrder;
+use crate::batch::{RecordView, Unpacked};
+use crate::common::ids::{LaneId, Moment};
+use crate::common::loss;
+use crate::config::{Settings, SpoolOrder};
 use crate::links::gate::Gate;
-use crate::links::handover::Handover;
-use crate::links::handover::Source;
+use crate::links::handover::{Handover, Moved, Source};
 use crate::links::notifier::Notifier;
 use crate::links::placement::Placement;
-use crate::outputs::session::Event;
 use crate::outputs::session::Routing;
 use crate::ring::Arena;
-use crate::sender::merge::Merging;
-use crate::stats::Counters;
+use crate::slots::Roots;
+use crate::spool::{DropReason, Ended, Resolution};
+use crate::stats::blocked::SenderSnapshot;
+use crate::stats::{Counters, SenderStats};
 use crate::sys::file;
 use crate::transport::Waker;
-
-mod announce;
-mod any_lane;
-mod carrier;
-mod connection;
-pub(crate) mod credentials;
-pub(crate) mod dead_letters;
-mod dial;
-mod division;
-mod encoders;
-mod figures;
-pub(crate) mod fleet;
-mod flights;
-pub(crate) mod hosts;
-mod lanes;
-mod merge;
-mod numbering;
-mod options;
-mod partitions;
-mod parts;
-mod payload;
-mod policy;
-mod route;
-pub(crate) mod sequence;
-#[cfg(feature = "receiver")]
-#[cfg(test)]
-mod tests;
-mod upkeep;
-mod world;
-
 use announce::Announcer;
-use any_lane::AnyLane;
-use carrier::Carrier;
+use backlog::{Backlog, OWN};
+use batch::Selection;
+pub(crate) use context::Refusals;
+use context::{Context, Rejection, Settlement};
 use credentials::Watch;
-use dead_letters::DeadLetters;
-use flights::Deferred;
-use flights::Flights;
-use flights::FreshFirst;
-use flights::OWN;
+use dead_letters::{DeadLetters, REJECTED_HEADER};
 use lanes::Lanes;
-use partitions::Partitions;
-pub(crate) use payload::Payload;
-pub(crate) use policy::numbered::Refusals;
-use policy::{Exchange, Health};
-use route::Route;
+use payload::{Payload, PayloadBuilder};
+use quota::Compactor;
+use router::Router;
 pub(crate) use world::Outside;
 use world::World;
 
-/// Pause before a poller that failed is asked again.
-const WAIT_AGAIN: Duration = Duration::from_millis(250);
-
+/// The pause after the poller has failed, and between attempts on a failing disk.
+const FAILURE_PAUSE: Duration = Duration::from_millis(250);
+/// The pause before an unavailable segment is read again.
+const READ_PAUSE: Duration = Duration::from_millis(100);
 /// Rounds of work between two looks at the sockets.
 const PASSES_MAX: u32 = 16;
-
 /// No further round starts after this long, so that responses are read while a backlog is encoded.
 const PASSES_TIME_MAX: Duration = Duration::from_millis(5);
+/// How often caches and learned limits are expired.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
+/// A queue that has been blocked for this long does not count towards the lag.
+const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 
 /// What a sender is made of.
 pub(crate) struct Parts {
-    /// Our own spool.
+    /// The spool of this process.
     pub own: Source,
-    /// Our own rings, which outlive us; a relay has none.
+    /// Its rings, which outlive it. A relay has none.
     pub arena: Option<Arc<Arena>>,
-    /// What is learned of topics.
     pub placement: Arc<Placement>,
-    /// The checked configuration.
     pub settings: Arc<Settings>,
-    /// Sockets and their readiness.
+    /// The clock and the sockets.
     pub world: Box<dyn World>,
-    /// Wakes the sender; known to the batcher.
+    /// Wakes the sender.
     pub waker: Waker,
     /// Spreads the random choices of many processes.
     pub seed: u64,
-    /// Whom we trust and who we are.
+    /// TLS roots and client credentials.
     pub credentials: Watch,
     /// Flush requests.
     pub gate: Arc<Gate>,
     /// Flags and adopted spools.
     pub handover: Arc<Handover>,
-    /// Statistics.
     pub counters: Arc<Counters>,
-    /// Takes events.
     pub notifier: Notifier,
-    /// Who divides a batch of our own that is refused for what it is.
     pub refusals: Refusals,
     /// Limit on the unacknowledged bytes of all lanes.
     pub in_flight_bytes_total: u64,
 }
 
-/// See the module's head.
+/// The event loop. It alone resolves delivered and rejected records, writes dead letters and emits
+/// events.
 pub(crate) struct Sender {
-    route: Box<dyn Route>,
-    carrier: Carrier,
+    router: Router,
+    cx: Context,
+    compactor: Compactor,
+    dead_letters: DeadLetters,
     arena: Option<Arc<Arena>>,
-    settings: Arc<Settings>,
     gate: Arc<Gate>,
     handover: Arc<Handover>,
+    counters: Arc<Counters>,
     announcer: Announcer,
-    /// All slots of the dead were given to us.
-    adoption_seen: bool,
-    /// When the oldest record was logged that waits, and when that was looked at.
-    oldest: (u64, Moment),
-    /// Whose the slot's files are.
-    user: u32,
-    /// When the disk was looked after last.
-    tended_at: Option<Moment>,
-    is_running: bool,
-    /// Nothing is sent before the spools of earlier runs are open, to keep each key in order.
+    /// Whether all orphans were handed over.
+    is_adoption_done: bool,
+    /// Nothing is sent to Kafka before the spools of earlier runs are known, to keep keys in order.
     awaits_adoption: bool,
-    /// Batches in flight that are older than an evicted segment. Nothing is sent until they end.
-    draining: Vec<u64>,
+    /// The owner of the slot's files.
+    user: u32,
+    /// When the disk is checked next while it fails, and when caches expire next.
+    repair_at: Moment,
+    expire_at: Moment,
+    seed: u64,
+    is_running: bool,
 }
 
 impl Sender {
-    /// A sender; to be run in one thread.
     pub(crate) fn new(parts: Parts) -> Self {
-        let Parts { own, arena, placement, settings, world, credentials, .. } = parts;
+        let Parts { mut own, arena, placement, settings, world, credentials, .. } = parts;
         let Parts { gate, handover, counters, notifier, refusals, waker, seed, .. } = parts;
-        let order = match settings.spool.order {
-            SpoolOrder::Strict => None,
-            SpoolOrder::FreshFirst => Some(FreshFirst::new(settings.spool.backlog_share)),
-        };
-        let dead_letters_max = settings.spool.dead_letters_bytes_max;
-        let has_partitions = settings.target.scheme.routing == Routing::Partitions;
-        let awaits_adoption = has_partitions && order.is_none();
-        let bytes_total = parts.in_flight_bytes_total;
-        let deferred = Deferred::new(settings.target.scheme.dated.is_some(), gate.is_watched());
-        let carrier = Carrier {
-            merging: Merging::new(&settings, bytes_total),
-            lanes: Lanes::new(settings.clone(), world, waker, credentials, seed, bytes_total),
-            dead_letters: DeadLetters::new(own.slot.application_dir(), dead_letters_max),
-            flights: Flights::new(own, order, has_partitions, deferred),
-            health: Health::new(&settings, !seed),
-            errors: Default::default(),
+        own.reader.set_created_ms(world.wall_ms());
+        let dead_letters =
+            DeadLetters::new(own.slot.application_dir(), settings.spool.dead_letters_bytes_max);
+        let links = (Arc::clone(&handover), Arc::clone(&counters));
+        let cx = Context {
+            now: world.now(),
+            backlog: Backlog::new(own, &settings, links, gate.is_watched()),
+            lanes: Lanes::new(
+                settings.clone(),
+                world,
+                waker,
+                credentials,
+                seed,
+                parts.in_flight_bytes_total,
+            ),
+            settings: Arc::clone(&settings),
+            payloads: PayloadBuilder::default(),
             placement,
-            counters,
+            refusals,
+            settlements: Vec::new(),
+            errors: BTreeMap::new(),
+            cluster_change: None,
+            limited_at: None,
+            wake_at: None,
+            last_token: 0,
             retries: 0,
             throttled_ms: 0,
-            refused_codecs: Default::default(),
-            settings: settings.clone(),
-            refusals,
-        };
-        let route: Box<dyn Route> = match settings.target.scheme.routing {
-            Routing::AnyLane => Box::new(AnyLane::new(&settings)),
-            Routing::Partitions => Box::new(Partitions::new(&settings, seed)),
         };
         Self {
-            route,
-            carrier,
+            router: Router::new(&settings, seed),
+            cx,
+            compactor: Compactor::default(),
+            dead_letters,
             arena,
-            settings,
             gate,
             handover,
+            counters,
             announcer: Announcer::new(notifier),
-            adoption_seen: false,
-            oldest: (0, Moment(0)),
+            is_adoption_done: false,
+            awaits_adoption: settings.target.scheme.routing == Routing::Partitions
+                && settings.spool.order == SpoolOrder::Strict,
             user: file::effective_user(),
-            tended_at: None,
+            repair_at: Moment(0),
+            expire_at: Moment(0),
+            seed,
             is_running: false,
-            awaits_adoption,
-            draining: Vec::new(),
         }
     }
 
-    /// Works until it is told to stop. Called again after a panic, it starts over with fresh
-    /// connections; batches that were on their way are sent again under the same binding.
+    /// Works until it is told to stop.
+    ///
+    /// Called again after a panic, it discards its connections and batches and recovers from the
+    /// spools, as another process would.
     pub(crate) fn run(&mut self) {
-        if self.is_running {
-            self.start_over();
+        self.cx.now = self.cx.lanes.now();
+        if std::mem::replace(&mut self.is_running, true) {
+            self.cx.lanes.start_over(self.cx.now);
+            self.apply_settlements();
+            self.router = Router::new(&self.cx.settings, self.seed);
+            self.cx.backlog.restart();
         }
-        self.is_running = true;
-        self.carrier.lanes.start(self.carrier.lanes.now());
+        self.cx.lanes.start(self.cx.now);
         while !self.handover.sender_stops() {
             if self.step().is_err() {
-                // The poller itself failed, for lack of memory. Try again, never spin.
-                std::thread::sleep(WAIT_AGAIN);
+                // The poller has failed for lack of memory.
+                std::thread::sleep(FAILURE_PAUSE);
             }
         }
-        self.carrier.lanes.shut();
+        self.cx.lanes.shut();
+        self.cx.backlog.refresh(self.cx.now);
         self.report();
-    }
-
-    /// The numbers of our own records that are delivered or dropped while their batch is not.
-    pub(crate) fn ended_in_flight(&self) -> impl Iterator<Item = u64> {
-        let own = self.carrier.flights.iter().filter(|(_, flight)| flight.source == OWN);
-        own.flat_map(|(_, flight)| {
-            let has_ended = |index: &u32| {
-                flight.triage.as_ref().is_some_and(|triage| triage.has_ended(*index))
-                    || flight.division.as_ref().is_some_and(|parts| *index < parts.part().first)
-            };
-            let ended = (0..flight.frame.record_count()).filter(has_ended);
-            ended.map(|index| flight.frame.first_record() + u64::from(index))
-        })
     }
 
     /// Takes our own spool back, after the thread has ended.
-    pub(crate) fn into_own(mut self) -> Option<Source> {
-        self.carrier.flights.take_source(OWN)
+    pub(crate) fn into_own(self) -> Option<Source> {
+        self.cx.backlog.into_own()
     }
 
-    /// After a panic: fresh connections, every batch on its way waits to be sent again.
-    fn start_over(&mut self) {
-        let now = self.carrier.lanes.now();
-        self.carrier.lanes.start_over(now);
-        let tokens = self.carrier.flights.tokens();
-        self.route.handle_lost(now, &mut self.carrier, &tokens);
-        self.route.start_over();
-    }
-
+    /// Does all that can be done, then waits for the sockets and reads them.
     fn step(&mut self) -> io::Result<()> {
-        let now = self.carrier.lanes.now();
-        // Asked before the take: the figures of this round then include all that was adopted.
-        self.adoption_seen |= self.handover.adoption_done();
-        let slots_max = self.settings.spool.adoption_slots_max as usize;
-        self.awaits_adoption &= !self.adoption_seen && self.handover.adopted_slots() < slots_max;
-        for source in self.handover.take() {
-            self.carrier.flights.adopt(source);
-        }
+        let now = self.cx.lanes.now();
+        (self.cx.now, self.cx.wake_at) = (now, None);
+        // Read before the spools are taken, so that this round's statistics include them all.
+        self.is_adoption_done |= self.handover.adoption_done();
+        self.awaits_adoption &= !self.is_adoption_done;
+        let has_more = self.cx.backlog.refresh(now);
         if self.handover.take_space_wanted() {
-            self.make_space();
+            self.router.release_unsent(&mut self.cx);
+            quota::make_space(&mut self.cx.backlog);
+            // The batcher asks again if it still has no room.
+            self.handover.take_space_wanted();
         }
-        self.carrier.lanes.tend(now);
-        self.hand_back(now);
-        self.route.tend(now, &mut self.carrier);
-        let is_settled = self.settle_all(now);
-        self.remove_drained();
-        self.tend_disk(now);
+        self.cx.lanes.tend(now);
+        self.take_lost();
+        self.router.maintain(&mut self.cx);
+        let is_idle = self.send_all() && !has_more;
+        self.maintain_spools();
         self.report();
-        if cfg!(debug_assertions) {
-            self.carrier.check();
-            self.route.check(&self.carrier);
-        }
-        let timeout =
-            if is_settled { self.timeout(self.carrier.lanes.now()) } else { Some(Duration::ZERO) };
-        let ready = self.carrier.lanes.wait(timeout)?;
-        let now = self.carrier.lanes.now();
+        let timeout = if is_idle { self.timeout() } else { Some(Duration::ZERO) };
+        let ready = self.cx.lanes.wait(timeout)?;
+        self.cx.now = self.cx.lanes.now();
         for (lane, is_readable) in ready {
-            let lanes = &mut self.carrier.lanes;
+            let (now, lanes) = (self.cx.now, &mut self.cx.lanes);
             if lanes.handle_ready(now, lane) && (is_readable || lanes.is_proving(lane)) {
-                self.read(now, lane);
+                let outcome = lanes.read(now, lane);
+                self.take_events(lane);
+                self.cx.lanes.finish_read(now, lane, outcome);
             }
-            self.hand_back(now);
+            self.take_lost();
         }
         Ok(())
     }
 
-    /// Dispatches, writes and acts until nothing happens any more: readiness is edge-triggered, so
-    /// whatever can be sent now must be sent before the next wait. False where there is still more
-    /// to do.
-    fn settle_all(&mut self, now: Moment) -> bool {
+    /// Dispatches and writes until nothing more happens, since readiness is edge-triggered. Returns
+    /// false if it has stopped early.
+    fn send_all(&mut self) -> bool {
         for _ in 0..PASSES_MAX {
-            self.dispatch(now);
-            let was_written = self.write_all(now);
-            let has_acted = self.carrier.lanes.act(now);
-            self.hand_back(now);
-            if !(has_acted || was_written) {
+            if !self.awaits_adoption {
+                self.router.dispatch(&mut self.cx);
+            }
+            let mut has_happened = !self.cx.settlements.is_empty();
+            self.apply_settlements();
+            for lane in self.cx.lanes.ids() {
+                has_happened |= self.cx.lanes.write(self.cx.now, lane) | self.take_events(lane);
+            }
+            has_happened |= self.cx.lanes.act(self.cx.now) | self.take_lost();
+            if !has_happened {
                 return true;
             }
-            if self.carrier.lanes.now().since(now) > PASSES_TIME_MAX {
+            if self.cx.lanes.now().since(self.cx.now) > PASSES_TIME_MAX {
                 break;
             }
+            self.router.maintain(&mut self.cx);
         }
         false
     }
 
-    /// Gives batches to lanes until no lane, or no batch, is left.
-    fn dispatch(&mut self, now: Moment) {
-        let flights = &self.carrier.flights;
-        let has_ended = |token: &mut u64| flights.get(*token).is_none_or(|it| it.lane.is_none());
-        while self.draining.pop_if(has_ended).is_some() {}
-        if self.is_paused() {
-            return;
+    /// Handles what a session reports. Returns false if that is nothing.
+    fn take_events(&mut self, lane: LaneId) -> bool {
+        let mut has_events = false;
+        while let Some(event) = self.cx.lanes.poll_event(lane) {
+            has_events = true;
+            self.router.handle_event(&mut self.cx, lane, event);
+            self.apply_settlements();
         }
-        self.carrier.flights.look(now);
-        self.route.dispatch(now, &mut self.carrier);
-        self.hand_back(now);
+        self.router.finish_events(&mut self.cx, lane);
+        self.take_lost() || has_events
     }
 
-    fn is_paused(&self) -> bool {
-        self.awaits_adoption || !self.draining.is_empty()
-    }
-
-    fn read(&mut self, now: Moment, lane: LaneId) {
-        let outcome = self.carrier.lanes.read(now, lane);
-        self.take_events(now, lane);
-        self.carrier.lanes.finish_read(now, lane, outcome);
-        self.hand_back(now);
-    }
-
-    fn write_all(&mut self, now: Moment) -> bool {
-        let mut happened = false;
-        for lane in self.carrier.lanes.ids() {
-            let Carrier { lanes, flights, .. } = &mut self.carrier;
-            happened |= lanes.write(now, lane, |token| {
-                let flight = flights.get_mut(token)?;
-                let payload = flight.payload();
-                flight.unload();
-                Some(payload)
-            });
-            happened |= self.take_events(now, lane);
-        }
-        happened
-    }
-
-    /// Takes what a session reports; false where that is nothing.
-    fn take_events(&mut self, now: Moment, lane: LaneId) -> bool {
-        let Some(first) = self.carrier.lanes.poll_event(lane) else { return false };
-        let mut exchange = self.carrier.start_exchange(lane);
-        self.handle_event(now, &mut exchange, first);
-        while let Some(event) = self.carrier.lanes.poll_event(lane) {
-            self.handle_event(now, &mut exchange, event);
-        }
-        self.carrier.finish_exchange(now, exchange);
-        self.hand_back(now);
+    /// Returns the batches of closed connections to the router. Returns false if none was closed.
+    fn take_lost(&mut self) -> bool {
+        let Some(tokens) = self.cx.lanes.take_lost() else { return false };
+        self.router.handle_lost(&mut self.cx, &tokens);
+        self.apply_settlements();
         true
     }
 
-    /// Sends nothing yet: the session may have ended right behind the event.
-    fn handle_event(&mut self, now: Moment, exchange: &mut Exchange, event: Event) {
-        let lane = exchange.lane;
-        let (route, carrier) = (&mut *self.route, &mut self.carrier);
-        match event {
-            Event::Ready => route.handle_ready(now, carrier, lane),
-            Event::Alive => carrier.lanes.handle_progress(now, lane),
-            Event::Expiring => carrier.lanes.renew(now, lane),
-            Event::Answered { token, answer, throttle } => {
-                carrier.throttled_ms += throttle.as_millis() as u64;
-                carrier.handle_answer(now, route, (exchange, token), answer);
+    /// When the loop must run again without an event.
+    fn timeout(&mut self) -> Option<Duration> {
+        if self.cx.backlog.is_unavailable {
+            self.cx.wake_by(self.cx.now.after(READ_PAUSE));
+        }
+        let at = self.cx.lanes.poll_timeout().into_iter().chain(self.cx.wake_at).min()?;
+        // A time that has passed means at once, but never a spin.
+        Some(at.since(self.cx.lanes.now()).max(Duration::from_micros(100)))
+    }
+}
+
+/// Outcomes.
+impl Sender {
+    fn apply_settlements(&mut self) {
+        for settlement in std::mem::take(&mut self.cx.settlements) {
+            let Settlement { selection, entry, resolution, rejection } = settlement;
+            if let Some((entry, reader)) = entry.zip(self.cx.backlog.reader(selection.spool)) {
+                reader.remove_batch(entry, true);
             }
-            Event::Described(cluster) => route.handle_cluster(now, carrier, lane, &cluster),
-            Event::Producer(answer) => {
-                route.numbering().take_answer(now, &mut carrier.lanes, lane, answer);
+            match rejection.filter(|_| !self.cx.is_returned(&selection)) {
+                Some(rejection) => self.reject(&selection, resolution, &rejection),
+                None => self.cx.backlog.resolve(&selection, resolution, true),
             }
         }
-        self.hand_back(now);
     }
 
-    /// Gives batches back to the route whose lanes are gone.
-    fn hand_back(&mut self, now: Moment) {
-        while let Some(tokens) = self.carrier.lanes.take_lost() {
-            self.carrier.handle_lost(now, &mut *self.route, &tokens);
+    /// Drops rejected records, after their dead letters are synced.
+    fn reject(&mut self, selection: &Selection, resolution: Resolution, rejection: &Rejection) {
+        let (mut runs, mut letters) = (Vec::new(), Vec::new());
+        let mut reasons = &rejection.reasons[..];
+        for mut records in selection.ranges.iter().cloned() {
+            while !records.is_empty() {
+                let (words, left) = (reasons.first(), (records.end - records.start) as usize);
+                let equal = reasons.iter().take(left).take_while(|it| Some(*it) == words).count();
+                let end = records.start + if equal == 0 { left } else { equal } as u64;
+                let run = selection.with(Vec::from_iter(std::iter::once(records.start..end)));
+                let note = words.map(|words| (REJECTED_HEADER, words.as_bytes()));
+                let letter =
+                    note.and_then(|it| self.cx.payloads.annotate(&mut self.cx.backlog, &run, it));
+                // The report of a rejected loss report would be rejected too.
+                runs.push((run, !letter.as_ref().is_some_and(has_only_loss_reports)));
+                letters.extend(letter);
+                (reasons, records.start) = (&reasons[equal..], end);
+            }
+        }
+        let instance = self.cx.backlog.source(selection.spool).map(|source| source.slot.instance());
+        let is_kept = instance.filter(|_| !letters.is_empty()).is_some_and(|instance| {
+            let (topic, partition) = (&selection.queue.topic, rejection.partition);
+            self.dead_letters.keep(self.cx.now, instance, topic, partition, &letters).is_ok()
+        });
+        if !is_kept && !rejection.is_proven {
+            return self.cx.backlog.release(selection);
+        }
+        let kept = letters.iter().filter(|_| is_kept).map(Payload::record_count).sum::<u32>();
+        self.counters.batch.dead_letters_lost.add((selection.record_count() - kept).into());
+        for (run, is_reported) in runs {
+            self.cx.backlog.resolve(&run, resolution, is_reported);
         }
     }
 
-    /// When the loop has to look again, without an event.
-    fn timeout(&mut self, now: Moment) -> Option<Duration> {
-        let lanes = self.carrier.lanes.poll_timeout();
-        let route =
-            [self.route.poll_timeout(now, &self.carrier), self.carrier.flights.poll_timeout(now)];
-        let route = route.into_iter().flatten().min().filter(|_| !self.is_paused());
-        let own = self.carrier.flights.source(OWN).filter(|own| !own.reader.is_settled());
-        let tend = own.map(|_| now.after(upkeep::TEND_INTERVAL));
-        [lanes, route, tend].into_iter().flatten().min().map(|at| {
-            // A moment that has passed means at once, but never a spin: time moves by then.
-            at.since(now).max(Duration::from_micros(100))
-        })
+    /// Passes on the errors and losses since the last call.
+    fn announce(&mut self) {
+        for (topic, error) in std::mem::take(&mut self.cx.errors) {
+            self.announcer.announce_error(self.cx.now, topic, error);
+        }
+        if let Some(change) = self.cx.cluster_change.take() {
+            self.counters.note_cluster_change(change);
+        }
+        for loss in self.cx.backlog.take_losses() {
+            self.handover.add_loss(loss.clone());
+            self.announcer.announce_loss(loss);
+        }
     }
+
+    /// Publishes the statistics and then the flush watermark, so that a flush sees statistics that
+    /// include its records.
+    fn report(&mut self) {
+        self.announce();
+        if let Some(arena) = &self.arena {
+            // Tells a recovering process which records in our memory were no loss.
+            let Ended { before, doubtful } = self.cx.backlog.own().reader.ended_records();
+            arena.current().store_ended(before, doubtful);
+        }
+        let (stats, blocked) = (self.stats(), self.router.blocked(&self.cx));
+        let is_outage = !self.cx.lanes.connections().any(|connection| connection.is_open);
+        let is_blocked = |topic: &str| {
+            !is_outage
+                && blocked.iter().any(|it| it.topic == topic && it.blocked_for >= BLOCKED_AFTER)
+        };
+        let flowing = self.cx.backlog.queues().filter(|(key, _)| !is_blocked(&key.topic));
+        let oldest_ms = flowing.map(|(_, queue)| queue.oldest.first_ms).min();
+        self.handover.set_oldest_flowing_ms(oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)));
+        self.announcer.announce_receivers(&stats.receivers);
+        self.counters.publish(SenderSnapshot { stats, blocked, taken_at: self.cx.now });
+        let own = &mut self.cx.backlog.own().reader;
+        let (resolved, indexed) = own.batch_watermarks();
+        self.gate.resolve(resolved, indexed, own.take_batch_changes().into_iter());
+    }
+
+    /// Record counts are derived from the spools. Only what no spool knows is counted here.
+    fn stats(&self) -> SenderStats {
+        let Context { backlog, settings, .. } = &self.cx;
+        let oldest_ms = backlog.queues().map(|(_, queue)| queue.oldest.first_ms).min();
+        let mut stats = SenderStats {
+            retries: self.cx.retries,
+            throttled_ms: self.cx.throttled_ms,
+            acknowledgement_regressions: self.router.regressions(),
+            oldest_ms: oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)),
+            adoption_done: self.is_adoption_done,
+            adopted_delivered: backlog.adopted_delivered,
+            adopted_dropped: backlog.adopted_dropped,
+            tls_unverified: settings.tls.insecure_skip_verification,
+            sasl_cleartext: settings.sasl.insecure_cleartext,
+            ..self.cx.lanes.stats()
+        };
+        for (id, totals) in backlog.totals() {
+            stats.stored += totals.stored_records;
+            stats.stored_bytes += totals.stored_bytes;
+            if id == OWN {
+                let dropped = DropReason::ALL.map(|it| (it.name(), totals.dropped[it as usize]));
+                stats.dropped = dropped.into_iter().filter(|(_, count)| *count > 0).collect();
+                stats.delivered = totals.delivered;
+                stats.unconfirmed = totals.unconfirmed;
+                stats.damaged = totals.damaged;
+            } else {
+                stats.adopted_slots += 1;
+                stats.adopted_stored += totals.stored_records;
+            }
+        }
+        stats
+    }
+}
+
+/// The spools' files.
+impl Sender {
+    fn maintain_spools(&mut self) {
+        let now = self.cx.now;
+        self.announce();
+        self.remove_drained();
+        let is_crowded = self.cx.backlog.own().reader.is_crowded();
+        let may_open_more = self.cx.backlog.rotate(|reader| {
+            is_crowded.then(|| quota::compact_all(reader));
+        });
+        self.awaits_adoption &= may_open_more;
+        let delivered = self.cx.lanes.fleet.candidates().map(|it| it.acknowledged.bytes).sum();
+        let next = self.compactor.run(now, &mut self.cx.backlog, delivered);
+        next.into_iter().for_each(|at| self.cx.wake_by(at));
+        if self.handover.take_place_wanted() {
+            self.find_place();
+        }
+        if !self.cx.backlog.own().reader.is_settled() && self.cx.is_due(self.repair_at) {
+            self.repair_at = now.after(FAILURE_PAUSE);
+            self.cx.wake_by(self.repair_at);
+            self.cx.backlog.own().slot.tend();
+        }
+        if now >= self.expire_at {
+            self.expire_at = now.after(EXPIRY_INTERVAL);
+            self.cx.payloads.clear_recent();
+            // The destination's limits may have been raised since they were learned.
+            let age_max = self.cx.settings.session.metadata_age_max;
+            self.router.forget_rules(Moment(now.0.saturating_sub(age_max.as_nanos() as u64)));
+            if self.cx.limited_at.take_if(|at| now.since(*at) >= age_max).is_some() {
+                self.cx.placement.forget_limits();
+            }
+        }
+    }
+
+    /// Removes adopted spools that are resolved. One stays while its ledger is the only record of a
+    /// loss: until our spool has the report, or has delivered it if it is in memory.
+    fn remove_drained(&mut self) {
+        // Locked first: the spool enters memory mode before the report is noted as stored.
+        let losses = self.handover.losses();
+        let own = &self.cx.backlog.own().reader;
+        let safe = if own.is_settled() { Some(u64::MAX) } else { own.batch_watermarks().0 };
+        // A relay has no records of its own, and so reports nothing.
+        let reports = self.arena.is_some();
+        let drained = self.cx.backlog.take_drained(|it| reports && losses.is_pending_of(it, safe));
+        drop(losses);
+        for source in drained {
+            self.counters.batch.spool_errors.add(source.remove_drained().is_err().into());
+            self.handover.note_adopted_removed();
+        }
+    }
+
+    /// Recreates the slot's directories, in the same place or where the present user may write.
+    fn find_place(&mut self) {
+        self.repair_at = Moment(0);
+        let (own, user) = (self.cx.backlog.own(), file::effective_user());
+        if user == self.user {
+            own.slot.tend();
+            return own.reader.find_lost_names();
+        }
+        self.user = user;
+        let roots = Roots::of(&self.cx.settings);
+        own.slot.move_to(&roots);
+        own.reader.move_to(own.slot.spool_dir(), &format!("the process became user {user}"));
+        let bytes_max = self.cx.settings.spool.dead_letters_bytes_max;
+        self.dead_letters = DeadLetters::new(own.slot.application_dir(), bytes_max);
+        self.handover.set_moved(Moved { roots, arena_path: own.slot.arena_path() });
+    }
+}
+
+fn has_only_loss_reports(letter: &Payload) -> bool {
+    let is_report = |record: RecordView<'_>| {
+        record.headers().any(|(name, _)| name == loss::HEADER_NAME.as_bytes())
+    };
+    Unpacked::new(&letter.header(), letter.body())
+        .is_ok_and(|it| it.records().all(|record| record.is_ok_and(is_report)))
 }

@@ -1,32 +1,33 @@
-//! What is sent of a batch: its frame as it is stored, or a part that was cut from it.
-//!
-//! A cheap handle that keeps the bytes in place until they are written. Knows no bindings.
+//! Builds the bytes of a batch from the spool.
 
+use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::batch::HEADER_BYTES;
-use crate::batch::SplitBatch;
-use crate::batch::merge::MergedBatch;
-use crate::spool::Frame;
+use crate::batch::merge::{MergedBatch, Merger};
+use crate::batch::{Codec, HEADER_BYTES, Header, Rewrite, Times, Unpacked};
+use crate::sender::backlog::{Backlog, SpoolId};
+use crate::sender::batch::{Encoding, Selection};
+use crate::spool::{Frame, MIXED_KEYS, Unavailable};
 
-/// See the module's head.
-#[derive(Clone)]
+/// Memory for decompressed frames whose keyed records wait for their partitions. Divided by the
+/// number of partitions, it is the size of a batch. As much again is used for retries.
+pub(super) const WINDOW_BYTES_MAX: usize = 8 << 20;
+
+/// The bytes of a batch, kept until they are written.
 pub(crate) enum Payload {
-    /// The whole batch, from the spool's mapping.
+    /// A whole frame, in the spool's mapping.
     Stored(Frame),
-    /// A part of it, in memory: at most one for each partition that is being divided is on its way.
-    Part(Arc<SplitBatch>),
-    /// Several batches as one, in memory until it is written.
-    Merged(Arc<MergedBatch>),
+    Built(MergedBatch),
 }
 
 impl Payload {
-    /// The header as sealed.
+    /// The header without producer fields.
     pub(crate) fn header(&self) -> [u8; HEADER_BYTES] {
         match self {
             Self::Stored(frame) => frame.header(),
-            Self::Part(part) => part.sealed.header,
-            Self::Merged(merged) => merged.sealed.header,
+            Self::Built(built) => built.sealed.header,
         }
     }
 
@@ -34,36 +35,235 @@ impl Payload {
     pub(crate) fn body(&self) -> &[u8] {
         match self {
             Self::Stored(frame) => frame.body(),
-            Self::Part(part) => &part.body,
-            Self::Merged(merged) => &merged.body,
+            Self::Built(built) => &built.body,
         }
     }
 
-    /// CRC-32C of the body, as it was sealed.
+    /// CRC-32C of the body, computed when it was sealed.
     pub(crate) fn body_crc(&self) -> u32 {
         match self {
             Self::Stored(frame) => frame.body_crc(),
-            Self::Part(part) => part.sealed.body_crc,
-            Self::Merged(merged) => merged.sealed.body_crc,
+            Self::Built(built) => built.sealed.body_crc,
         }
     }
 
-    /// How many records.
     pub(crate) fn record_count(&self) -> u32 {
         match self {
             Self::Stored(frame) => frame.record_count(),
-            Self::Part(part) => part.sealed.record_count,
-            Self::Merged(merged) => merged.sealed.record_count,
+            Self::Built(built) => built.sealed.record_count,
         }
     }
 
     /// Bytes on the wire.
     pub(crate) fn bytes(&self) -> usize {
-        let body_bytes = match self {
-            Self::Stored(frame) => frame.body_bytes(),
-            Self::Part(part) => part.body.len(),
-            Self::Merged(merged) => merged.body.len(),
-        };
-        HEADER_BYTES + body_bytes
+        HEADER_BYTES + self.body().len()
     }
+}
+
+/// Why a batch could not be built.
+#[derive(Debug)]
+pub(super) enum BuildError {
+    /// Try again later.
+    Unavailable,
+    /// The range with this index is unreadable, or cannot join the preceding ones.
+    Range(usize),
+}
+
+impl From<Unavailable> for BuildError {
+    fn from(_: Unavailable) -> Self {
+        Self::Unavailable
+    }
+}
+
+/// A decompressed frame. It counts towards the window until it is dropped.
+pub(super) struct UnpackedFrame {
+    pub(super) unpacked: Unpacked,
+    spool: SpoolId,
+    records: Range<u64>,
+    charge: Option<(Arc<AtomicUsize>, usize)>,
+}
+
+impl UnpackedFrame {
+    /// The indices of `records` within the frame.
+    pub(super) fn indices(&self, records: &Range<u64>) -> Range<u32> {
+        (records.start - self.records.start) as u32..(records.end - self.records.start) as u32
+    }
+
+    fn holds(&self, spool: SpoolId, records: &Range<u64>) -> bool {
+        self.spool == spool
+            && self.records.start <= records.start
+            && records.end <= self.records.end
+    }
+}
+
+impl Drop for UnpackedFrame {
+    fn drop(&mut self) {
+        if let Some((window, bytes)) = &self.charge {
+            // Relaxed: only the sender's thread uses it.
+            window.fetch_sub(*bytes, Ordering::Relaxed);
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct PayloadBuilder {
+    merger: Merger,
+    window_bytes: Arc<AtomicUsize>,
+    /// Frames that were unpacked outside the window, and whether they have mixed keys. If so, the
+    /// retries of other partitions will need them too.
+    recent: VecDeque<(Arc<UnpackedFrame>, bool)>,
+    recent_bytes: usize,
+    /// Codecs that the destination has refused.
+    pub(super) refused_codecs: Vec<Codec>,
+}
+
+impl PayloadBuilder {
+    /// Memory of the frames from [`PayloadBuilder::unpack_for_window`] that are still in use.
+    pub(super) fn window_bytes(&self) -> usize {
+        // Relaxed: only the sender's thread uses it.
+        self.window_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Decompresses a frame whose records will be queued in pieces of `piece_bytes` each. `None` if
+    /// it is corrupt.
+    pub(super) fn unpack_for_window(
+        &self,
+        spool: SpoolId,
+        frame: &Frame,
+        piece_bytes: usize,
+    ) -> Option<Arc<UnpackedFrame>> {
+        let mut unpacked = unpack(spool, frame)?;
+        let pieces = (frame.record_count() as usize).min(1 + frame.body().len() / 256);
+        let bytes =
+            unpacked.unpacked.memory_bytes() + size_of::<UnpackedFrame>() + pieces * piece_bytes;
+        // Relaxed: only the sender's thread uses it.
+        self.window_bytes.fetch_add(bytes, Ordering::Relaxed);
+        unpacked.charge = Some((Arc::clone(&self.window_bytes), bytes));
+        Some(Arc::new(unpacked))
+    }
+
+    /// Frees the frames that were unpacked for retries.
+    pub(super) fn clear_recent(&mut self) {
+        (self.recent, self.recent_bytes) = (VecDeque::new(), 0);
+    }
+
+    /// `codec`, or the fallback if the destination has refused it.
+    pub(super) fn accepted_codec(&self, codec: Codec) -> Codec {
+        let mut fallbacks = [codec, Codec::Gzip].into_iter();
+        fallbacks
+            .find(|it| *it == Codec::None || !self.refused_codecs.contains(it))
+            .unwrap_or(Codec::None)
+    }
+
+    /// Builds a batch. The same arguments give the same bytes. `unpacked` has the frame of each
+    /// range that is at hand.
+    ///
+    /// A whole frame is sent as it is stored, once its checksum is verified.
+    pub(super) fn build(
+        &mut self,
+        backlog: &mut Backlog,
+        selection: &Selection,
+        encoding: Encoding,
+        unpacked: &[Option<Arc<UnpackedFrame>>],
+    ) -> Result<Payload, BuildError> {
+        let is_part = |it: &Arc<UnpackedFrame>| it.records != selection.ranges[0];
+        if let [records] = &selection.ranges[..]
+            && encoding.times == Times::Kept
+            && !unpacked.first().and_then(Option::as_ref).is_some_and(is_part)
+        {
+            let frame = backlog.load(selection, records)?.ok_or(BuildError::Range(0))?;
+            let codec = Header::decode(&frame.header()).map_or(Codec::None, |it| it.codec);
+            let wanted = encoding.codec.unwrap_or_else(|| self.accepted_codec(codec));
+            if frame.records() == *records && wanted == codec {
+                let is_sound = frame.is_intact();
+                return is_sound.then_some(Payload::Stored(frame)).ok_or(BuildError::Range(0));
+            }
+        }
+        self.merge(backlog, selection, encoding, None, unpacked)
+    }
+
+    /// Builds a dead letter: an uncompressed batch whose records all have the additional header
+    /// `note`, or else the stored batch.
+    pub(super) fn annotate(
+        &mut self,
+        backlog: &mut Backlog,
+        selection: &Selection,
+        note: (&[u8], &[u8]),
+    ) -> Option<Payload> {
+        let encoding = Encoding { codec: Some(Codec::None), times: Times::Kept };
+        let annotated = self.merge(backlog, selection, encoding, Some(note), &[]);
+        annotated.or_else(|_| self.build(backlog, selection, Encoding::default(), &[])).ok()
+    }
+
+    /// Whether the records may be sent in other combinations than their frames.
+    pub(super) fn is_divisible(&mut self, backlog: &mut Backlog, selection: &Selection) -> bool {
+        (0..selection.ranges.len()).all(|index| {
+            self.load(backlog, selection, index).is_ok_and(|it| it.unpacked.has_identity())
+        })
+    }
+
+    fn merge(
+        &mut self,
+        backlog: &mut Backlog,
+        selection: &Selection,
+        encoding: Encoding,
+        note: Option<(&[u8], &[u8])>,
+        unpacked: &[Option<Arc<UnpackedFrame>>],
+    ) -> Result<Payload, BuildError> {
+        let note = note.map(|(name, value)| (name, Some(value)));
+        let (rewrite, mut codec) = (Rewrite { times: encoding.times, note }, Codec::None);
+        let mut previous: Option<Arc<UnpackedFrame>> = None;
+        self.merger.clear();
+        for (index, records) in selection.ranges.iter().enumerate() {
+            let at_hand = unpacked.get(index).cloned().flatten();
+            let frame = match at_hand.or(previous.filter(|it| it.holds(selection.spool, records))) {
+                Some(frame) => frame,
+                None => self.load(backlog, selection, index)?,
+            };
+            if !self.merger.push(&frame.unpacked, frame.indices(records), &rewrite) {
+                return Err(BuildError::Range(index));
+            }
+            codec = if codec == Codec::None { frame.unpacked.header().codec } else { codec };
+            previous = Some(frame);
+        }
+        let codec = encoding.codec.unwrap_or_else(|| self.accepted_codec(codec));
+        self.merger.seal(codec).map(Payload::Built).ok_or(BuildError::Range(0))
+    }
+
+    fn load(
+        &mut self,
+        backlog: &mut Backlog,
+        selection: &Selection,
+        index: usize,
+    ) -> Result<Arc<UnpackedFrame>, BuildError> {
+        let records = &selection.ranges[index];
+        // Also for a cached frame: the backlog knows whether the records are still unresolved.
+        let frame = backlog.load(selection, records)?.ok_or(BuildError::Range(index))?;
+        let is_same =
+            |it: &&Arc<UnpackedFrame>| it.spool == selection.spool && it.records == frame.records();
+        if let Some(cached) = self.recent.iter().map(|(it, _)| it).find(is_same) {
+            return Ok(Arc::clone(cached));
+        }
+        let unpacked = Arc::new(unpack(selection.spool, &frame).ok_or(BuildError::Range(index))?);
+        // Only the last of the others is kept, from which several dead letters may be cut.
+        if let Some((other, _)) = self.recent.pop_back_if(|(_, is_mixed)| !*is_mixed) {
+            self.recent_bytes -= other.unpacked.memory_bytes();
+        }
+        self.recent_bytes += unpacked.unpacked.memory_bytes();
+        self.recent.push_back((Arc::clone(&unpacked), frame.partition() == MIXED_KEYS));
+        while self.recent_bytes > WINDOW_BYTES_MAX + WINDOW_BYTES_MAX / 4
+            && let Some((oldest, _)) = self.recent.pop_front()
+        {
+            self.recent_bytes -= oldest.unpacked.memory_bytes();
+        }
+        Ok(unpacked)
+    }
+}
+
+/// `None` if the frame is corrupt. A batch that is built from it gets a new checksum, which must
+/// not cover up damage.
+fn unpack(spool: SpoolId, frame: &Frame) -> Option<UnpackedFrame> {
+    let unpacked = frame.is_intact().then(|| Unpacked::new(&frame.header(), frame.body()))?.ok()?;
+    let is_complete = unpacked.record_count() == frame.record_count();
+    is_complete.then(|| UnpackedFrame { unpacked, spool, records: frame.records(), charge: None })
 }

@@ -553,9 +553,7 @@ impl Site {
         let mut committed = 0;
         let mut commit_at = Moment(1);
         let deadline = Moment(0).after(TROUBLE + RECOVERY);
-        while committed < BATCHES
-            || self.sender.carrier.flights.resolved_through() != Some(BATCHES - 1)
-        {
+        while committed < BATCHES || self.resolved_through() != Some(BATCHES - 1) {
             let now = self.outdoors.lock().now;
             assert!(now < deadline, "seed {seed}: not delivered long after all is well");
             if committed < BATCHES && now >= commit_at {

@@ -126,6 +126,12 @@ impl Roots {
         self.create_for(self.adopter.as_ref().map(|adopter| adopter.destination()))
     }
 
+    /// Makes a slot under a given ID, so that a simulation can be repeated.
+    #[cfg(test)]
+    pub(crate) fn create_as(&self, instance: InstanceId) -> Slot {
+        self.try_create(instance, self.adopter.as_ref().map(|adopter| adopter.destination())).0
+    }
+
     fn create_for(&self, destination: Option<&Destination>) -> Result<Slot, SlotError> {
         for _ in 1..CREATE_TRIES_MAX {
             match self.try_create(random_instance()?, destination) {
@@ -362,7 +368,7 @@ impl Roots {
         self.folder(&self.ring).join(instance.to_string())
     }
 
-    pub(super) fn spool_dir(&self, instance: InstanceId) -> PathBuf {
+    pub(crate) fn spool_dir(&self, instance: InstanceId) -> PathBuf {
         self.folder(&self.spool).join(instance.to_string())
     }
 

@@ -125,15 +125,16 @@ impl Active {
         };
         let headers: Vec<_> = frames().map(encode).collect();
         let mut parts: Vec<&[u8]> = vec![&group_header];
+        let tail_bytes = |frame: &FrameHeader| frame.frame_bytes as usize - frame.body_end();
+        let zeros = vec![0; plan.frames.iter().map(tail_bytes).max().unwrap_or(0)];
         for (header, (batch, frame)) in headers.iter().zip(frames()) {
-            let padding_bytes = frame.frame_bytes as usize - frame.body_end();
             parts.extend([
                 &header[..],
                 &[0; FRAME_WORDS_BYTES],
                 batch.topic.as_bytes(),
                 batch.header,
                 batch.body,
-                &[0; format::ALIGNMENT][..padding_bytes],
+                &zeros[..tail_bytes(frame)],
             ]);
         }
         self.store.write(self.end, &parts)
@@ -212,11 +213,7 @@ impl Plan {
             expected += u64::from(batch.record_count);
         }
         let positions = merge(unpublished, group.positions);
-        let frames: usize = group
-            .batches
-            .iter()
-            .map(|batch| format::frame_bytes(batch.topic.len(), batch.body.len()))
-            .sum();
+        let frames: usize = group.batches.iter().map(format::frame_bytes).sum();
         let bytes = format::group_header_bytes(positions.len()) + frames;
         let bytes_max = GROUP_BYTES_MAX.max(segment_bytes - DATA_START as u64);
         let too_large = CommitError::TooLarge { bytes: bytes as u64, bytes_max };

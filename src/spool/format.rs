@@ -20,12 +20,23 @@ use crate::spool::origin::Origin;
 use crate::spool::types::BATCH_HEADER_BYTES;
 use crate::spool::types::Batch;
 use crate::spool::types::Binding;
-use crate::spool::types::Member;
+use crate::spool::types::DropReason;
 use crate::spool::types::Part;
-use crate::spool::types::Role;
 
 /// The version of all layouts in this file.
 pub(crate) const VERSION: u32 = 2;
+/// The version of a compacted segment, which earlier releases must not read: they would report the
+/// records that it omits as damaged.
+const COMPACTED_VERSION: u32 = 3;
+/// The partition of a frame whose keyed records may belong to any partitions. Such a frame ends
+/// with an outcome table, because its records are acknowledged separately.
+pub(crate) const MIXED_KEYS: i32 = i32::MAX;
+/// Records per word of an outcome table.
+pub(crate) const OUTCOMES_PER_WORD: usize = 12;
+// Four bits hold a record's state.
+const _: () = assert!(3 + DropReason::ALL.len() <= 16);
+/// The most records in a frame, which bounds the memory for their outcomes.
+const FRAME_RECORDS_MAX: u32 = 1 << 24;
 
 /// Everything starts at a multiple of this.
 pub(crate) const ALIGNMENT: usize = 64;
@@ -80,6 +91,17 @@ pub(crate) struct SegmentHeader {
     pub address: Address,
     /// Length of the file.
     pub segment_bytes: u64,
+    /// Set if the file replaces a range of segments.
+    pub compacted: Option<Compacted>,
+}
+
+/// The additional header fields of a compacted segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Compacted {
+    /// The last segment that it replaces. The first one is its own number.
+    pub last_segment: u64,
+    /// Where its summary starts. The summary extends to the end of the file.
+    pub summary_offset: u64,
 }
 
 /// Why the first 64 bytes of a file are no segment header.
@@ -96,7 +118,12 @@ impl SegmentHeader {
     pub(crate) fn encode(&self) -> [u8; SEGMENT_HEADER_BYTES] {
         let mut bytes = [0; SEGMENT_HEADER_BYTES];
         bytes[0..8].copy_from_slice(&SEGMENT_MAGIC);
-        bytes[12..16].copy_from_slice(&VERSION.to_le_bytes());
+        let version = if self.compacted.is_some() { COMPACTED_VERSION } else { VERSION };
+        bytes[12..16].copy_from_slice(&version.to_le_bytes());
+        if let Some(Compacted { last_segment, summary_offset }) = self.compacted {
+            bytes[48..56].copy_from_slice(&last_segment.to_le_bytes());
+            bytes[56..64].copy_from_slice(&summary_offset.to_le_bytes());
+        }
         bytes[16..32].copy_from_slice(&self.address.instance.0);
         bytes[32..40].copy_from_slice(&self.address.segment.to_le_bytes());
         bytes[40..48].copy_from_slice(&self.segment_bytes.to_le_bytes());
@@ -114,13 +141,17 @@ impl SegmentHeader {
         if bytes[0..8] != SEGMENT_MAGIC || u32_at(bytes, 8) != checksum::crc32c(&bytes[12..]) {
             return Err(SegmentHeaderFault::Damaged);
         }
-        let version = u32_at(bytes, 12);
-        if version != VERSION {
-            return Err(SegmentHeaderFault::Version(version));
-        }
+        let (last_segment, summary_offset) = (u64_at(bytes, 48), u64_at(bytes, 56));
+        let compacted = match u32_at(bytes, 12) {
+            VERSION => None,
+            COMPACTED_VERSION if (u64_at(bytes, 32)..COUNT_MAX).contains(&last_segment) => {
+                Some(Compacted { last_segment, summary_offset })
+            }
+            version => return Err(SegmentHeaderFault::Version(version)),
+        };
         let instance = InstanceId(array_at(bytes, 16));
         let address = Address { instance, segment: u64_at(bytes, 32) };
-        Ok(Self { address, segment_bytes: u64_at(bytes, 40) })
+        Ok(Self { address, segment_bytes: u64_at(bytes, 40), compacted })
     }
 }
 
@@ -240,7 +271,7 @@ pub struct FrameHeader {
     pub first_record: u64,
     /// How many records.
     pub record_count: u32,
-    /// The partition, or -1.
+    /// The partition: -1 for any, a key hash below that, or [`MIXED_KEYS`].
     pub partition: i32,
     /// Latest timestamp in milliseconds.
     pub max_timestamp: i64,
@@ -250,14 +281,14 @@ impl FrameHeader {
     /// The header for a batch, where its lengths fit.
     pub fn of(batch: &Batch<'_>) -> Option<Self> {
         Some(Self {
-            frame_bytes: u32::try_from(frame_bytes(batch.topic.len(), batch.body.len())).ok()?,
+            frame_bytes: u32::try_from(frame_bytes(batch)).ok()?,
             body_bytes: u32::try_from(batch.body.len()).ok()?,
             body_crc: batch.body_crc,
             topic_bytes: u16::try_from(batch.topic.len()).ok()?,
             severity_max: batch.severity_max,
             batch_number: batch.batch_number,
             first_record: batch.first_record,
-            record_count: batch.record_count,
+            record_count: Some(batch.record_count).filter(|it| *it <= FRAME_RECORDS_MAX)?,
             partition: batch.partition,
             max_timestamp: batch.max_timestamp,
         })
@@ -306,11 +337,12 @@ impl FrameHeader {
             partition: i32::from_le_bytes(array_at(bytes, 44)),
             max_timestamp: i64::from_le_bytes(array_at(bytes, 48)),
         };
-        let bytes_expected =
-            frame_bytes(usize::from(header.topic_bytes), header.body_bytes as usize);
+        let bytes_expected = header.body_end().next_multiple_of(ALIGNMENT)
+            + table_bytes(header.partition, header.record_count);
         let fits = bytes[0..4] == FRAME_MAGIC
             && header.frame_bytes as usize == bytes_expected
             && bytes_expected <= room
+            && (1..=FRAME_RECORDS_MAX).contains(&header.record_count)
             && is_countable(header.first_record, u64::from(header.record_count));
         fits.then_some(header)
     }
@@ -343,9 +375,41 @@ impl FrameHeader {
     }
 }
 
-/// Length of a frame, with its padding.
-pub(crate) fn frame_bytes(topic_bytes: usize, body_bytes: usize) -> usize {
-    (FRAME_TOPIC + topic_bytes + BATCH_HEADER_BYTES + body_bytes).next_multiple_of(ALIGNMENT)
+/// Length of a batch's frame, with its padding and its outcome table.
+pub(crate) fn frame_bytes(batch: &Batch<'_>) -> usize {
+    let body_end = FRAME_TOPIC + batch.topic.len() + BATCH_HEADER_BYTES + batch.body.len();
+    body_end.next_multiple_of(ALIGNMENT) + table_bytes(batch.partition, batch.record_count)
+}
+
+/// Length of a frame's outcome table; 0 if it has none.
+pub(crate) fn table_bytes(partition: i32, record_count: u32) -> usize {
+    let words = (record_count as usize).div_ceil(OUTCOMES_PER_WORD);
+    if partition == MIXED_KEYS { (8 * words).next_multiple_of(ALIGNMENT) } else { 0 }
+}
+
+/// A word of an outcome table: four bits for each of the `states` of the records from
+/// `first_record` on, below a 16-bit checksum. A corrupt or stale word therefore reads as stored.
+pub(crate) fn outcome_word(first_record: u64, states: &[u8]) -> u64 {
+    let code = |state: u8| state.checked_sub(STATE_DROPPED).map_or(state, |reason| 3 + reason);
+    let codes = states.iter().rev().fold(0, |codes, state| codes << 4 | u64::from(code(*state)));
+    codes | outcome_checksum(first_record, codes) << 48
+}
+
+/// The states in a word of an outcome table.
+pub(crate) fn outcome_states(first_record: u64, word: u64) -> [u8; OUTCOMES_PER_WORD] {
+    let states = std::array::from_fn(|index| match (word >> (4 * index) & 0xf) as u8 {
+        code @ ..3 => code,
+        code => STATE_DROPPED + code - 3,
+    });
+    // One random word in 65,536 has a valid checksum, but hardly any of those has only known codes.
+    let is_valid = word >> 48 == outcome_checksum(first_record, word << 16 >> 16)
+        && states.iter().all(|it| *it < STATE_DROPPED + DropReason::ALL.len() as u8);
+    if is_valid { states } else { [STATE_STORED; OUTCOMES_PER_WORD] }
+}
+
+fn outcome_checksum(first_record: u64, codes: u64) -> u64 {
+    let bytes = [first_record, codes].map(u64::to_le_bytes);
+    u64::from(checksum::crc32c(bytes.as_flattened()) >> 16)
 }
 
 /// No instance counts further, so sums of what was read never overflow: 10 million records a second
@@ -386,9 +450,6 @@ pub fn committed_bytes(word: u64) -> Option<usize> {
     ((word >> 32) as u32 == !units).then_some(units as usize * ALIGNMENT)
 }
 
-/// The bit of a binding's `rewrite` field that stores [`Binding::is_passed`].
-const PASSED: u16 = 1 << 6;
-
 /// The words of a binding slot; the first one, with generation and checksum, is stored last.
 pub(crate) fn encode_binding(
     address: &Address,
@@ -397,8 +458,8 @@ pub(crate) fn encode_binding(
     binding: &Binding,
 ) -> [u64; BINDING_WORDS] {
     let epoch = u64::from(binding.epoch.cast_unsigned());
-    let part = binding.member.map_or(binding.part, member_as_part);
-    let rewrite = u64::from(part.rewrite | if binding.is_passed { PASSED } else { 0 }) << 16;
+    let part = binding.part;
+    let rewrite = u64::from(part.rewrite) << 16;
     let mut words = [
         0,
         binding.producer_id.cast_unsigned(),
@@ -424,9 +485,7 @@ pub(crate) fn decode_binding(
     if (words[0] >> 32) as u32 != binding_crc(address, offset, generation, words) {
         return None;
     }
-    let mut binding = Binding {
-        member: None,
-        is_passed: (words[2] >> 16) as u16 & PASSED != 0,
+    let binding = Binding {
         producer_id: words[1].cast_signed(),
         epoch: (words[2] as u16).cast_signed(),
         base_sequence: ((words[2] >> 32) as u32).cast_signed(),
@@ -437,35 +496,11 @@ pub(crate) fn decode_binding(
             first: words[4] as u32,
             count: (words[4] >> 32) as u32,
             rejected: (words[5] >> 32) as u32,
-            rewrite: (words[2] >> 16) as u16 & !PASSED,
+            rewrite: (words[2] >> 16) as u16,
             time_ms: words[6].cast_signed(),
         },
     };
-    binding.member = member_of(&binding.part);
-    if binding.member.is_some() {
-        binding.part = Part::default();
-    }
     Some((generation, binding))
-}
-
-/// A member is stored in fields that are unused when a frame is sent whole. A version without
-/// merged batches therefore sends each frame alone, under the frame's own sequence.
-fn member_as_part(member: Member) -> Part {
-    let rewrite = (member.role as u16) << 8 | u16::from(member.codec) << 12;
-    Part {
-        first: 0,
-        count: 0,
-        rejected: member.frames,
-        rewrite,
-        time_ms: member.link.cast_signed(),
-    }
-}
-
-fn member_of(part: &Part) -> Option<Member> {
-    let roles = [Role::Follower, Role::Head, Role::DeliveredHead, Role::DroppedHead];
-    let role = roles.into_iter().find(|role| *role as u16 == part.rewrite >> 8 & 0xf)?;
-    let (link, codec) = (part.time_ms.cast_unsigned(), (part.rewrite >> 12) as u8);
-    (part.count == 0).then_some(Member { role, link, frames: part.rejected, codec })
 }
 
 fn binding_crc(address: &Address, offset: usize, generation: u32, words: &[u64]) -> u32 {

@@ -16,10 +16,10 @@ use crate::spool::disk::Directory;
 use crate::spool::disk::DiskFile;
 use crate::spool::disk::insist;
 use crate::spool::disk::is_shortage;
-use crate::spool::format::COUNT_MAX;
 use crate::spool::format::array_at;
 use crate::spool::format::u32_at;
 use crate::spool::format::u64_at;
+use crate::spool::format::{COUNT_MAX, STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED};
 use crate::spool::lost::LostRanges;
 use crate::spool::lost::RANGES_MAX;
 use crate::spool::types::DROP_REASONS_MAX;
@@ -70,6 +70,24 @@ impl Tally {
         self.delivered + self.unconfirmed + dropped + self.damaged
     }
 
+    /// Counts `records` that have a frame state other than stored.
+    pub(crate) fn count(&mut self, state: u8, records: u64) {
+        match state {
+            STATE_DELIVERED => self.delivered += records,
+            STATE_UNCONFIRMED => self.unconfirmed += records,
+            dropped => self.dropped[usize::from(dropped - STATE_DROPPED)] += records,
+        }
+    }
+
+    /// Subtracts outcomes. Saturates, because they were read from a file that may have changed.
+    pub(crate) fn subtract(&mut self, other: &Tally) {
+        self.delivered = self.delivered.saturating_sub(other.delivered);
+        self.unconfirmed = self.unconfirmed.saturating_sub(other.unconfirmed);
+        for (sum, dropped) in self.dropped.iter_mut().zip(other.dropped) {
+            *sum = sum.saturating_sub(dropped);
+        }
+    }
+
     /// Adds another one.
     pub(crate) fn add(&mut self, other: &Tally) {
         self.delivered += other.delivered;
@@ -106,21 +124,15 @@ impl LedgerFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
-        let mut found = Vec::new();
-        for offset in SLOT_OFFSETS {
-            let mut slot = [0; SLOT_BYTES];
-            match insist(|| file.read_exact_at(&mut slot, offset)) {
-                Ok(()) => found.extend(decode(&slot)),
-                // The older one is not the truth as long as the newer may be read another time.
-                Err(error) if is_shortage(&error) => return Err(error),
-                Err(_unreadable) => {}
-            }
-        }
-        let newest = found.into_iter().max_by_key(|(generation, _)| *generation);
-        Ok(newest.map(|(generation, ledger)| {
+        Ok(read(&*file)?.map(|(generation, ledger)| {
             let is_durable = directory.is_durable;
             (LedgerFile { file, generation: generation + 1, is_durable }, ledger)
         }))
+    }
+
+    /// The file, which holds the send log after its first [`LEDGER_BYTES`].
+    pub(super) fn file(&self) -> &dyn DiskFile {
+        &*self.file
     }
 
     /// Whether nothing was ever stored in the file.
@@ -145,7 +157,22 @@ impl LedgerFile {
     }
 }
 
-fn encode(generation: u64, ledger: &Ledger) -> [u8; SLOT_BYTES] {
+/// The generation and the ledger of the newest valid slot.
+pub(crate) fn read(file: &dyn DiskFile) -> io::Result<Option<(u64, Ledger)>> {
+    let mut found = Vec::new();
+    for offset in SLOT_OFFSETS {
+        let mut slot = [0; SLOT_BYTES];
+        match insist(|| file.read_exact_at(&mut slot, offset)) {
+            Ok(()) => found.extend(decode(&slot)),
+            // The older one is not the truth as long as the newer may be read another time.
+            Err(error) if is_shortage(&error) => return Err(error),
+            Err(_unreadable) => {}
+        }
+    }
+    Ok(found.into_iter().max_by_key(|(generation, _)| *generation))
+}
+
+pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; SLOT_BYTES] {
     let mut bytes = [0; SLOT_BYTES];
     bytes[0..8].copy_from_slice(&MAGIC);
     bytes[12..16].copy_from_slice(&VERSION.to_le_bytes());
@@ -176,7 +203,7 @@ fn encode(generation: u64, ledger: &Ledger) -> [u8; SLOT_BYTES] {
 
 /// Generation and ledger of a good slot. A good checksum is not enough to trust sums: they are
 /// bounded so that no later addition overflows.
-fn decode(bytes: &[u8; SLOT_BYTES]) -> Option<(u64, Ledger)> {
+pub(super) fn decode(bytes: &[u8; SLOT_BYTES]) -> Option<(u64, Ledger)> {
     let good = bytes[0..8] == MAGIC
         && u32_at(bytes, 8) == checksum::crc32c(&bytes[12..])
         && u32_at(bytes, 12) == VERSION;
@@ -214,14 +241,14 @@ fn decode(bytes: &[u8; SLOT_BYTES]) -> Option<(u64, Ledger)> {
 
 const MAGIC: [u8; 8] = *b"LDLEDGR1";
 const VERSION: u32 = 3;
-const LEDGER_BYTES: usize = 4096;
+pub(super) const LEDGER_BYTES: usize = 4096;
 const SLOT_OFFSETS: [u64; 2] = [0, 2048];
 const WORDS: usize = 32;
 const COUNT_WORDS: usize = 9 + DROP_REASONS_MAX;
 /// First record, the one behind the last, cause.
 const LOST_WORDS: usize = 3;
 const WORD_COUNT: usize = COUNT_WORDS + LOST_WORDS * RANGES_MAX;
-const SLOT_BYTES: usize = WORDS + 8 * WORD_COUNT;
+pub(super) const SLOT_BYTES: usize = WORDS + 8 * WORD_COUNT;
 const _: () = assert!(SLOT_BYTES <= LEDGER_BYTES / SLOT_OFFSETS.len());
 
 #[cfg(test)]

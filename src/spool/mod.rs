@@ -6,9 +6,10 @@
 //!  Writer::commit -> group copied behind `committed`
 //!                    `committed` raised: survives kill -9
 //!  (rings store their positions)
-//!  Writer::publish -----------------------------------> Reader::next -> Frame
-//!                                                       Reader::bind     before the first byte
-//!                                                       Reader::resolve  acknowledged, dropped
+//!  Writer::publish -----------------------------------> Reader::index      adds frames to queues
+//!                                                       Reader::find, Reader::load
+//!                                                       Reader::bind or save_batch, then send
+//!                                                       Reader::resolve    acknowledged, dropped
 //!  Writer::prepare <-- free segments <-- ledger <-- released --'
 //! ```
 //!
@@ -23,8 +24,11 @@
 //! | after the copy, before `committed` | a whole group: committed, with its ring positions |
 //! | before the rings store their positions | the group's positions: nothing is sealed twice |
 //! | between two bindings | the newest whole binding: one slot is always good |
+//! | after a batch is marked in the send log | its entry: the rest of its records are resolved |
 //! | after a resolution | the frame's state word: it is not handed out again |
 //! | after the ledger, before recycling | segments up to `released_through`: removed |
+//! | before a compacted copy is renamed | `copy.new`: removed |
+//! | after that | segments that the copy covers: removed |
 //! | while a segment is recycled | a released name or header, or an empty file: removed |
 //! | while a new one is allocated | `next.new`, which never held anything: removed |
 //! | in recovery | the same again: it removes what is released, moves what is not understood |
@@ -53,41 +57,51 @@ use crate::spool::ledger::LEDGER_FILE;
 use crate::spool::ledger::Ledger;
 use crate::spool::ledger::LedgerFile;
 use crate::spool::ledger::Tally;
+use crate::spool::log::Log;
 use crate::spool::lost::LostRanges;
 use crate::spool::quarantine::Quarantine;
-use crate::spool::reader::Backlog;
 use crate::spool::recovery::Unrecovered;
 use crate::spool::shared::Shared;
 use crate::spool::track::Mark;
 use crate::spool::writer::Next;
 
 mod active;
+mod compact;
 mod condition;
+mod contents;
 mod disk;
+mod doubt;
 pub(crate) mod format;
 mod frame;
 mod home;
-mod ledger;
+mod index;
+pub(crate) mod ledger;
+mod log;
 mod lost;
 mod origin;
+pub(crate) mod outcomes;
 mod quarantine;
 mod reader;
 mod recovery;
 pub(crate) mod scan;
 mod segment;
+pub(crate) mod send_log;
 mod shared;
 mod store;
 mod track;
 mod types;
 mod writer;
 
+pub(crate) use crate::spool::compact::ThinnedFrame;
 pub(crate) use crate::spool::condition::Condition;
+pub(crate) use crate::spool::doubt::Ended;
+pub(crate) use crate::spool::format::MIXED_KEYS;
 pub(crate) use crate::spool::frame::Frame;
-pub use crate::spool::origin::Origin;
+pub(crate) use crate::spool::index::{Entry, QueueClass, QueueInfo, QueueKey, Queueing};
+pub(crate) use crate::spool::log::Unavailable;
+pub(crate) use crate::spool::origin::Origin;
 pub(crate) use crate::spool::quarantine::QUARANTINE_DIR;
-pub(crate) use crate::spool::reader::Ended;
 pub use crate::spool::reader::Reader;
-pub(crate) use crate::spool::reader::Run;
 pub(crate) use crate::spool::recovery::SEGMENT_BYTES_MAX;
 pub(crate) use crate::spool::recovery::is_own_file;
 pub(crate) use crate::spool::segment::SEGMENT_EXTENSION;
@@ -184,10 +198,10 @@ fn create_on(
         }
         Err(error) => return Err(error),
     };
-    let backlog = Backlog { tracked: VecDeque::new(), end: Mark::default() };
     let quarantine = Quarantine::of(&directory, options.bytes_max);
-    let next = Next { segment: 1, group: 0, record: 0, batches: 0 };
-    Ok(start(directory, options, shared, next, (ledger_file, ledger), quarantine, backlog))
+    let ledger = (ledger_file, ledger);
+    let log = Log::new(directory, options, shared, ledger, quarantine, VecDeque::new());
+    Ok(start(log, options, 1, Mark::default()))
 }
 
 fn create_files(directory: &Directory, ledger: &Ledger) -> Result<LedgerFile, SpoolError> {
@@ -237,16 +251,10 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
     };
     ordered.report.tail_unknown =
         ordered.survey.tail_unknown || ledger.account_unknown && ordered.survey.items == 0;
-    let next = Next {
-        segment: ordered.next_segment,
-        group: end.group,
-        record: end.record,
-        batches: end.batches,
-    };
     let shared = Shared::new(end.record, end.batches, ordered.segment_bytes);
-    let backlog = Backlog { tracked: ordered.tracked, end };
-    let (writer, reader) =
-        start(directory, options, shared, next, (Some(ledger_file), ledger), quarantine, backlog);
+    let ledger = (Some(ledger_file), ledger);
+    let log = Log::new(directory, options, shared, ledger, quarantine, ordered.tracked);
+    let (writer, reader) = start(log, options, ordered.next_segment, end);
     Ok(Recovered {
         writer,
         reader,
@@ -267,7 +275,8 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
 ///
 /// `Io` when a file cannot be removed or the ledger not stored.
 pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<bool, SpoolError> {
-    if !writer.is_published() || reader.next().is_some() || !reader.is_drained() {
+    while reader.index() {}
+    if !writer.is_published() || !reader.is_drained() {
         // What cannot be synced is written to another file below.
         let _ = writer.sync_rest();
         drop(writer);
@@ -284,21 +293,12 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
     Ok(true)
 }
 
-fn start(
-    directory: Directory,
-    options: &Options,
-    shared: Shared,
-    next: Next,
-    ledger: (Option<LedgerFile>, Ledger),
-    quarantine: Quarantine,
-    backlog: Backlog,
-) -> (Writer, Reader) {
-    let shared = Arc::new(shared);
-    let instance = ledger.1.instance;
-    let writer =
-        Writer::new(directory.clone(), instance, options.clone(), Arc::clone(&shared), next);
-    let reader = Reader::new(directory, options.segment_bytes, shared, ledger, quarantine, backlog);
-    (writer, reader)
+/// The two halves of a spool that continues at `end`, in the segment of this number.
+fn start(log: Log, options: &Options, segment: u64, end: Mark) -> (Writer, Reader) {
+    let next = Next { segment, group: end.group, record: end.record, batches: end.batches };
+    let (directory, shared) = (log.directory.clone(), Arc::clone(&log.shared));
+    let writer = Writer::new(directory, log.ledger.instance, options.clone(), shared, next);
+    (writer, Reader::new(log, end))
 }
 
 /// A ledger that tells nothing, in place of an unreadable one, which is kept.

@@ -1,307 +1,137 @@
-//! The sender's half: hands frames out in order, stores how they ended, releases segments.
+//! The sender's half of a spool: indexes frames by queue and stores their outcomes.
 //!
-//! Owns the account and the ledger. `walk` goes through the segments, `release` ends them, `doubt`
-//! knows what the disk did not give back. Invariants:
-//! * Segments are released in the order of their numbers, the ledger before the file. Only a
-//!   segment whose records were all dropped can give up its file earlier.
-//! * Every record number that was passed is in a frame, or counted damaged. So the account adds up
-//!   by construction (I2).
+//! The sender names records by their numbers and holds no positions, so frames can move at any
+//! time. Every record number below the cursor is in the ledger, in a segment's tally or in the
+//! index. A number that is in no frame counts as damaged, so the totals always add up (I2).
 
 use std::collections::BTreeMap;
-use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
-use crate::common::loss::Cause;
-use crate::common::loss::Loss;
-use crate::spool::disk::Directory;
-use crate::spool::format::STATE_DELIVERED;
-use crate::spool::format::STATE_DROPPED;
-use crate::spool::format::STATE_UNCONFIRMED;
+use crate::common::loss::{Cause, Loss};
+use crate::spool::compact::{self, CompactedFile, ThinnedFrame};
+use crate::spool::contents::Scan;
+use crate::spool::disk::{insist, is_shortage};
+use crate::spool::doubt::Ended;
+use crate::spool::format::{self, DATA_START, MIXED_KEYS, STATE_STORED};
 use crate::spool::frame::Frame;
+use crate::spool::home::COPY_FILE;
+use crate::spool::index::{Entry, Index, QueueInfo, QueueKey, Queueing, Run};
 use crate::spool::ledger::Ledger;
-use crate::spool::ledger::LedgerFile;
-use crate::spool::ledger::Tally;
+use crate::spool::log::{Log, Unavailable};
 use crate::spool::lost::LostRanges;
-use crate::spool::quarantine::Quarantine;
-use crate::spool::reader::doubt::Doubt;
-use crate::spool::reader::walk::position_in;
-use crate::spool::segment::Progress;
-use crate::spool::shared::Shared;
-use crate::spool::track::Amount;
-use crate::spool::track::Content;
-use crate::spool::track::Cursor;
-use crate::spool::track::Mark;
-use crate::spool::track::Tracked;
-use crate::spool::types::Binding;
-use crate::spool::types::Damage;
-use crate::spool::types::DropReason;
-use crate::spool::types::Resolution;
-use crate::spool::types::SpoolError;
-use crate::spool::types::Totals;
-use crate::sys::faults::Canary;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
-use crate::sys::faults::is_broken;
+use crate::spool::outcomes::Outcomes;
+use crate::spool::scan::{Item, Trust};
+use crate::spool::segment::Segment;
+use crate::spool::send_log::{EntryId, SavedBatch};
+use crate::spool::track::{Amount, Content, Mark, Tracked};
+use crate::spool::{Binding, Damage, Resolution, SpoolError, Totals};
+use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
-mod deferred;
-mod doubt;
-mod release;
-mod walk;
-
-pub(crate) use deferred::Run;
-pub(crate) use doubt::Ended;
+/// Records whose outcome tables are cached, at one byte each.
+const CACHED_OUTCOMES_MAX: u64 = 1 << 20;
 
 /// The reading half of a spool. `Send`, used by one thread at a time.
 #[derive(Debug)]
 pub struct Reader {
-    directory: Directory,
-    segment_bytes: u64,
-    shared: Arc<Shared>,
-    /// None where the disk refused it so far.
-    ledger_file: Option<LedgerFile>,
-    /// That of a directory that was left, until nothing there is needed any more.
-    left_ledger: Option<LedgerFile>,
-    ledger: Ledger,
-    quarantine: Quarantine,
-    /// Segments not released, in the order of their numbers. Those that were read come first.
-    tracked: VecDeque<Tracked>,
-    /// Where [`Reader::next`] goes on, in the first segment that was not read.
-    cursor: Cursor,
-    /// How often the file of that segment was mapped.
-    mappings: u32,
-    /// What was released is unknown: the first good item says where the account starts.
+    log: Log,
+    /// Where indexing continues: an offset in the first segment without an end, and its position.
+    offset: usize,
+    mark: Mark,
+    /// How much of the stream of committed bytes is indexed.
+    indexed: u64,
+    /// The number of the newest batch that was indexed.
+    last_batch: Option<u64>,
+    queueing: Queueing,
+    index: Index,
+    /// Frames that are resolved in part, by first record. For those with a table this is a cache.
+    outcomes: BTreeMap<u64, (Outcomes, bool)>,
+    cached_outcomes: u64,
+    /// The record at which [`Reader::next`] continues.
+    next_record: u64,
+    /// Batches that an earlier process may have sent, until they are taken.
+    saved: Vec<(EntryId, SavedBatch)>,
+    /// The same in the bindings of a spool without a send log.
+    bound_frames: Vec<(Range<u64>, Binding)>,
+    /// If enabled, batches that were indexed (true) or resolved (false) since the last call.
+    batch_changes: Option<Vec<(u64, bool)>>,
+    /// The ledger was unreadable, so the first valid item defines where the account starts.
     account_unknown: bool,
-    /// The segment whose last piece [`Reader::next_ahead`] goes on with, while something is
-    /// skipped.
-    ahead: Option<u64>,
-    /// What the dead process had numbered, until the last segment it left was read.
+    /// What the dead process had numbered, until its last segment is indexed.
     recovered_end: Option<Mark>,
-    /// How far the frames have come that were handed out and not resolved, by their first records.
-    unresolved: BTreeMap<u64, Progress>,
-    /// Unresolved frames that were taken back as part of a [`Run`].
-    deferred: u64,
-    /// The first record that is lost, and of which no file tells.
-    first_lost: Option<u64>,
-    doubt: Doubt,
-    /// What had ended when their process died, whether the spool tells how or not.
+    /// What was resolved when the owner died, whether or not the files say how.
     ended_before: Ended,
-    /// What its process had lost and may not have told, until it is taken.
+    /// Losses that the dead owner may not have reported.
     adopted_losses: LostRanges,
-    /// How far the writer had published when it was last asked.
-    published: u64,
-    damages: VecDeque<Damage>,
-    error: Option<SpoolError>,
-    /// How many of the disk's troubles left nothing that wants another file.
-    troubles_settled: u64,
-}
-
-/// What a dead process left, for a reader to start with.
-#[derive(Debug)]
-pub(crate) struct Backlog {
-    /// Its segments.
-    pub tracked: VecDeque<Tracked>,
-    /// What it had numbered.
-    pub end: Mark,
 }
 
 impl Reader {
-    pub(super) fn new(
-        directory: Directory,
-        segment_bytes: u64,
-        shared: Arc<Shared>,
-        (ledger_file, ledger): (Option<LedgerFile>, Ledger),
-        quarantine: Quarantine,
-        backlog: Backlog,
-    ) -> Self {
-        let mark =
-            Mark { group: ledger.next_group, record: ledger.records, batches: ledger.batches };
+    /// `end` is what a dead owner had numbered.
+    pub(super) fn new(mut log: Log, end: Mark) -> Self {
+        let Ledger { next_group: group, records: record, batches, .. } = log.ledger;
         Self {
-            directory,
-            segment_bytes,
-            shared,
-            ledger_file,
-            left_ledger: None,
-            adopted_losses: ledger.lost.clone(),
-            quarantine,
-            recovered_end: (!backlog.tracked.is_empty()).then_some(backlog.end),
-            tracked: backlog.tracked,
-            cursor: Cursor::at_start(mark),
-            mappings: 0,
-            account_unknown: ledger.account_unknown,
-            ledger,
-            ahead: None,
-            unresolved: BTreeMap::new(),
-            deferred: 0,
-            first_lost: None,
-            doubt: Doubt::default(),
+            recovered_end: (!log.tracked.is_empty()).then_some(end),
+            offset: DATA_START,
+            mark: Mark { group, record, batches },
+            indexed: 0,
+            last_batch: None,
+            queueing: Queueing::default(),
+            index: Index::default(),
+            outcomes: BTreeMap::new(),
+            cached_outcomes: 0,
+            next_record: 0,
+            saved: log.read_send_log(end.record),
+            bound_frames: Vec::new(),
+            batch_changes: None,
+            account_unknown: log.ledger.account_unknown,
             ended_before: Ended::default(),
-            published: 0,
-            damages: VecDeque::new(),
-            error: None,
-            troubles_settled: 0,
+            adopted_losses: log.ledger.lost.clone(),
+            log,
         }
     }
 
-    /// The next published frame that is not resolved, in the order of commit; each is handed out
-    /// once. Also releases what can be released.
-    ///
-    /// A segment of a dead process is opened when it is reached, which blocks on the disk. What is
-    /// unreadable in it is skipped, counted, and reported by [`Reader::take_damage`]. Where the
-    /// system refuses to open it for want of memory or descriptors, this returns `None`, keeps the
-    /// error for [`Reader::take_error`] and tries again at the next call.
-    #[allow(clippy::should_implement_trait)]
-    pub fn next(&mut self) -> Option<Frame> {
-        self.release();
-        self.rehome();
-        self.receive();
-        let frame = self.read_on();
-        self.check();
-        frame
-    }
-
-    /// The next published frame behind what was skipped, as [`Reader::next`] hands it out; the very
-    /// same where nothing is skipped.
-    pub fn next_ahead(&mut self) -> Option<Frame> {
-        if !self.is_ahead() {
-            return self.next();
-        }
-        self.release();
-        self.receive();
-        let frame = self.read_ahead();
-        self.check();
-        frame
-    }
-
-    /// Whether something was skipped that [`Reader::next`] has not come past yet.
-    pub fn is_ahead(&self) -> bool {
-        self.ahead.is_some()
-    }
-
-    /// Whether published bytes remain to be read.
-    pub fn has_unread(&self) -> bool {
-        self.unread_bytes() > 0
-    }
-
-    /// How much of the stream of committed bytes is published: a place for [`Reader::skip_to`].
-    pub fn published_position(&self) -> u64 {
-        self.shared.published()
-    }
-
-    /// How far [`Reader::next_ahead`] has read in that stream.
-    pub fn ahead_position(&self) -> u64 {
-        let newest = self.newest_piece();
-        let (index, cursor) = newest.unwrap_or((self.reading(), self.cursor));
-        self.position(index, cursor)
-    }
-
-    /// Lets [`Reader::next_ahead`] go on at `position`, once [`Reader::published_position`]. What
-    /// stands before it is left to [`Reader::next`].
-    ///
-    /// False, and nothing is skipped, where nothing is there to be read yet or it is no place
-    /// ahead.
-    pub fn skip_to(&mut self, position: u64) -> bool {
-        self.receive();
-        let is_ahead = self.ahead_position() < position && position < self.published;
-        is_ahead && self.begin_piece(position)
-    }
-
-    /// Stores what the frame is about to be sent as; survives a crash of the process when this
-    /// returns (I4). A frame can be bound again; the newest binding holds.
-    ///
-    /// Where the disk refuses it, or the frame is in memory, it holds in this process only: after a
-    /// crash the frame may be sent under other numbers.
-    ///
-    /// # Errors
-    ///
-    /// `Resolved` when the frame was resolved: it must not be sent.
-    pub fn bind(&mut self, frame: &Frame, binding: &Binding) -> Result<(), SpoolError> {
-        let Some(progress) = self.unresolved.get_mut(&frame.first_record()) else {
-            return Err(SpoolError::Resolved { position: frame.position() });
-        };
-        let stored = match is_broken(Canary::BindBeforeSend) {
-            true => Ok(()),
-            false => frame.segment().set_binding(frame.offset(), progress, binding),
-        };
-        self.note("save a batch's sequence number in", stored);
-        crash_point(Point::Bound);
-        Ok(())
-    }
-
-    /// Stores how the frame ended; a second resolution of the same frame changes nothing. Records
-    /// that had ended before, as its binding's [`Part`](super::Part) tells, keep their end.
-    ///
-    /// Its segment is released by a later call, once all its frames are resolved, all their handles
-    /// are dropped, and all segments before it are released.
-    pub fn resolve(&mut self, frame: &Frame, resolution: Resolution) {
-        self.release();
-        let Some(progress) = self.unresolved.remove(&frame.first_record()) else { return };
-        let state = match resolution {
-            Resolution::Delivered => STATE_DELIVERED,
-            Resolution::Unconfirmed => STATE_UNCONFIRMED,
-            Resolution::Dropped(reason) => STATE_DROPPED + reason as u8,
-        };
-        let stored = frame.segment().set_state(frame.offset(), state);
-        crash_point(Point::Acknowledged);
-        self.note("save a batch's outcome in", stored);
-        let number = frame.position().segment;
-        let index = self.tracked.partition_point(|tracked| tracked.number < number);
-        let tracked = &mut self.tracked[index];
-        tracked.unresolved.subtract(&amount(frame));
-        let (tally, lost) = ended(state, frame, &progress);
-        tracked.tally.add(&tally);
-        lost.into_iter().for_each(|lost| tracked.lost.add(lost));
-        let has_losses = tally.dropped.iter().any(|records| *records > 0);
-        if has_losses && frame.segment().is_memory_alone() {
-            self.note_lost(frame.first_record());
-        }
-        self.check();
-    }
-
-    /// What an adopter must not take for lost, where it died with the memory that it was in.
-    pub fn ended_records(&self) -> Ended {
-        let unread = self.cursor.mark.record;
-        let unresolved = self.unresolved.keys().next().copied().unwrap_or(unread);
-        let before = unread.min(unresolved).min(self.first_lost.unwrap_or(unread));
-        Ended { before, doubtful: self.doubt.envelope.clone() }
+    /// Defines the queues, and whether to record [`Reader::take_batch_changes`]. Call it before
+    /// anything is indexed.
+    pub(crate) fn configure(&mut self, queueing: Queueing, tracks_batches: bool) {
+        self.queueing = queueing;
+        self.batch_changes = tracks_batches.then(Vec::new);
     }
 
     /// The account at this moment.
     pub fn totals(&self) -> Totals {
-        let mut tally = self.ledger.tally;
+        let mut tally = self.log.ledger.tally;
         let mut unresolved = Amount::default();
-        for tracked in &self.tracked {
+        for tracked in &self.log.tracked {
             tally.add(&tracked.tally);
             unresolved.add(&tracked.unresolved);
+            // Corrupt outcomes can overstate the partial counts.
+            if tracked.partial.records() < tracked.unresolved.records {
+                tally.add(&tracked.partial);
+                unresolved.records -= tracked.partial.records();
+            }
         }
-        // First: it makes the counts at least as new.
-        let unread_bytes = self.unread_bytes();
-        let (records, batches) = self.shared.counts();
-        let (ahead, mark) = (self.amount_ahead(), self.cursor.mark);
-        let records_unread = records.saturating_sub(mark.record);
-        let batches_unread = batches.saturating_sub(mark.batches);
+        // Loaded first, so that the counts are at least as new.
+        let unindexed_bytes = self.unindexed_bytes();
+        let (records, batches) = self.log.shared.counts();
         Totals {
-            // A dead process may have numbered more than it left to be published.
-            records: records.max(mark.record),
+            // A dead process may have numbered more than it published.
+            records: records.max(self.mark.record),
             batches,
             delivered: tally.delivered,
             unconfirmed: tally.unconfirmed,
             dropped: tally.dropped,
             damaged: tally.damaged,
-            stored_records: unresolved.records + records_unread.saturating_sub(ahead.records),
-            stored_batches: unresolved.batches + batches_unread.saturating_sub(ahead.batches),
-            stored_bytes: unresolved.bytes + unread_bytes,
+            stored_records: unresolved.records + records.saturating_sub(self.mark.record),
+            stored_batches: unresolved.batches + batches.saturating_sub(self.mark.batches),
+            stored_bytes: unresolved.bytes + unindexed_bytes,
         }
     }
 
-    /// Whether everything published was read and resolved, and the disk gave all of it. Of a dead
-    /// process also, whether what is missing was found out. A writer may publish more.
+    /// Whether everything published is resolved and was readable. A writer may publish more.
     pub fn is_drained(&self) -> bool {
-        self.tracked.iter().all(|tracked| {
-            tracked.unresolved.batches == 0 && !matches!(tracked.content, Content::Unopened { .. })
-        }) && self.unread_bytes() == 0
-            && self.recovered_end.is_none()
-            && self.doubt.is_none()
+        self.is_indexed() && self.index.queues().next().is_none() && self.log.doubt.is_none()
     }
 
     /// True while bytes that this process wrote cannot be read back.
@@ -309,164 +139,842 @@ impl Reader {
     /// Their records count as damaged. The next process may still read them, so they are named as
     /// lost only when their segment is released.
     pub fn is_doubtful(&self) -> bool {
-        !self.doubt.is_none()
+        !self.log.doubt.is_none()
     }
 
-    /// The next report of something unreadable; everything reported is in [`Totals::damaged`].
+    /// The records that a recovering process must not report as lost if they were only in memory.
+    pub fn ended_records(&self) -> Ended {
+        let unresolved = self.index.queues().map(|(_, queue)| queue.oldest.first_record);
+        let before = unresolved.chain(self.log.first_lost).fold(self.mark.record, u64::min);
+        Ended { before, doubtful: self.log.doubt.envelope.clone() }
+    }
+
+    /// The batch up to which all are resolved, and the one up to which all are indexed.
+    pub(crate) fn batch_watermarks(&self) -> (Option<u64>, Option<u64>) {
+        let oldest = self.index.queues().map(|(_, queue)| queue.oldest.batch_number).min();
+        (oldest.map_or(self.last_batch, |oldest| oldest.checked_sub(1)), self.last_batch)
+    }
+
+    /// Batches that were indexed (true) or resolved (false) since the last call.
+    pub(crate) fn take_batch_changes(&mut self) -> Vec<(u64, bool)> {
+        self.batch_changes.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// The next report of corrupt data. Its records are in [`Totals::damaged`].
     pub fn take_damage(&mut self) -> Option<Damage> {
-        self.damages.pop_front()
+        self.log.damages.pop_front()
     }
 
-    /// What the dead process had given up or found damaged and may not have reported: by its
-    /// ledger, and by the frames read since the last call.
-    pub fn take_adopted_losses(&mut self) -> impl Iterator<Item = Loss> {
+    /// Losses that the dead owner may not have reported, as far as they are indexed.
+    pub fn take_adopted_losses(&mut self) -> impl Iterator<Item = Loss> + use<> {
         std::mem::take(&mut self.adopted_losses).into_iter()
     }
 
-    /// The latest failure of the system, if there was one since the last call: of opening or
-    /// releasing a segment, which is tried again, or of keeping damaged bytes, which is not.
+    /// The latest I/O error since the last call.
     pub fn take_error(&mut self) -> Option<SpoolError> {
-        self.error.take()
+        self.log.error.take()
     }
 
-    /// Records up to `record` were numbered by the dead process, if it says so elsewhere. What is
-    /// not found of them is counted damaged.
-    ///
-    /// Where that is so, nothing more is committed to this spool. It survives this process, for
-    /// whoever takes the spool over from it.
+    /// The dead owner had numbered the records below `record`. Missing ones count as damaged, and
+    /// then nothing more may be committed. The ledger keeps that for the next process.
     pub fn expect_records_through(&mut self, record: u64) {
-        let end = self.recovered_end.unwrap_or(self.cursor.mark);
+        let end = self.recovered_end.unwrap_or(self.mark);
         if record <= end.record {
             return;
         }
-        let mut ledger = self.ledger.clone();
+        let mut ledger = self.log.ledger.clone();
         let (_, lost) = self.ended_before.split(end.record..record);
         for records in lost {
             let lost = Loss { instance: ledger.instance, records, cause: Cause::Damaged };
-            // An heir before us noted it; the gap is reported when the reader comes to it.
+            // An earlier recovery may have stored it. Indexing reports the gap.
             self.adopted_losses.forget(&lost);
             ledger.lost.add(lost);
         }
-        let stored = self.store_ledger(&ledger);
-        self.note("store the ledger in", stored);
-        self.ledger = ledger;
+        let stored = self.log.store_ledger(&ledger);
+        self.log.note("store the ledger in", stored);
+        self.log.ledger = ledger;
         self.recovered_end = Some(Mark { record, ..end });
-        if self.reading() == self.tracked.len() {
-            // No segment is left at whose end the gap would show.
-            let number = self.ledger.released_through + 1;
-            self.tracked.push_back(Tracked::new(number, Content::Gone));
+        if self.log.sealed() == self.log.tracked.len() {
+            // The gap is found at the end of a segment.
+            let last = self.log.tracked.back().map(|tracked| tracked.last);
+            let number = last.unwrap_or(self.log.ledger.released_through) + 1;
+            self.log.tracked.push_back(Tracked::new(number, Content::Gone));
         }
     }
 
-    /// These had ended when their process died, as [`Reader::ended_records`] told it.
-    ///
-    /// Those of them that are not found are no loss. Nobody knows how they ended, so they are
-    /// counted unconfirmed.
+    /// These records were resolved when the owner died. Missing ones among them are no loss, and
+    /// count as unconfirmed.
     pub fn expect_ended(&mut self, ended: Ended) {
         self.ended_before = ended;
     }
 
-    /// In debug builds: whether all that it knows fits together.
+    /// Checks the invariants in debug builds.
     fn check(&self) {
-        if !cfg!(debug_assertions) {
-            return;
-        }
-        // I2, as the sum that it is: each record that was passed is released, has ended, or waits.
-        let (mut records, mut waiting) = (self.ledger.records, 0);
-        for tracked in &self.tracked {
-            records += tracked.tally.records() + tracked.unresolved.records;
-            waiting += tracked.unresolved.batches;
-        }
-        let passed = self.cursor.mark.record + self.amount_ahead().records;
-        assert_eq!(records, passed, "the account does not add up");
-        assert_eq!(waiting, self.unresolved.len() as u64 + self.deferred, "batches that wait");
-        assert!(self.tracked.iter().is_sorted_by(|one, next| one.number < next.number));
-        assert!(self.tracked.iter().is_sorted_by_key(|tracked| tracked.end.is_none()));
-    }
-
-    fn note_lost(&mut self, record: u64) {
-        self.first_lost = Some(self.first_lost.unwrap_or(record).min(record));
-    }
-
-    /// Takes over what the writer published meanwhile.
-    fn receive(&mut self) {
-        // Before the arrivals: every segment up to this position has arrived.
-        self.published = self.shared.published();
-        while let Some(segment) = self.shared.next_arrival() {
-            let number = segment.address.segment;
-            self.tracked.push_back(Tracked::new(number, Content::Live { segment }));
-        }
-    }
-
-    /// Where a cursor is in the stream of bytes that this process committed; 0 before it.
-    fn position(&self, index: usize, cursor: Cursor) -> u64 {
-        match self.tracked.get(index).map(|tracked| &tracked.content) {
-            Some(Content::Live { segment }) => position_in(segment, cursor.offset),
-            Some(Content::Unopened { .. } | Content::Recovered { .. } | Content::Gone) | None => 0,
-        }
-    }
-
-    /// The end of what was read ahead, with the index of its segment.
-    fn newest_piece(&self) -> Option<(usize, Cursor)> {
-        let index = self.ahead_index()?;
-        Some((index, self.tracked[index].ahead.back()?.end))
-    }
-
-    /// How much of the stream was read ahead of the cursor.
-    fn amount_ahead(&self) -> Amount {
-        let mut amount = Amount::default();
-        for piece in self.tracked.iter().flat_map(|tracked| &tracked.ahead) {
-            amount.add(&Amount {
-                batches: piece.end.mark.batches - piece.start.mark.batches,
-                records: piece.end.mark.record - piece.start.mark.record,
-                bytes: (piece.end.offset - piece.start.offset) as u64,
-            });
-        }
-        amount
-    }
-
-    /// The last segment of this process is never finished. So once it is reached, the cursor is
-    /// always in the stream.
-    fn unread_bytes(&self) -> u64 {
-        let left = self.tracked.iter().map(|tracked| tracked.unread_bytes(self.cursor.offset));
-        let read = self.position(self.reading(), self.cursor) + self.amount_ahead().bytes;
-        left.sum::<u64>() + self.shared.published().saturating_sub(read)
-    }
-
-    /// Keeps the error for [`Reader::take_error`], if there is one.
-    fn note(&mut self, action: &'static str, outcome: io::Result<()>) {
-        if let Err(source) = outcome {
-            self.error = Some(SpoolError::io(action, &self.directory.path)(source));
+        if cfg!(debug_assertions) {
+            let all = self.log.tracked.iter().map(|it| it.tally.records() + it.unresolved.records);
+            let records = self.log.ledger.records + all.sum::<u64>();
+            assert_eq!(records, self.mark.record, "the account does not add up");
+            assert!(self.log.tracked.iter().is_sorted_by(|one, next| one.last < next.number));
+            assert!(self.log.tracked.iter().is_sorted_by_key(|tracked| tracked.end.is_none()));
         }
     }
 }
 
-fn amount(frame: &Frame) -> Amount {
-    Amount { batches: 1, records: u64::from(frame.record_count()), bytes: frame.bytes() }
-}
+/// Indexing.
+impl Reader {
+    /// Indexes one recovered segment, or else everything published, and releases what is resolved.
+    /// Returns true if more can be indexed at once. Blocks on the disk.
+    ///
+    /// Corrupt data is skipped, counted and reported by [`Reader::take_damage`]. For lack of memory
+    /// or descriptors it stops, and continues at the next call.
+    pub fn index(&mut self) -> bool {
+        let is_closed = self.log.shared.is_closed();
+        let published = self.log.receive();
+        let mut has_more = false;
+        while let Some(tracked) = self.log.tracked.get(self.log.sealed()) {
+            let (at, is_own) = (self.log.sealed(), tracked.is_own);
+            let is_sealed = if is_own {
+                self.index_own(at, published, is_closed)
+            } else {
+                self.index_recovered(at)
+            };
+            if !is_sealed {
+                break;
+            }
+            self.seal(at);
+            if !is_own {
+                has_more = at + 1 < self.log.tracked.len();
+                break;
+            }
+        }
+        self.release();
+        self.log.rehome();
+        self.check();
+        has_more
+    }
 
-/// How the records of a frame with this `state` ended, and which of them were given up with it.
-/// Those that had ended in parts before keep their end.
-fn ended(state: u8, frame: &Frame, progress: &Progress) -> (Tally, Option<Loss>) {
-    let (records, delivered, rejected) = frame.ended_before(progress.binding());
-    let mut tally = Tally { delivered, ..Tally::default() };
-    tally.dropped[DropReason::Rejected as usize] = rejected;
-    let first = frame.first_record();
-    let rest = first + delivered + rejected..first + records;
-    let count = rest.end - rest.start;
-    match state {
-        STATE_DELIVERED => tally.delivered += count,
-        STATE_UNCONFIRMED => tally.unconfirmed += count,
-        dropped => {
-            let reason = usize::from(dropped - STATE_DROPPED);
-            tally.dropped[reason] += count;
-            let loss = DropReason::ALL.get(reason).map(|reason| Loss {
-                instance: frame.segment().address.instance,
-                records: rest,
-                cause: Cause::Dropped(*reason),
-            });
-            return (tally, loss);
+    /// Whether everything that was published is indexed.
+    pub(crate) fn is_indexed(&self) -> bool {
+        self.recovered_end.is_none() && self.indexed == self.log.shared.published()
+    }
+
+    fn unindexed_bytes(&self) -> u64 {
+        let recovered = self.log.tracked.range(self.log.sealed()..).map(|it| match it.content {
+            Content::Closed { committed_bytes, .. } => committed_bytes,
+            Content::Open(_) | Content::Gone => 0,
+        });
+        recovered.sum::<u64>() + self.log.shared.published().saturating_sub(self.indexed)
+    }
+
+    /// Indexes the published part of a segment. Returns true if nothing more will be appended.
+    fn index_own(&mut self, at: usize, published: u64, is_closed: bool) -> bool {
+        let start_of = |at: usize| Some(self.log.tracked.get(at)?.segment()?.start);
+        let (Some(start), next_start) = (start_of(at), start_of(at + 1)) else { return true };
+        let end = published.min(next_start.unwrap_or(u64::MAX));
+        let range = self.offset..DATA_START + end.saturating_sub(start) as usize;
+        if !range.is_empty() {
+            match self.log.scan(at, &range, Trust::Own) {
+                Ok(scan) => self.mark = self.account(at, scan, self.mark),
+                Err(source) => {
+                    let is_transient = is_shortage(&source);
+                    self.log.note("read a segment in", Err(source));
+                    if is_transient {
+                        return false;
+                    }
+                    self.log.doubt.note_unread(self.log.tracked[at].number);
+                    self.log.report(self.log.tracked[at].number, range.clone(), 0..0);
+                }
+            }
+            (self.offset, self.indexed) = (range.end, end);
+        }
+        // An unreadable last segment is kept for the next process.
+        next_start.map_or(is_closed && self.log.doubt.is_none(), |start| start <= published)
+    }
+
+    /// Verifies and indexes a recovered file. Returns false if that must be tried again.
+    fn index_recovered(&mut self, at: usize) -> bool {
+        let Ok(scan) = self.log.scan_file(at) else { return false };
+        if let Some(scan) = scan {
+            self.mark = self.account(at, scan, self.mark);
+        }
+        true
+    }
+
+    /// Closes the account of a segment, and moves the cursor to the next one.
+    fn seal(&mut self, at: usize) {
+        let mut mark = self.mark;
+        let is_last_recovered = self.log.tracked.get(at + 1).is_none_or(|next| next.is_own);
+        // No later group reveals what is missing at the end of a closed spool.
+        let (record, batches) = self.log.shared.counts();
+        let is_last = self.log.tracked[at].is_own && at + 1 == self.log.tracked.len();
+        let closed_end = is_last.then_some(Mark { record, batches, ..mark });
+        if let Some(end) = self.recovered_end.take_if(|_| is_last_recovered).or(closed_end) {
+            // If nothing at all was found, `expect_ended` says what was released.
+            self.account_unknown = false;
+            self.account_gap(at, &mut mark, end.record);
+            mark.group = mark.group.max(end.group);
+            mark.batches = mark.batches.max(end.batches);
+        }
+        self.log.tracked[at].end = Some(mark);
+        (self.offset, self.mark) = (DATA_START, mark);
+    }
+
+    /// Adds what a scan found from `mark` on to a segment's account. Returns the position after it.
+    fn account(&mut self, at: usize, scan: Scan, mut mark: Mark) -> Mark {
+        let Scan { bytes, items, corrupt, summary } = scan;
+        self.log.keep_corrupt(&bytes, corrupt);
+        let summary = summary.filter(|summary| summary.first_record >= mark.record);
+        if let Some(summary) = &summary {
+            self.account_gap(at, &mut mark, summary.first_record);
+        }
+        let kept = summary.as_ref().map(|summary| &summary.kept[..]);
+        for found in items {
+            match found.item {
+                Item::Group(header) if kept.is_none() => {
+                    self.account_gap(at, &mut mark, header.first_record);
+                    (mark.group, mark.batches) = (header.number + 1, header.batches_before);
+                }
+                Item::Group(_) => self.log.keep_corrupt(&bytes, Some(found.offset..found.end())),
+                Item::Frame(header) => {
+                    let frame = Frame::new(bytes.clone(), found.offset, header);
+                    let is_listed = |kept: &[Range<u64>]| {
+                        let index = kept.partition_point(|it| it.start < header.first_record);
+                        kept.get(index) == Some(&frame.records())
+                    };
+                    if header.first_record < mark.record || !kept.is_none_or(is_listed) {
+                        self.log.keep_corrupt(&bytes, Some(found.offset..found.end()));
+                        continue;
+                    }
+                    self.skip_to(at, &mut mark, header.first_record, kept);
+                    (mark.record, mark.batches) = (frame.records().end, mark.batches + 1);
+                    self.account_frame(at, &bytes.segment, &frame);
+                }
+            }
+        }
+        if let Some(summary) = &summary {
+            self.skip_to(at, &mut mark, summary.end.record, kept);
+            mark = summary.end;
+            let tracked = &mut self.log.tracked[at];
+            tracked.tally.add(&summary.tally);
+            tracked.lost.extend(&summary.lost);
+            tracked.partial_at_compaction = tracked.partial.records();
+            self.adopted_losses.extend(&summary.lost);
+        }
+        mark
+    }
+
+    fn account_frame(&mut self, at: usize, segment: &Segment, frame: &Frame) {
+        self.last_batch = self.last_batch.max(Some(frame.batch_number()));
+        let (key, tracked) = (self.queueing.key_of(frame), &mut self.log.tracked[at]);
+        let mut entry = Entry::of(frame, tracked.number, false);
+        if !tracked.is_own {
+            let progress = segment.progress(frame.offset());
+            let cached = self.outcomes.remove(&entry.first_record).map(|it| it.0);
+            let mut outcomes = cached.unwrap_or_else(|| read_outcomes(segment, &entry));
+            if progress.state != STATE_STORED {
+                outcomes.resolve(&entry.records(), progress.state);
+            }
+            for (records, reason) in outcomes.dropped() {
+                let cause = Cause::Dropped(reason);
+                let loss = Loss { instance: self.log.ledger.instance, records, cause };
+                tracked.lost.add(loss.clone());
+                self.adopted_losses.add(loss);
+            }
+            if outcomes.unresolved_count() == 0 {
+                self.index.skip(&key, &entry);
+                return tracked.tally.add(&outcomes.tally());
+            }
+            tracked.partial.add(&outcomes.tally());
+            entry.is_partial = outcomes.unresolved_count() < u64::from(entry.record_count);
+            if entry.is_partial && !entry.has_table {
+                self.outcomes.insert(entry.first_record, (outcomes, false));
+            }
+            if self.queueing == Queueing::ByKey && self.log.send_log.created_ms.is_none() {
+                self.bound_frames.extend(progress.binding().map(|it| (entry.records(), it)));
+            }
+        }
+        tracked.unresolved.add(&entry.amount());
+        self.batch_changes.iter_mut().for_each(|it| it.push((entry.batch_number, true)));
+        self.index.insert(key, entry);
+    }
+
+    /// Accounts for the records up to `next`, which are in no frame. In a compacted segment only
+    /// those are missing that it has `kept`.
+    fn skip_to(&mut self, at: usize, mark: &mut Mark, next: u64, kept: Option<&[Range<u64>]>) {
+        let Some(kept) = kept else { return self.account_gap(at, mark, next) };
+        let first = kept.partition_point(|records| records.start < mark.record);
+        for records in kept[first..].iter().take_while(|records| records.start < next) {
+            self.account_missing(at, records.clone());
+        }
+        mark.record = next;
+    }
+
+    /// Accounts for the records from `mark` up to `next`, if there are any. Earlier releases
+    /// removed evicted segments out of order, and listed their records in the ledger.
+    fn account_gap(&mut self, at: usize, mark: &mut Mark, next: u64) {
+        while mark.record < next
+            && let Some((dropped, reason)) =
+                self.log.ledger.lost.first_dropped_in(mark.record..next)
+        {
+            self.account_missing(at, mark.record..dropped.start);
+            self.log.tracked[at].tally.dropped[reason as usize] += dropped.end - dropped.start;
+            mark.record = dropped.end;
+        }
+        self.account_missing(at, mark.record..next.max(mark.record));
+        mark.record = mark.record.max(next);
+    }
+
+    fn account_missing(&mut self, at: usize, records: Range<u64>) {
+        let count = records.end - records.start;
+        let tracked = &mut self.log.tracked[at];
+        if std::mem::take(&mut self.account_unknown) {
+            // They were released, so they were resolved. Only the ledger knew how.
+            tracked.tally.unconfirmed += count;
+        } else if count > 0 {
+            let (resolved, lost) = self.ended_before.split(records.clone());
+            tracked.tally.unconfirmed += resolved;
+            tracked.tally.damaged += count - resolved;
+            let is_deferred = self.log.doubt.take(&records);
+            lost.into_iter().for_each(|records| self.log.lose(at, records, is_deferred));
         }
     }
-    (tally, None)
+}
+
+/// Finding and loading frames.
+impl Reader {
+    /// A summary of each queue that has unresolved frames.
+    pub(crate) fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
+        self.index.queues()
+    }
+
+    fn keys(&self) -> Vec<QueueKey> {
+        self.queues().map(|(key, _)| key.clone()).collect()
+    }
+
+    /// The summary of a queue, if it has unresolved frames.
+    pub(crate) fn queue(&self, key: &QueueKey) -> Option<QueueInfo> {
+        self.index.queue(key)
+    }
+
+    /// The first unresolved frame of a queue that ends after `record`.
+    pub(crate) fn find(
+        &mut self,
+        key: &QueueKey,
+        record: u64,
+    ) -> Result<Option<Entry>, Unavailable> {
+        loop {
+            match self.index.find(key, record) {
+                Ok(None) => return Ok(None),
+                Ok(Some(&mut entry)) => {
+                    // Without its outcome table, a frame's resolved records would be sent again.
+                    let opened =
+                        if entry.is_partial { self.open(&entry).map(drop) } else { Ok(()) };
+                    if !opened.as_ref().is_err_and(is_shortage) {
+                        return Ok(Some(entry));
+                    }
+                    self.log.note("open a segment in", opened);
+                    return Err(Unavailable);
+                }
+                Err(run) => self.load_run(key, &run)?,
+            }
+        }
+    }
+
+    /// Loads a frame that [`Reader::find`] has returned. `None` if it has left the queue, or leaves
+    /// it now because it is damaged: its records are then counted.
+    pub(crate) fn load(
+        &mut self,
+        key: &QueueKey,
+        entry: &Entry,
+    ) -> Result<Option<Frame>, Unavailable> {
+        self.load_with(key, entry, Trust::Own)
+    }
+
+    fn load_with(
+        &mut self,
+        key: &QueueKey,
+        entry: &Entry,
+        trust: Trust,
+    ) -> Result<Option<Frame>, Unavailable> {
+        // It may have been moved, resolved or unloaded since.
+        let found = self.find(key, entry.first_record)?;
+        let Some(entry) = &found.filter(|it| it.first_record < entry.records().end) else {
+            return Ok(None);
+        };
+        let at = self.log.locate(entry.segment);
+        let scan = self.log.rescan(at, &entry.extent(), trust)?;
+        let frame = scan.iter().flat_map(Scan::frames).find(|it| it.records() == entry.records());
+        if frame.is_none() {
+            let outcomes = self.outcomes_of(entry).clone();
+            let tracked = &mut self.log.tracked[at];
+            tracked.partial.subtract(&outcomes.tally());
+            tracked.tally.add(&outcomes.tally());
+            tracked.tally.damaged += outcomes.unresolved_count();
+            self.log.lose_all(at, outcomes.unresolved(&entry.records()), scan.is_none());
+            self.remove(key, entry);
+        }
+        Ok(frame)
+    }
+
+    /// The unresolved records of a frame that is still in its queue.
+    pub(crate) fn unresolved(&mut self, entry: &Entry) -> Vec<Range<u64>> {
+        match entry.is_partial || self.outcomes.contains_key(&entry.first_record) {
+            true => self.outcomes_of(entry).unresolved(&entry.records()).collect(),
+            false => vec![entry.records()],
+        }
+    }
+
+    /// The oldest unresolved frame after the last one that this has returned, from any queue.
+    #[allow(clippy::should_implement_trait)]
+    pub fn next(&mut self) -> Option<Frame> {
+        loop {
+            let has_more = self.index();
+            let mut heads = Vec::new();
+            for key in self.keys() {
+                heads.extend(self.find(&key, self.next_record).ok()?.map(|entry| (key, entry)));
+            }
+            match heads.into_iter().min_by_key(|(_, entry)| entry.first_record) {
+                Some((key, entry)) => {
+                    if let Some(frame) = self.load(&key, &entry).ok()? {
+                        self.next_record = entry.records().end;
+                        return Some(frame);
+                    }
+                }
+                None if has_more => {}
+                None => return None,
+            }
+        }
+    }
+
+    /// Reads the entries of an unloaded run from its segment.
+    fn load_run(&mut self, key: &QueueKey, run: &Run) -> Result<(), Unavailable> {
+        let at = self.log.locate(run.first.segment);
+        let extent = run.first.extent().start..run.last.extent().end;
+        // A corrupt header must not pass for another frame of the run.
+        let scan = self.log.rescan(at, &extent, Trust::Nothing)?;
+        let (mut entries, mut gaps, mut missing) = (Vec::new(), Vec::new(), run.amount);
+        let mut rest = run.first.first_record..run.last.records().end;
+        for frame in scan.iter().flat_map(Scan::frames) {
+            let records = frame.records();
+            if records.start < rest.start || records.end > rest.end {
+                continue;
+            }
+            gaps.push(rest.start..records.start);
+            rest.start = records.end;
+            let is_partial =
+                frame.partition() == MIXED_KEYS || self.outcomes.contains_key(&records.start);
+            let entry = Entry::of(&frame, run.first.segment, is_partial);
+            if self.queueing.key_of(&frame) == *key
+                && !run.resolved.contains(&records.start)
+                && missing.covers(&entry.amount())
+            {
+                missing.subtract(&entry.amount());
+                entries.push(entry);
+            }
+        }
+        if missing != Amount::default() {
+            // The gaps may include resolved records, and those of other queues.
+            self.log.lose_all(at, gaps.into_iter().chain([rest]), scan.is_none());
+            self.log.tracked[at].tally.damaged += missing.records;
+            self.log.tracked[at].remove(&missing);
+        }
+        self.index.load(key, run, entries);
+        Ok(())
+    }
+}
+
+/// Bindings and outcomes.
+impl Reader {
+    /// Stores the sequence under which a whole frame is about to be sent to logdrive receivers
+    /// (I4). It survives a crash when this returns, unless the disk refuses it or the frame is in
+    /// memory. Fails if the frame is already resolved.
+    pub(crate) fn bind(&mut self, frame: &Frame, binding: &Binding) -> io::Result<()> {
+        let entry = self.find(&self.queueing.key_of(frame), frame.first_record()).ok().flatten();
+        let entry = entry.filter(|entry| entry.records() == frame.records());
+        let entry = entry.ok_or(io::ErrorKind::NotFound)?;
+        if !is_broken(Canary::BindBeforeSend) {
+            let segment = self.open(&entry);
+            let stored = segment.and_then(|it| it.set_binding(entry.extent().start, binding));
+            self.log.note("save a batch's sequence number in", stored);
+        }
+        crash_point(Point::Bound);
+        Ok(())
+    }
+
+    /// Stores the outcome of a frame's unresolved records.
+    pub fn resolve(&mut self, frame: &Frame, resolution: Resolution) {
+        self.release();
+        self.resolve_records(&self.queueing.key_of(frame), frame.records(), resolution);
+    }
+
+    /// Stores the outcome of a queue's unresolved records among `records`, and returns those.
+    /// Records whose segment is temporarily unavailable stay unresolved.
+    pub(crate) fn resolve_records(
+        &mut self,
+        key: &QueueKey,
+        mut records: Range<u64>,
+        resolution: Resolution,
+    ) -> Vec<Range<u64>> {
+        let mut resolved = Vec::new();
+        while !records.is_empty()
+            && let Ok(Some(entry)) = self.find(key, records.start)
+            && entry.first_record < records.end
+        {
+            let (at, state) = (self.log.locate(entry.segment), resolution.state());
+            let first = resolved.len();
+            let segment = self.open(&entry);
+            if segment.as_ref().is_err_and(is_shortage) {
+                self.log.note("save a batch's outcome in", segment.map(drop));
+            } else {
+                resolved.extend(self.resolve_in(key, &entry, segment, &records, state));
+            }
+            if let Resolution::Dropped(reason) = resolution {
+                for records in resolved[first..].iter().cloned() {
+                    if self.log.tracked[at].is_memory_alone() {
+                        self.log.note_lost(records.start);
+                    }
+                    let (instance, cause) = (self.log.ledger.instance, Cause::Dropped(reason));
+                    self.log.tracked[at].lost.add(Loss { instance, records, cause });
+                }
+            }
+            records.start = entry.records().end;
+        }
+        crash_point(Point::Acknowledged);
+        resolved
+    }
+
+    fn resolve_in(
+        &mut self,
+        key: &QueueKey,
+        entry: &Entry,
+        segment: io::Result<Arc<Segment>>,
+        records: &Range<u64>,
+        state: u8,
+    ) -> Vec<Range<u64>> {
+        let (at, offset) = (self.log.locate(entry.segment), entry.extent().start);
+        self.log.tracked[at].is_changing = true;
+        let is_whole = records.start <= entry.first_record && records.end >= entry.records().end;
+        if is_whole && !entry.is_partial {
+            let stored = segment.and_then(|segment| segment.set_state(offset, state));
+            self.log.note("save a batch's outcome in", stored);
+            self.log.tracked[at].tally.count(state, entry.record_count.into());
+            self.remove(key, entry);
+            return vec![entry.records()];
+        }
+        let outcomes = self.outcomes_of(entry);
+        let resolved = outcomes.resolve(records, state);
+        let total = (outcomes.unresolved_count() == 0).then(|| outcomes.tally());
+        let stored = segment.and_then(|segment| {
+            if outcomes.are_all(state) {
+                segment.set_state(offset, state)
+            } else if entry.has_table {
+                // The state word stays unset: it would cover for a table word that gets lost.
+                let (first, words) = outcomes.table_words(records);
+                segment.store_words(table_offset(entry) + 8 * first, &words)
+            } else {
+                let (part, state) = outcomes.to_part();
+                let unbound = Binding { producer_id: -1, base_sequence: -1, ..Binding::default() };
+                segment.set_binding(offset, &Binding { part, ..unbound })?;
+                segment.set_state(offset, state)
+            }
+        });
+        self.log.note("save a batch's outcome in", stored);
+        let tracked = &mut self.log.tracked[at];
+        tracked.partial.count(state, resolved.iter().map(|it| it.end - it.start).sum());
+        if let Some(total) = total {
+            tracked.partial.subtract(&total);
+            tracked.tally.add(&total);
+            self.remove(key, entry);
+        } else if let Ok(Some(entry)) = self.index.find(key, entry.first_record) {
+            entry.is_partial = true;
+        }
+        resolved
+    }
+
+    /// Takes a frame out of the index. Its records must be in the segment's tally.
+    fn remove(&mut self, key: &QueueKey, entry: &Entry) {
+        let at = self.log.locate(entry.segment);
+        self.log.tracked[at].remove(&entry.amount());
+        self.index.remove(key, entry);
+        if self.outcomes.remove(&entry.first_record).is_some_and(|(_, has_table)| has_table) {
+            self.cached_outcomes -= u64::from(entry.record_count);
+        }
+        self.batch_changes.iter_mut().for_each(|it| it.push((entry.batch_number, false)));
+    }
+
+    fn outcomes_of(&mut self, entry: &Entry) -> &mut Outcomes {
+        let mut read = None;
+        if !self.outcomes.contains_key(&entry.first_record) {
+            if self.cached_outcomes > CACHED_OUTCOMES_MAX {
+                self.forget_tables();
+            }
+            self.cached_outcomes += if entry.has_table { entry.record_count.into() } else { 0 };
+            let segment = entry.is_partial.then(|| self.open(entry));
+            read = segment.and_then(Result::ok).map(|segment| read_outcomes(&segment, entry));
+        }
+        let new = || (read.unwrap_or_else(|| Outcomes::new(entry.records())), entry.has_table);
+        &mut self.outcomes.entry(entry.first_record).or_insert_with(new).0
+    }
+
+    fn open(&mut self, entry: &Entry) -> io::Result<Arc<Segment>> {
+        let at = self.log.locate(entry.segment);
+        match self.log.tracked.get(at).is_some_and(|it| it.number == entry.segment) {
+            true => self.log.open(at, entry.extent().end),
+            false => Err(io::ErrorKind::NotFound.into()),
+        }
+    }
+
+    fn forget_tables(&mut self) {
+        self.outcomes.retain(|_, (_, has_table)| !*has_table);
+        self.cached_outcomes = 0;
+    }
+
+    /// The resolved records of unresolved frames that have no outcome table.
+    pub(crate) fn resolved_in_part(&self) -> impl Iterator<Item = u64> {
+        self.outcomes.values().flat_map(|(outcomes, _)| {
+            outcomes.records().filter(|it| outcomes.unresolved(&(*it..it + 1)).next().is_none())
+        })
+    }
+}
+
+/// The send log.
+impl Reader {
+    /// When the spool was created, in milliseconds since 1970, if it says so.
+    pub(crate) fn created_ms(&self) -> Option<i64> {
+        self.log.send_log.created_ms
+    }
+
+    /// Stores when a new spool was created, which orders it among the spools of other runs.
+    pub(crate) fn set_created_ms(&mut self, created_ms: i64) {
+        self.log.set_created_ms(created_ms);
+    }
+
+    /// Saves a batch that is about to be sent, or updates its entry. If the disk refuses that, the
+    /// batch may be sent under other numbers after a crash.
+    pub(crate) fn save_batch(&mut self, id: Option<EntryId>, batch: &SavedBatch) -> EntryId {
+        self.log.save_batch(id, batch)
+    }
+
+    /// Removes a saved batch. If it `is_delivered`, resolve its records next.
+    pub(crate) fn remove_batch(&mut self, id: EntryId, is_delivered: bool) {
+        self.log.remove_batch(id, is_delivered);
+    }
+
+    /// Lets [`Reader::take_saved_batches`] return the batches that are saved at present.
+    pub(crate) fn reload_saved_batches(&mut self) {
+        self.saved = self.log.send_log.batches();
+    }
+
+    /// The batches that an earlier process may have sent, or `None` until their frames are indexed
+    /// and available. No record is in two of those that have no outcome.
+    pub(crate) fn take_saved_batches(&mut self) -> Option<Vec<(QueueKey, EntryId, SavedBatch)>> {
+        let mut records = self.saved.iter().flat_map(|(_, batch)| &batch.records);
+        let may_have_bindings = self.queueing == Queueing::ByKey && self.created_ms().is_none();
+        if self.recovered_end.is_some()
+            && (may_have_bindings || records.any(|it| it.end > self.mark.record))
+        {
+            return None;
+        }
+        // A split batch is erased only after its parts are saved, and goes before them.
+        self.saved.sort_by_key(|(_, batch)| (batch.outcome.is_none(), !batch.record_count()));
+        let saved = self.saved.iter().map(|(id, batch)| (Some(*id), batch.clone()));
+        let converted = SavedBatch::from_bindings(&self.bound_frames).into_iter();
+        let all: Vec<_> = saved.chain(converted.map(|batch| (None, batch))).collect();
+        let keys = all.iter().map(|(_, batch)| self.queue_of(&batch.records).ok());
+        let keys: Vec<Option<QueueKey>> = keys.collect::<Option<_>>()?;
+        (self.saved, self.bound_frames) = (Vec::new(), Vec::new());
+        let (mut taken, mut batches) = (BTreeMap::new(), Vec::new());
+        for ((id, batch), key) in all.into_iter().zip(keys) {
+            let is_taken = |it: &Range<u64>| {
+                taken.range(..it.end).next_back().is_some_and(|(_, end)| *end > it.start)
+            };
+            match key.filter(|_| batch.outcome.is_some() || !batch.records.iter().any(is_taken)) {
+                Some(key) => {
+                    taken.extend(batch.records.iter().map(|it| (it.start, it.end)));
+                    // Bindings no longer describe their batch once one of its frames is resolved.
+                    batches.push((key, id.unwrap_or_else(|| self.save_batch(None, &batch)), batch));
+                }
+                None => id.into_iter().for_each(|id| self.remove_batch(id, false)),
+            }
+        }
+        Some(batches)
+    }
+
+    /// The queue in which any of the records is unresolved.
+    fn queue_of(&mut self, all: &[Range<u64>]) -> Result<Option<QueueKey>, Unavailable> {
+        for key in self.keys() {
+            for records in all {
+                let overlaps = |it: &Range<u64>| it.start < records.end && records.start < it.end;
+                let entry = self.find(&key, records.start)?.filter(|it| overlaps(&it.records()));
+                if entry.is_some_and(|entry| self.unresolved(&entry).iter().any(overlaps)) {
+                    return Ok(Some(key));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Compaction.
+impl Reader {
+    /// Whether the spools of this name use more than half of their quota.
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.log.shared.is_crowded()
+    }
+
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        self.log.segment_bytes
+    }
+
+    /// The number and the records of each sealed segment that has unresolved frames.
+    pub(crate) fn sealed_segments(&self) -> Vec<(u64, Range<u64>)> {
+        let used = (0..self.log.sealed()).filter(|at| self.log.tracked[*at].unresolved.batches > 0);
+        used.map(|at| (self.log.tracked[at].number, self.log.records_of(at..at + 1))).collect()
+    }
+
+    /// Compacts one range of segments, as [`compact::choose`] describes. Returns whether that has
+    /// freed space. `thin` removes the resolved records from a frame of mixed keys, given its
+    /// unresolved ones. Blocks on the disk.
+    pub(crate) fn compact(
+        &mut self,
+        is_urgent: bool,
+        evicted: Option<u64>,
+        thin: impl FnMut(&Frame, &[Range<u64>]) -> Option<ThinnedFrame>,
+    ) -> bool {
+        self.release();
+        let chosen = compact::choose(&self.log.tracked, self.log.segment_bytes, is_urgent, evicted);
+        let Some(segments) = chosen.filter(|_| self.is_settled()) else {
+            self.log.tracked.iter_mut().for_each(|tracked| tracked.is_changing = false);
+            return false;
+        };
+        let copy = self.log.directory.path.join(COPY_FILE);
+        let (at, records) = (segments.start, self.log.records_of(segments.clone()));
+        let old_bytes = self.log.tracked.range(segments.clone()).map(Tracked::file_bytes).sum();
+        let written = self.write_copy(&segments, &copy, thin);
+        let scan = match written.and_then(|()| self.log.replace(segments, &copy)) {
+            Ok(scan) => scan,
+            Err(source) => {
+                // Best effort: the next attempt or recovery removes it.
+                let _ = self.log.directory.disk.clear(&copy);
+                self.log.note("compact segments in", Err(source));
+                return false;
+            }
+        };
+        self.index.remove_segments(&records);
+        self.forget_tables();
+        // Indexing the copy finds nothing that this process does not know.
+        let (losses, changes) = (self.adopted_losses.clone(), self.batch_changes.take());
+        let bound_frames = self.bound_frames.len();
+        let end = self.account(at, scan, Mark { record: records.start, ..Mark::default() });
+        self.log.tracked[at].end = Some(end);
+        (self.adopted_losses, self.batch_changes) = (losses, changes);
+        self.bound_frames.truncate(bound_frames);
+        self.check();
+        self.log.tracked[at].file_bytes() < old_bytes
+    }
+
+    /// Compacts one range of sparse segments, and copies their frames whole.
+    pub fn compact_sparse(&mut self) -> bool {
+        self.compact(true, None, |_, _| None)
+    }
+
+    fn write_copy(
+        &mut self,
+        segments: &Range<usize>,
+        path: &Path,
+        mut thin: impl FnMut(&Frame, &[Range<u64>]) -> Option<ThinnedFrame>,
+    ) -> io::Result<()> {
+        let unavailable = |_: Unavailable| io::Error::from(io::ErrorKind::WouldBlock);
+        let records = self.log.records_of(segments.clone());
+        let mut entries = Vec::new();
+        for key in self.keys() {
+            let mut next = records.start;
+            while let Some(entry) = self.find(&key, next).map_err(unavailable)?
+                && entry.first_record < records.end
+            {
+                entries.push((key.clone(), entry));
+                next = entry.records().end;
+            }
+        }
+        entries.sort_unstable_by_key(|(_, entry)| entry.first_record);
+        let file = self.log.directory.disk.create(path)?;
+        let mut file = CompactedFile::new(file, self.log.address(segments.start), records.start);
+        for (key, entry) in entries {
+            // The copy gets new checksums, so the old ones are verified.
+            let loaded = self.load_with(&key, &entry, Trust::Nothing).map_err(unavailable)?;
+            let Some(frame) = loaded else { continue };
+            let has_outcomes = entry.has_table && entry.is_partial;
+            let outcomes = has_outcomes.then(|| self.outcomes_of(&entry).clone());
+            let thinned = has_outcomes.then(|| thin(&frame, &self.unresolved(&entry))).flatten();
+            file.push(&frame, outcomes, thinned)?;
+        }
+        // Loading can find damage, so the accounts are taken after it.
+        file.finish(self.log.tracked.range(segments.clone()))
+    }
+}
+
+/// Segment management, which [`Log`] documents.
+impl Reader {
+    /// Releases resolved segments, oldest first.
+    pub fn release(&mut self) {
+        self.log.release();
+    }
+
+    /// Whether a segment is freed once it and all before it are resolved.
+    pub fn would_release(&mut self, segment: u64) -> bool {
+        self.log.would_release(segment)
+    }
+
+    /// Accounts for all segments as released, for a spool that is drained and will be removed.
+    pub(crate) fn release_all(&mut self) -> Result<(), SpoolError> {
+        self.log.release_all(self.mark)
+    }
+
+    /// Whether new segments are in memory, because the disk refuses them.
+    pub fn is_memory_mode(&self) -> bool {
+        self.log.shared.condition().is_memory_mode()
+    }
+
+    /// Whether every segment is in a working file. If not, call [`Reader::index`] periodically.
+    pub fn is_settled(&self) -> bool {
+        self.log.is_settled()
+    }
+
+    /// The spool's files were removed or moved away. Their contents are written to new ones.
+    pub fn find_lost_names(&mut self) {
+        self.log.find_lost_names();
+    }
+
+    /// Continues in `dir` because the old directory is no longer accessible.
+    pub fn move_to(&mut self, dir: &Path, why: &str) {
+        self.log.move_to(dir, why);
+    }
+
+    /// Writes everything to files that is not in one, as far as the disk allows. Called last, once
+    /// the writer is gone.
+    pub fn take_home(&mut self) {
+        self.log.relocate_all();
+        if self.log.shared.condition().memory_bytes() > 0 {
+            while self.index() {}
+            let lost = self.log.tracked.iter().filter(|tracked| tracked.is_memory_alone());
+            let lost = lost.map(|it| it.unresolved.records.saturating_sub(it.partial.records()));
+            self.log.shared.condition().set_lost_at_close(lost.sum());
+        }
+    }
+}
+
+fn table_offset(entry: &Entry) -> usize {
+    entry.extent().end - format::table_bytes(MIXED_KEYS, entry.record_count)
+}
+
+/// The stored outcomes of a frame's records, apart from its state word.
+fn read_outcomes(segment: &Segment, entry: &Entry) -> Outcomes {
+    if !entry.has_table {
+        let binding = segment.progress(entry.extent().start).binding();
+        return Outcomes::from_part(entry.records(), binding.unwrap_or_default().part);
+    }
+    let mut table = vec![0; entry.extent().end - table_offset(entry)];
+    // What cannot be read stays zero, which means unresolved.
+    let _ = insist(|| segment.view.read_into(table_offset(entry), &mut table));
+    Outcomes::from_table(entry.records(), &table)
 }

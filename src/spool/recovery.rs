@@ -21,6 +21,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::common::ids::InstanceId;
+use crate::spool::compact::Summary;
 use crate::spool::disk::Directory;
 use crate::spool::disk::Disk;
 use crate::spool::disk::insist;
@@ -45,8 +46,8 @@ use crate::spool::segment::NEW_SEGMENT_FILE;
 use crate::spool::segment::SEGMENT_EXTENSION;
 use crate::spool::segment::Segment;
 use crate::spool::segment::segment_name;
-use crate::spool::track::Content;
 use crate::spool::track::Tracked;
+use crate::spool::track::{Content, Mark};
 use crate::spool::types::Report;
 use crate::spool::types::SetAside;
 use crate::spool::types::SetAsideReason;
@@ -155,8 +156,9 @@ impl Unrecovered {
             }
             segment_bytes += facts.bytes;
             let committed_bytes = facts.committed.map_or(facts.bytes, |bytes| bytes as u64);
-            let content = Content::Unopened { path, file_bytes: facts.bytes, committed_bytes };
-            tracked.push_back(Tracked::new(number, content));
+            let content = Content::Closed { path, file_bytes: facts.bytes, committed_bytes };
+            let last = facts.last_segment().unwrap_or(number);
+            tracked.push_back(Tracked { last, ..Tracked::new(number, content) });
         }
         let survey = survey_newest(
             &self.directory,
@@ -225,7 +227,7 @@ fn survey_newest(
     let mut tail_unknown = false;
     while index > 0 {
         index -= 1;
-        let Content::Unopened { path, file_bytes, .. } = &tracked[index].content else { continue };
+        let Content::Closed { path, file_bytes, .. } = &tracked[index].content else { continue };
         let address = Address { instance, segment: tracked[index].number };
         let (sections, survey) = survey(directory, path, &address)?;
         report.segments_scanned += 1;
@@ -254,7 +256,14 @@ fn survey(
     let bytes = insist(|| segment.load(0..segment.view.len()));
     let bytes = bytes.map_err(SpoolError::io("read", path))?;
     let sections = Sections::of(&bytes, address, segment.committed());
-    let survey = Survey::of(&bytes, address, &sections);
+    let mut survey = Survey::of(&bytes, address, &sections);
+    if let Some(Summary { end, .. }) = Summary::read(&bytes) {
+        let Mark { group: next_group, record: next_record, batches } = end;
+        survey = Survey { items: 1, next_group, next_record, batches, ..Survey::default() };
+    } else {
+        // Only the summary knew how many records were omitted after the last frame.
+        survey.tail_unknown |= segment.compacted().is_some();
+    }
     Ok((sections, survey))
 }
 
@@ -340,6 +349,13 @@ struct FileFacts {
     committed: Option<usize>,
 }
 
+impl FileFacts {
+    /// The last segment that the file replaces, if it is compacted.
+    fn last_segment(&self) -> Option<u64> {
+        Some(self.header.ok()?.compacted?.last_segment)
+    }
+}
+
 /// What to do with each file, by its index in the list of facts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Plan {
@@ -384,6 +400,18 @@ fn plan(files: &[FileFacts], instance: InstanceId, released_through: u64) -> Pla
         };
         plan.set_aside.push((duplicate, SetAsideReason::Duplicate(number)));
     }
+    // A compaction was interrupted before it had removed the segments that it replaces.
+    let mut covered_through = 0;
+    plan.keep.retain(|number, index| {
+        let is_covered = *number <= covered_through;
+        if is_covered {
+            plan.free.push(*index);
+        } else {
+            covered_through = files[*index].last_segment().unwrap_or(*number);
+        }
+        !is_covered
+    });
+    plan.next_segment = plan.next_segment.max(covered_through + 1);
     plan
 }
 

@@ -113,17 +113,14 @@ impl SegmentBytes {
         Self { segment, copy: Some(Arc::new(copy)) }
     }
 
+    /// The file of a segment without other handles was renamed to `path`.
+    pub(super) fn rename(&mut self, path: PathBuf) {
+        Arc::get_mut(&mut self.segment).expect("this is the only handle").path = Some(path);
+    }
+
     /// Whether it is a copy, which is worth keeping.
     pub(crate) fn is_copy(&self) -> bool {
         self.copy.is_some()
-    }
-
-    /// Lets go of all but `range`, where it is a copy.
-    pub(crate) fn shrink(&mut self, range: Range<usize>) {
-        if self.is_copy() {
-            let bytes = self.bytes(range.clone()).to_vec();
-            self.copy = Some(Arc::new(Copied { start: range.start, bytes }));
-        }
     }
 
     /// Whether it shows all of `range`.
@@ -155,6 +152,11 @@ impl Segment {
         Segment { start, ..self }
     }
 
+    /// The file, unless the segment is in memory alone.
+    pub(super) fn path(&self) -> Option<&PathBuf> {
+        self.newest_copy().path.as_ref()
+    }
+
     /// The bytes of `range`, copied where they are not mapped.
     ///
     /// # Errors
@@ -176,15 +178,17 @@ impl Segment {
         Ok(SegmentBytes::copied(segment, Copied { start: range.start, bytes }))
     }
 
-    /// Its file once more, where it has one that can be opened.
-    pub(crate) fn open_again(&self, directory: &Directory) -> Option<Segment> {
-        Segment::open(directory, self.path.clone()?, self.address).ok()
-    }
-
     /// The bytes of whole groups, if the file says a possible number.
     pub(crate) fn committed(&self) -> Option<usize> {
         let [word] = self.view.words(COMMITTED);
         format::committed_bytes(word)
+    }
+
+    /// What its header says, if that is valid and the segment is compacted.
+    pub(super) fn compacted(&self) -> Option<format::Compacted> {
+        let mut header = [0; format::SEGMENT_HEADER_BYTES];
+        self.view.read_into(0, &mut header).ok()?;
+        SegmentHeader::decode(&header).ok()?.compacted
     }
 
     /// Length in bytes.
@@ -238,11 +242,6 @@ impl Segment {
         self.is_memory() && self.copy.get().is_none()
     }
 
-    /// Lets the kernel take its pages back; they are read again when they are needed.
-    pub(crate) fn forget_pages(&self) {
-        self.view.forget_pages();
-    }
-
     /// What is stored about the end of the frame at `offset`.
     pub(crate) fn progress(&self, offset: usize) -> Progress {
         // All of it at one look: behind `pread` each costs a call.
@@ -264,27 +263,19 @@ impl Segment {
         self.store_words(offset + FRAME_STATE, &[format::state_word(number)])
     }
 
-    /// Stores a binding beside the newest one of `progress`: at every instant one of the two is
-    /// whole.
+    /// Stores a binding beside the newest one: at every instant one of the two is whole.
     ///
     /// # Errors
     ///
     /// As [`StoreReader::store_words`]: it holds in this process all the same.
-    pub(crate) fn set_binding(
-        &self,
-        offset: usize,
-        progress: &mut Progress,
-        binding: &Binding,
-    ) -> io::Result<()> {
-        let (slot, generation) = match progress.newest {
+    pub(crate) fn set_binding(&self, offset: usize, binding: &Binding) -> io::Result<()> {
+        let (slot, generation) = match self.progress(offset).newest {
             Some((slot, generation, _)) => (1 - slot, generation.wrapping_add(1)),
             None => (0, 1),
         };
-        progress.newest = Some((slot, generation, *binding));
         let words = format::encode_binding(&self.address, offset, generation, binding);
         let at = offset + FRAME_BINDINGS[slot];
-        // The first word, with the checksum, comes last: a kill in between leaves a slot that does
-        // not fit.
+        // The first word, with the checksum, is stored last, so a torn slot is invalid.
         if cfg!(feature = "crash_points") {
             self.store_words(at + 8, &words[1..])?;
             crash_point(Point::HalfBound);
@@ -292,7 +283,7 @@ impl Segment {
         self.store_words(at, &words)
     }
 
-    fn store_words(&self, at: usize, words: &[u64]) -> io::Result<()> {
+    pub(super) fn store_words(&self, at: usize, words: &[u64]) -> io::Result<()> {
         let stored = self.view.store_words(at, words);
         self.copy.get().map_or(Ok(()), |copy| copy.store_words(at, words)).and(stored)
     }
@@ -454,7 +445,8 @@ impl FreeSegment {
         crash_point(Point::SegmentEmptied);
         // SeqCst: keeps the compiler from moving the header's bytes before the store above.
         fence(Ordering::SeqCst);
-        let header = SegmentHeader { address, segment_bytes: self.segment_bytes() };
+        let header =
+            SegmentHeader { address, segment_bytes: self.segment_bytes(), compacted: None };
         self.store.write(0, &header.encode())?;
         crash_point(Point::HeaderWritten);
         let Some(old) = &self.path else { return Ok(None) };
@@ -506,7 +498,10 @@ mod tests {
         assert!(!dir.path().join(segment_name(1)).exists());
         let bytes = fs::read(dir.path().join(segment_name(2))).unwrap();
         let header = SegmentHeader::decode(&format::array_at(&bytes, 0)).unwrap();
-        assert_eq!(header, SegmentHeader { address: address(2), segment_bytes: 64 << 10 });
+        assert_eq!(
+            header,
+            SegmentHeader { address: address(2), segment_bytes: 64 << 10, compacted: None }
+        );
     }
 
     #[test]

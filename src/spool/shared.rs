@@ -1,11 +1,12 @@
 //! What the writer and the reader of one spool share.
 //!
-//! Invariant: each word here has one writer, named beside it, but for the count of removed files.
+//! Invariant: each word here has one writer, named beside it, but for the sizes of the files.
 
 use std::ops::Range;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
 
@@ -31,7 +32,11 @@ pub(crate) struct Shared {
     records: AtomicU64,
     /// The writer's: batches published.
     batches: AtomicU64,
-    /// The writer's: bytes of segment files created, those found by recovery included.
+    /// The writer's: what is left of half the quota after the other spools of the same name.
+    ample_bytes: AtomicU64,
+    /// The writer's: it commits nothing more.
+    is_closed: AtomicBool,
+    /// Either's: bytes of segment files created, those found by recovery included.
     created_bytes: AtomicU64,
     /// Either's: bytes of segment files removed.
     removed_bytes: AtomicU64,
@@ -56,6 +61,8 @@ impl Shared {
             published: AtomicU64::new(0),
             records: AtomicU64::new(records),
             batches: AtomicU64::new(batches),
+            ample_bytes: AtomicU64::new(u64::MAX),
+            is_closed: AtomicBool::new(false),
             created_bytes: AtomicU64::new(segment_bytes),
             removed_bytes: AtomicU64::new(0),
             arrivals: SegQueue::new(),
@@ -141,18 +148,41 @@ impl Shared {
         self.free.len()
     }
 
-    /// Bytes of all segment files. Exact for the writer, who alone makes it grow.
+    /// Bytes of all segment files.
     pub(crate) fn used_bytes(&self) -> u64 {
         // Relaxed: the file is gone before the reader counts it; the kernel orders that.
         let removed = self.removed_bytes.load(Ordering::Relaxed);
         self.created_bytes.load(Ordering::Relaxed).saturating_sub(removed)
     }
 
-    /// Writer: a file was created.
+    /// Writer: the spool counts as crowded if it uses more than `bytes`.
+    pub(crate) fn set_ample_bytes(&self, bytes: u64) {
+        // Relaxed: a hint for when to compact.
+        self.ample_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Whether the spools of this name use more than half of their quota.
+    pub(crate) fn is_crowded(&self) -> bool {
+        // Relaxed: as in `set_ample_bytes`.
+        self.used_bytes() > self.ample_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Writer: the published position is final.
+    pub(crate) fn close(&self) {
+        // Release: pairs with `is_closed`, which then sees the last `publish`.
+        self.is_closed.store(true, Ordering::Release);
+    }
+
+    /// Reader: whether the writer has closed. Call it before [`Shared::published`].
+    pub(crate) fn is_closed(&self) -> bool {
+        // Acquire: pairs with `close`.
+        self.is_closed.load(Ordering::Acquire)
+    }
+
+    /// A file was created.
     pub(crate) fn count_created(&self, bytes: u64) {
-        // Relaxed, load and store: one writer.
-        let created = self.created_bytes.load(Ordering::Relaxed);
-        self.created_bytes.store(created + bytes, Ordering::Relaxed);
+        // Relaxed: as in `used_bytes`.
+        self.created_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// A file was removed.

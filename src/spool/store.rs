@@ -406,13 +406,6 @@ impl StoreReader {
         }
     }
 
-    /// Lets the kernel take the pages back.
-    pub(crate) fn forget_pages(&self) {
-        if let StoreReader::Mapped(reader) = self {
-            reader.mapping().forget_pages();
-        }
-    }
-
     /// The store whole again; the reader back while a writer still appends to it.
     ///
     /// # Errors

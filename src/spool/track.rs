@@ -1,90 +1,75 @@
-//! What the reader knows about one segment, from its arrival to its release.
-//!
-//! Knows nothing of the other segments; the reader keeps them in order.
+//! The reader's state of one segment, from its arrival to its release.
 
-use std::collections::VecDeque;
-use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::spool::format::DATA_START;
 use crate::spool::ledger::Tally;
 use crate::spool::lost::LostRanges;
 use crate::spool::segment::Segment;
-use crate::spool::segment::SegmentBytes;
 
 /// A segment that is not released yet.
 #[derive(Debug)]
 pub(crate) struct Tracked {
-    /// Its number.
     pub number: u64,
-    /// Its content, as far as it is known.
+    /// The last segment that it replaces if it is compacted, else its own number.
+    pub last: u64,
     pub content: Content,
-    /// Frames handed out, or to be handed out again, and not resolved.
+    /// Whether this process appended its frames, so that their checksums need not be verified.
+    pub is_own: bool,
+    /// Frames in the index.
     pub unresolved: Amount,
-    /// How its records ended.
+    /// The outcomes of all other records.
     pub tally: Tally,
-    /// Which of them were lost.
+    /// The outcomes of the resolved records of unresolved frames.
+    pub partial: Tally,
+    /// How many of those were already in this state when the segment was compacted.
+    pub partial_at_compaction: u64,
     pub lost: LostRanges,
-    /// What was read of it ahead of the cursor, in the order of offsets.
-    pub ahead: VecDeque<Piece>,
-    /// Where the instance stood behind its last frame, once all of it was read.
+    /// The position after its last frame, once it is sealed and indexed.
     pub end: Option<Mark>,
-    /// The part that is looked at now, where it is not mapped.
-    pub loaded: Option<SegmentBytes>,
+    /// Whether a record was resolved since the last search for segments to compact.
+    pub is_changing: bool,
+    /// Reads that have failed in a row.
+    pub failed_reads: u32,
+    /// How often its file was mapped again because a page had failed.
+    pub mappings: u32,
 }
 
 /// Where the bytes of a segment are.
 #[derive(Debug)]
 pub(crate) enum Content {
-    /// A dead process left it and it was not opened yet: start-up does not wait for a backlog.
-    Unopened {
-        /// The file.
+    /// In a recovered file. It is open only while it is indexed, and from when a frame is needed.
+    Closed {
         path: PathBuf,
-        /// Length of the file.
         file_bytes: u64,
-        /// What it says it holds, in bytes.
+        /// The bytes of groups according to its header.
         committed_bytes: u64,
     },
-    /// A dead process left it: these parts count, and every checksum is compared.
-    Recovered {
-        /// The segment.
-        segment: Arc<Segment>,
-        /// What is left to read.
-        sections: VecDeque<Range<usize>>,
-    },
-    /// This process wrote it.
-    Live {
-        /// The segment.
-        segment: Arc<Segment>,
-    },
-    /// There are no bytes any more.
-    ///
-    /// The file is gone or cannot be opened: its records show as a gap. Or all of it was in memory,
-    /// and has ended.
+    Open(Arc<Segment>),
+    /// The file is unreadable, or the segment was in memory and is resolved.
     Gone,
 }
 
 /// A number of frames.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Amount {
-    /// Batches, which is frames.
     pub batches: u64,
-    /// Records in them.
     pub records: u64,
     /// Bytes in the spool.
     pub bytes: u64,
 }
 
 impl Amount {
-    /// Adds another one.
     pub(crate) fn add(&mut self, other: &Amount) {
         self.batches += other.batches;
         self.records += other.records;
         self.bytes += other.bytes;
     }
 
-    /// Takes one away that was added before.
+    pub(crate) fn covers(&self, other: &Amount) -> bool {
+        self.batches >= other.batches && self.records >= other.records && self.bytes >= other.bytes
+    }
+
     pub(crate) fn subtract(&mut self, other: &Amount) {
         self.batches -= other.batches;
         self.records -= other.records;
@@ -92,100 +77,74 @@ impl Amount {
     }
 }
 
-/// Numbers of what comes next in the stream of an instance.
+/// A position in the log of an instance: the numbers of the next group, record and batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
-    /// The next group.
     pub group: u64,
-    /// The next record.
     pub record: u64,
-    /// Batches before.
     pub batches: u64,
 }
 
-/// Where reading goes on in a segment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Cursor {
-    /// The offset.
-    pub offset: usize,
-    /// Where the instance stands there.
-    pub mark: Mark,
-}
-
-impl Cursor {
-    /// At the first group of a segment.
-    pub(crate) fn at_start(mark: Mark) -> Self {
-        Self { offset: DATA_START, mark }
-    }
-}
-
-/// A part of a segment that was read ahead of what stands before it. It begins with a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Piece {
-    /// Where it begins.
-    pub start: Cursor,
-    /// Up to where it was read.
-    pub end: Cursor,
-}
-
-impl Piece {
-    /// Nothing of it was read yet.
-    pub(crate) fn new(start: Cursor) -> Self {
-        Self { start, end: start }
-    }
-}
-
 impl Tracked {
-    /// Nothing of it was read yet.
+    /// A segment that is not indexed yet.
     pub(crate) fn new(number: u64, content: Content) -> Self {
         Self {
             number,
+            last: number,
             content,
+            is_own: false,
             unresolved: Amount::default(),
             tally: Tally::default(),
+            partial: Tally::default(),
+            partial_at_compaction: 0,
             lost: LostRanges::default(),
-            ahead: VecDeque::new(),
             end: None,
-            loaded: None,
+            is_changing: false,
+            failed_reads: 0,
+            mappings: 0,
         }
     }
 
-    /// The segment, if it is open.
     pub(crate) fn segment(&self) -> Option<&Arc<Segment>> {
         match &self.content {
-            Content::Recovered { segment, .. } | Content::Live { segment } => Some(segment),
-            Content::Unopened { .. } | Content::Gone => None,
+            Content::Open(segment) => Some(segment),
+            Content::Closed { .. } | Content::Gone => None,
         }
     }
 
-    /// Whether it is in memory alone.
     pub(crate) fn is_memory_alone(&self) -> bool {
         self.segment().is_some_and(|segment| segment.is_memory_alone())
     }
 
-    /// Whether nothing of it is needed any more: all was read and resolved, and no handle is left.
+    /// Whether it is sealed and resolved, and no frame handle refers to it.
     pub(crate) fn is_releasable(&self) -> bool {
         self.end.is_some()
             && self.unresolved.batches == 0
             && self.segment().is_none_or(|segment| Arc::strong_count(segment) == 1)
     }
 
-    /// Whether it takes space and holds no delivered record, as far as it was read.
-    pub(super) fn is_evictable(&self) -> bool {
-        !matches!(self.content, Content::Gone)
-            && self.ahead.is_empty()
-            && self.tally.delivered + self.tally.unconfirmed == 0
+    /// Takes frames out of the unresolved ones.
+    pub(crate) fn remove(&mut self, frames: &Amount) {
+        self.unresolved.subtract(frames);
+        if self.unresolved.batches == 0 {
+            self.partial = Tally::default();
+        }
     }
 
-    /// Bytes behind `offset` that were not read yet, of what a dead process left.
-    pub(crate) fn unread_bytes(&self, offset: usize) -> u64 {
+    /// The bytes that count towards the quota.
+    pub(crate) fn file_bytes(&self) -> u64 {
         match &self.content {
-            Content::Unopened { committed_bytes, .. } => *committed_bytes,
-            Content::Recovered { sections, .. } => sections
-                .iter()
-                .map(|section| section.end.saturating_sub(section.start.max(offset)) as u64)
-                .sum(),
-            Content::Live { .. } | Content::Gone => 0,
+            Content::Closed { file_bytes, .. } => *file_bytes,
+            Content::Open(segment) => segment.bytes_len(),
+            Content::Gone => 0,
         }
+    }
+
+    /// An estimate of the bytes that a compaction would copy.
+    pub(crate) fn live_bytes(&self) -> u64 {
+        let Amount { records, bytes, .. } = self.unresolved;
+        let stored = records.saturating_sub(self.partial_at_compaction).max(1);
+        let live = records.saturating_sub(self.partial.records()).min(stored);
+        (u128::from(bytes) * u128::from(live) / u128::from(stored)) as u64
     }
 }

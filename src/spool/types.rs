@@ -7,6 +7,8 @@ use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 
+use crate::spool::format::{STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED};
+
 pub(crate) use crate::common::ids::BATCH_HEADER_BYTES;
 use crate::common::ids::InstanceId;
 use crate::common::ids::SourcePosition;
@@ -55,7 +57,7 @@ pub struct Headroom {
 pub struct Batch<'a> {
     /// The topic, at most 65,535 bytes.
     pub topic: &'a str,
-    /// The partition fixed at seal, or -1 for any.
+    /// -1 for any partition, a key hash below that, or [`MIXED_KEYS`](super::format::MIXED_KEYS).
     pub partition: i32,
     /// The highest severity of its records.
     pub severity_max: u8,
@@ -98,8 +100,9 @@ pub struct Committed {
     pub group: u64,
 }
 
-/// What a frame was bound to before its first byte was sent (I4).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The numbers under which a whole frame is sent to receivers (I4), or the progress of a frame
+/// without an outcome table. Releases without a send log also kept their Kafka batches here.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Binding {
     /// Kafka's producer id.
     pub producer_id: i64,
@@ -115,36 +118,6 @@ pub struct Binding {
     pub origin: Origin,
     /// Which of the frame's records it covers.
     pub part: Part,
-    /// The merged batch that it is sent in. If set, `part` is the default and `batch_crc` is 0.
-    pub member: Option<Member>,
-    /// A later batch of the same producer was acknowledged while this one was in doubt.
-    pub is_passed: bool,
-}
-
-/// A frame's place in a merged batch: several frames that are sent as one RecordBatch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Member {
-    /// Whether it is the first frame, and then the state of the whole batch.
-    pub role: Role,
-    /// The first record number of another frame: the last one for the head, else the head.
-    pub link: u64,
-    /// Frames in the batch.
-    pub frames: u32,
-    /// Number of the batch's codec.
-    pub codec: u8,
-}
-
-/// See [`Member::role`]. The numbers are stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    /// Any frame but the first.
-    Follower = 1,
-    /// The first frame of a batch that may have been sent.
-    Head = 2,
-    /// The first frame of a batch that was acknowledged.
-    DeliveredHead = 3,
-    /// The first frame of a batch that was dropped while in doubt.
-    DroppedHead = 4,
 }
 
 /// The records of a frame that a binding covers, and how those before them ended.
@@ -177,13 +150,15 @@ pub enum Resolution {
     Dropped(DropReason),
 }
 
-/// Where a frame lies, in the order of commit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Position {
-    /// The segment's number.
-    pub segment: u64,
-    /// Offset of the frame within the segment file.
-    pub offset: u64,
+impl Resolution {
+    /// The number of the frame state.
+    pub(super) fn state(self) -> u8 {
+        match self {
+            Self::Delivered => STATE_DELIVERED,
+            Self::Unconfirmed => STATE_UNCONFIRMED,
+            Self::Dropped(reason) => STATE_DROPPED + reason as u8,
+        }
+    }
 }
 
 /// The account of a spool.
@@ -280,7 +255,7 @@ pub struct Report {
     pub tail_unknown: bool,
 }
 
-/// Why a spool could not be opened, or a frame not bound.
+/// Why a spool could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum SpoolError {
     /// An option is out of its range.
@@ -308,12 +283,6 @@ pub enum SpoolError {
     NotASpool {
         /// The directory.
         path: PathBuf,
-    },
-    /// The frame was resolved already, so it must not be sent again.
-    #[error("the frame at {position:?} is resolved and cannot be bound")]
-    Resolved {
-        /// Which frame.
-        position: Position,
     },
 }
 

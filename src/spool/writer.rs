@@ -85,6 +85,7 @@ impl Writer {
         shared: Arc<Shared>,
         next: Next,
     ) -> Self {
+        shared.set_ample_bytes(options.bytes_max / 2);
         Self {
             directory,
             instance,
@@ -133,6 +134,7 @@ impl Writer {
     /// and the next: with less no spool can work, and nothing of its own could give way.
     pub fn set_other_bytes(&mut self, bytes: u64) {
         self.other_bytes = bytes;
+        self.shared.set_ample_bytes((self.options.bytes_max / 2).saturating_sub(bytes));
     }
 
     /// Bytes that this spool may occupy: all of the quota but what others take of it, and two
@@ -212,6 +214,14 @@ impl Writer {
             self.shared.publish(active.position(), self.next.record, self.next.batches);
         }
         self.unpublished.clear();
+    }
+
+    /// Publishes everything and seals the active segment, so that the reader can compact or release
+    /// it. Nothing may be committed afterwards.
+    pub fn close(&mut self) {
+        self.publish();
+        self.active = None;
+        self.shared.close();
     }
 
     /// Allocates the next segment and all of its pages, when the active one is half full.

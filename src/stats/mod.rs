@@ -257,6 +257,7 @@ pub struct Counters {
     sender: Mutex<SenderStats>,
     blocked: Mutex<BlockedQueues>,
     health_check: Mutex<HealthCheck>,
+    cluster_change: Mutex<Option<String>>,
     /// A sidecar's sources that cannot work, each with its cause.
     pub(crate) failed_sources: Mutex<Vec<String>>,
     /// Input that a sidecar refused or dropped.
@@ -276,6 +277,10 @@ impl Counters {
         *self.sender() = stats;
     }
 
+    pub(crate) fn note_cluster_change(&self, description: String) {
+        *self.cluster_change.lock() = Some(description);
+    }
+
     /// Runs the client's health check on `stats`.
     pub(crate) fn assess(&self, stats: Snapshot, now: Moment) -> Health {
         let (blocked, failed_sources) =
@@ -283,7 +288,7 @@ impl Counters {
         let observed =
             Observation { stats: &stats, blocked: &blocked, failed_sources: &failed_sources };
         let problems = self.health_check.lock().assess(&observed, now);
-        Health { stats, blocked, problems }
+        Health { stats, blocked, problems, cluster_change: self.cluster_change.lock().clone() }
     }
 }
 
@@ -293,6 +298,8 @@ pub(crate) struct Health {
     pub stats: Snapshot,
     /// Includes queues that have not been blocked for long enough to be a problem.
     pub blocked: Vec<BlockedQueue>,
+    /// Describes the last time that the URL led to another cluster.
+    pub cluster_change: Option<String>,
     /// Most serious first. Empty if the client is healthy.
     pub problems: Vec<Problem>,
 }

@@ -33,6 +33,8 @@ pub(crate) struct Monitor {
     reported: BTreeMap<&'static str, (Moment, u64)>,
     /// The topics with a blocked queue that were warned of, at most [`BLOCKED_QUEUES_MAX`].
     topics: BTreeMap<String, WarnedTopic>,
+    /// The last change of cluster that was warned of.
+    cluster_change: Option<String>,
 }
 
 struct WarnedTopic {
@@ -53,6 +55,11 @@ impl Monitor {
             && self.reported.insert("web_page", (now, 0)).is_none()
         {
             warn(WarningKind::Configuration, 0, message);
+        }
+        if let Some(change) = &health.cluster_change
+            && self.cluster_change.replace(change.clone()).as_ref() != Some(change)
+        {
+            warn(WarningKind::Configuration, 0, format!("{change}; records now go there"));
         }
         for hazard in health::hazards(stats) {
             if self.take_unreported(hazard.message, hazard.total, now, check) > 0 {

@@ -62,6 +62,10 @@ named! {
         SegmentRemoved = "segment_removed",
         /// A segment from memory lies on the disk, under the name of a new one.
         SegmentCopied = "segment_copied",
+        /// A compacted copy is complete, under its temporary name.
+        CompactionWritten = "compaction_written",
+        /// It has replaced the first of its segments; the others still exist.
+        CompactionRenamed = "compaction_renamed",
         /// A dead process's directory was read, nothing was changed.
         RecoveryRead = "recovery_read",
         /// A file of no use was removed or set aside by recovery.

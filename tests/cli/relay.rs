@@ -327,8 +327,8 @@ fn a_batch_that_nobody_takes_withholds_no_others_answer() {
 #[test]
 fn with_stored_acknowledgements_the_relay_divides() {
     let mut chain = Chain::new();
-    // Ten, the first five of them, then the others down to the first of those.
-    let last = ScriptedReceiver::start(&[87, 0, 87, 87, 87, 87], 0);
+    let last = ScriptedReceiver::start(&[], 0);
+    last.refuse(Spec::of(0, 10).value(5).as_bytes());
     chain.last = last.address;
     let relay = chain.start_relay(&["--forward-ack", "stored"]);
     let mut client = Client::connect(chain.relay);
@@ -336,7 +336,9 @@ fn with_stored_acknowledgements_the_relay_divides() {
     wait::until("nine records are forwarded", || last.stored().len() == 9);
     let lines: Vec<Vec<u8>> =
         (0..10).filter(|n| *n != 5).map(|n| Spec::of(0, 10).value(n).into_bytes()).collect();
-    assert_same_lines(&last.stored(), &lines);
+    let mut stored = last.stored();
+    stored.sort();
+    assert_same_lines(&stored, &lines);
     let (_, summary) = relay.terminate();
     assert!(summary.contains("forwarded 9, waiting 0, given up 1"), "{summary}");
 }

@@ -152,8 +152,8 @@ fn an_error_that_stays_keeps_the_records_until_it_ends() {
 #[test]
 fn a_batch_that_is_never_taken_is_given_up_and_counted() {
     for scheme in ["receivers", "kafka"] {
-        // Divided, the first of ten records is sent in five parts, with code 2 each of them twice.
-        for (code, attempts) in [(87, 5), (2, 10)] {
+        // The first of ten records is sent in five parts. With code 2 the whole is sent twice.
+        for (code, attempts) in [(87, 5), (2, 6)] {
             let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], code));
             let client = open(&site, scheme, &receiver);
             log_ten(&client, 0);
@@ -258,7 +258,7 @@ fn a_refused_format_means_another_codec_first_then_no_numbers_in_that_topic() {
     let formats: Vec<_> =
         seen.iter().map(|seen| (seen.header.codec, seen.header.producer_id >= 0)).collect();
     use logdrive::batch::Codec::*;
-    let first = [(Lz4, true), (Gzip, true), (None, true), (None, false)];
+    let first = [(Lz4, true), (Gzip, true), (None, true), (Lz4, false)];
     assert_eq!(formats, [&first[..], &[(Lz4, false), (Lz4, true)]].concat());
 }
 

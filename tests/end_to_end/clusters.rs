@@ -49,7 +49,10 @@ fn check(cluster: &ScriptedReceiver, before: usize, former: i64, expected: &[&st
 fn a_living_process_numbers_anew_what_another_cluster_gets() {
     let (site, cluster) = (Site::new(), ScriptedReceiver::start(&[], 0));
     cluster.become_cluster("first");
-    let client = open(&site, &cluster);
+    let url = site.url_with_scheme("kafka", &[cluster.address], "linger=5ms");
+    let (sender, warnings) = std::sync::mpsc::channel();
+    let builder = Client::builder().url(&url).on_warning(move |it| drop(sender.send(it.clone())));
+    let client = builder.open().unwrap();
     let former = leave_in_doubt(&client, &cluster);
     cluster.become_cluster("second");
     // Whatever comes now is for the second one.
@@ -61,6 +64,9 @@ fn a_living_process_numbers_anew_what_another_cluster_gets() {
     check(&cluster, before, former, &["in doubt", "new"]);
     let stats = client.close(wait::PATIENCE).unwrap();
     assert_eq!((stats.sender.delivered, stats.sender.stored), (3, 0), "{stats:?}");
+    let warnings: Vec<String> = warnings.try_iter().map(|warning| warning.message).collect();
+    let expected = "the URL now leads to cluster second, not first; records now go there";
+    assert_eq!(warnings.iter().filter(|it| *it == expected).count(), 1, "{warnings:?}");
 }
 
 #[test]
@@ -102,11 +108,12 @@ fn leave_several_in_doubt(client: &Client, cluster: &ScriptedReceiver) {
     wait::until("the first of them is retried", || cluster.seen().len() > distinct());
 }
 
-/// OUT_OF_ORDER_SEQUENCE_NUMBER for what a restarted broker has forgotten, though it has it.
+/// OUT_OF_ORDER_SEQUENCE_NUMBER, which a restarted broker also returns for a batch that it has.
 const FORGOTTEN: i16 = 45;
 
+/// This broker does not have the batch, and the offset of the next one shows that.
 #[test]
-fn the_last_batch_in_doubt_proves_those_that_a_restarted_broker_has_forgotten() {
+fn a_later_batch_proves_nothing_if_its_offset_leaves_no_room_for_the_one_in_doubt() {
     for is_heir in [false, true] {
         let (site, cluster) = (Site::new(), ScriptedReceiver::start(&[], 0));
         let url = site.url_with_scheme(
@@ -130,13 +137,12 @@ fn the_last_batch_in_doubt_proves_those_that_a_restarted_broker_has_forgotten() 
         let seen = &cluster.seen()[before..];
         let codes: Vec<_> = seen.iter().map(|seen| seen.code).collect();
         assert!(codes[0] == FORGOTTEN && codes[1..].iter().all(|code| *code == 0), "{codes:?}");
-        // The second one was the last in doubt, so none before it is sent again.
         let sequences: Vec<_> = seen[..2].iter().map(|seen| seen.header.base_sequence).collect();
         assert!(sequences[0] < sequences[1], "{sequences:?}");
         let values =
             |of: &[Seen]| of.iter().flat_map(|seen| seen.values.clone()).collect::<Vec<_>>();
         let again = values(&seen[1..]);
-        assert!(!again.contains(&seen[0].values[0]), "what is proven is not sent again");
+        assert!(again.contains(&seen[0].values[0]), "it is sent again");
         assert_eq!(again.iter().collect::<BTreeSet<_>>().len(), again.len(), "each once");
         client.close(wait::PATIENCE).unwrap();
     }

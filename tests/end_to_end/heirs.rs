@@ -152,7 +152,7 @@ fn log_ten(client: &Client, whose: &str) {
 /// of the whole says that it has not.
 #[test]
 fn a_batch_in_doubt_is_not_divided_before_it_is_refused() {
-    let (site, cluster) = (Site::new(), ScriptedReceiver::start(&[TOO_LARGE, 0, 0, TOO_LARGE], 0));
+    let (site, cluster) = (Site::new(), ScriptedReceiver::start(&[TOO_LARGE], 0));
     cluster.put_off(Some(b"dead"));
     let options = "linger=10s&adoption.interval=100ms";
     let url = site.url_with_scheme("kafka", &[cluster.address], options);
@@ -166,6 +166,7 @@ fn a_batch_in_doubt_is_not_divided_before_it_is_refused() {
     let before = cluster.seen().len();
     // One of them may be the last of the dead, which was still on its way.
     wait::until("the heir has tried it", || cluster.seen().len() > before + 2);
+    cluster.follow(&[TOO_LARGE], 0);
     cluster.put_off(None);
     wait::until("it is delivered", || heir.stats().sender.adopted_delivered == 10);
     heir.close(wait::PATIENCE).unwrap();

@@ -14,7 +14,7 @@ use crate::delivered::Delivered;
 use crate::row::Row;
 use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::application::THREADS;
+use crate::support::application::{SIDE_TOPIC, THREADS};
 use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::random::Random;
@@ -43,6 +43,8 @@ enum Way {
     Draining,
     /// By logging while the disk takes no files, which it does later.
     Returning,
+    /// By logging beyond the quota, while the receiver cannot store a second topic.
+    Compacting,
 }
 
 fn way(point: Point) -> Way {
@@ -70,6 +72,7 @@ fn way(point: Point) -> Way {
         | Point::SlotEmptied => Way::Adopting,
         Point::SegmentRemoved => Way::Draining,
         Point::SegmentCopied => Way::Returning,
+        Point::CompactionWritten | Point::CompactionRenamed => Way::Compacting,
     }
 }
 
@@ -96,14 +99,12 @@ fn crash_at(point: Point, run: u64, random: &mut Random) -> (Tally, u64) {
     // By turns on the tmpfs and on the disk, through a mapping and by pwrite.
     let dir = if run.is_multiple_of(2) { site.memory_file("spool") } else { site.spool_dir() };
     let store = ["mmap", "file"][(run / 2 % 2) as usize];
-    let options = format!("{OPTIONS}&spool.dir={}&spool.store={store}", dir.display());
+    let is_compacting = matches!(way(point), Way::Compacting);
+    let quota = if is_compacting { "&spool.bytes_max=24MiB" } else { "" };
+    let options = format!("{OPTIONS}&spool.dir={}&spool.store={store}{quota}", dir.display());
     let url = site.url_of_topic("steps", &[address], &options);
     let mut accepted = Vec::new();
-    let backlog = match way(point) {
-        Way::Adopting => 20 + random.below(200),
-        Way::Draining => BACKLOG,
-        Way::Logging | Way::Allocating | Way::Starting | Way::Returning => 0,
-    };
+    let backlog = backlog(way(point), random);
     if backlog > 0 {
         let mut first = Application::start(0, &url, &site.memory_file("first"), None);
         first.wait_for(backlog);
@@ -112,15 +113,18 @@ fn crash_at(point: Point, run: u64, random: &mut Random) -> (Tally, u64) {
     let start_receiver = || ReceiverProcess::start_at(address, &dirs[0], &[]);
     let needs_receiver = !matches!(way(point), Way::Allocating | Way::Returning);
     let early = needs_receiver.then(start_receiver);
+    let obstacle = is_compacting.then(|| dirs[0].join("blocked-0"));
+    obstacle.iter().for_each(|path| fs::write(path, b"not a directory").unwrap());
     let mut crashes = 0;
     for again in 1..3 {
         let pass = match way(point) {
-            Way::Logging | Way::Allocating => 1 + random.below(4),
+            Way::Logging | Way::Allocating | Way::Compacting => 1 + random.below(4),
             Way::Starting | Way::Adopting | Way::Draining | Way::Returning => 1,
         };
         let order = format!("{}:{pass}", point.name());
         let witness = site.memory_file(&format!("witness-{again}"));
-        let environment = [("LOGDRIVE_CRASH_AT", order.as_str())];
+        let mut environment = vec![("LOGDRIVE_CRASH_AT", order.as_str())];
+        environment.extend(is_compacting.then_some((SIDE_TOPIC, "blocked")));
         let slots = dir.join("application/@slots");
         let away = matches!(way(point), Way::Returning).then(|| Away::begin(&slots));
         let records = away.as_ref().map(|_| IN_MEMORY);
@@ -145,6 +149,7 @@ fn crash_at(point: Point, run: u64, random: &mut Random) -> (Tally, u64) {
         }
         accepted.push(application.kill());
     }
+    obstacle.iter().for_each(|path| fs::remove_file(path).unwrap());
     let _receiver = early.unwrap_or_else(start_receiver);
     let stats = site.drain(&url);
     let left = site.slots_left(&dir);
@@ -152,7 +157,17 @@ fn crash_at(point: Point, run: u64, random: &mut Random) -> (Tally, u64) {
     let verdict = Delivered::read(&dirs, "steps").judge(&accepted, 0);
     verdict.assert_clean(&format!("{} run {run}, store {store}, {stats:?}", point.name()));
     delivered::assert_accounted(&dirs);
+    assert!(obstacle.is_none_or(|path| path.is_dir()), "the blocked topic was delivered");
     (verdict, crashes)
+}
+
+/// The records that an earlier process leaves.
+fn backlog(way: Way, random: &mut Random) -> u64 {
+    match way {
+        Way::Adopting => 20 + random.below(200),
+        Way::Draining => BACKLOG,
+        Way::Logging | Way::Allocating | Way::Starting | Way::Returning | Way::Compacting => 0,
+    }
 }
 
 /// A disk that takes no files: something else lies where the slots do, deeper than a client looks

@@ -24,10 +24,12 @@ use crate::support::oracle::Tally;
 use crate::support::random::Random;
 
 const SEGMENT_BYTES: u64 = 64 << 10;
-const BATCHES: u64 = 40;
+const BATCHES: u64 = 52;
+/// Among so many first batches, three in four are delivered and their segments compacted.
+const SPARSE_BATCHES: u64 = 24;
 const RECORDS: u32 = 3;
 
-/// A spool as a killed process leaves it, and where each batch lies in it.
+/// A spool as a killed process leaves it, and where each undelivered batch lies in it.
 struct Pristine {
     dir: TempDir,
     files: BTreeMap<PathBuf, Vec<u8>>,
@@ -45,14 +47,17 @@ fn body(first_record: u64) -> Vec<u8> {
     (0..bytes).map(|index| (first_record * 31 + index as u64 * 7) as u8).collect()
 }
 
+fn is_waiting(number: u64) -> bool {
+    number >= SPARSE_BATCHES || number.is_multiple_of(4)
+}
+
 impl Pristine {
     fn new() -> Self {
         let dir = TempDir::with_prefix_in("logdrive-damage-", "/dev/shm").unwrap();
         private(dir.path());
         let instance = InstanceId([7; 16]);
         let kind = StoreKind::Mapped;
-        let (mut writer, _reader) = spool::create(dir.path(), instance, &options(kind)).unwrap();
-        let mut places = BTreeMap::new();
+        let (mut writer, mut reader) = spool::create(dir.path(), instance, &options(kind)).unwrap();
         for number in 0..BATCHES {
             let first_record = number * u64::from(RECORDS);
             let body = body(first_record);
@@ -69,18 +74,30 @@ impl Pristine {
                 body_crc: crc32c(&body),
             };
             let group = Group { first_record, positions: &[], batches: &[batch] };
-            let committed = writer.commit(&group).unwrap();
+            writer.commit(&group).unwrap();
             writer.publish();
-            let end = committed.end_offset as usize;
-            let frame_bytes = (192 + 6 + 61 + body.len()).next_multiple_of(64);
-            let file = PathBuf::from(format!("{:020}.seg", committed.segment));
-            places.insert(first_record, (file, end - frame_bytes..end));
+            let frame = reader.next().unwrap();
+            if !is_waiting(number) {
+                reader.resolve(&frame, Resolution::Delivered);
+            }
         }
+        assert!(reader.compact_sparse());
         let files = fs::read_dir(dir.path())
             .unwrap()
             .flatten()
             .map(|entry| (PathBuf::from(entry.file_name()), fs::read(entry.path()).unwrap()));
-        let files = files.collect();
+        let files: BTreeMap<PathBuf, Vec<u8>> = files.collect();
+        let place = |number: u64| {
+            let first_record = number * u64::from(RECORDS);
+            let frame_bytes = (192 + 6 + 61 + body(first_record).len()).next_multiple_of(64);
+            let is_it = |it: &[u8]| it.starts_with(b"LDF1") && it[24..32] == number.to_le_bytes();
+            let found = files.iter().find_map(|(file, bytes)| {
+                let start = 64 * bytes.chunks_exact(64).position(is_it)?;
+                Some((file.clone(), start..start + frame_bytes))
+            });
+            (first_record, found.unwrap())
+        };
+        let places = (0..BATCHES).filter(|number| is_waiting(*number)).map(place).collect();
         Self { dir, files, places }
     }
 }
@@ -100,10 +117,11 @@ fn mutate(files: &mut BTreeMap<PathBuf, Vec<u8>>, random: &mut Random) -> Mutati
         files.keys().filter(|path| path.extension().is_some_and(|e| e == "seg")).cloned().collect();
     let pick = |random: &mut Random| segments[random.below(segments.len() as u64) as usize].clone();
     let (first, second) = (pick(random), pick(random));
-    let bytes = SEGMENT_BYTES as usize;
+    let bytes = files[&first].len();
+    let shorter = bytes.min(files[&second].len());
+    let size = [512, 4096][random.below(2) as usize];
     let block = |random: &mut Random| {
-        let size = [512, 4096][random.below(2) as usize];
-        let start = random.below((bytes / size) as u64) as usize * size;
+        let start = random.below((shorter / size) as u64) as usize * size;
         start..start + size
     };
     match random.below(9) {
@@ -126,8 +144,6 @@ fn mutate(files: &mut BTreeMap<PathBuf, Vec<u8>>, random: &mut Random) -> Mutati
         }
         4 => {
             let (here, there) = (block(random), block(random));
-            let there = there.start / here.len() * here.len()
-                ..there.start / here.len() * here.len() + here.len();
             let a = files[&first][here.clone()].to_vec();
             let b = files[&second][there.clone()].to_vec();
             files.get_mut(&first).unwrap()[here.clone()].copy_from_slice(&b);
@@ -136,9 +152,7 @@ fn mutate(files: &mut BTreeMap<PathBuf, Vec<u8>>, random: &mut Random) -> Mutati
         }
         5 => {
             let (from, to) = (block(random), block(random));
-            let size = from.len().min(to.len());
-            let to = to.start..to.start + size;
-            let copied = files[&first][from.start..from.start + size].to_vec();
+            let copied = files[&first][from].to_vec();
             files.get_mut(&second).unwrap()[to.clone()].copy_from_slice(&copied);
             Mutation { what: "duplicated block", touched: vec![(second, to)] }
         }
@@ -146,7 +160,7 @@ fn mutate(files: &mut BTreeMap<PathBuf, Vec<u8>>, random: &mut Random) -> Mutati
             let name = format!("{:020}.seg", random.below(12));
             let stranger = (0..random.below(90_000)).map(|_| random.next() as u8).collect();
             let is_new = files.insert(PathBuf::from(&name), stranger).is_none();
-            let touched = if is_new { vec![] } else { vec![(PathBuf::from(name), 0..bytes)] };
+            let touched = if is_new { vec![] } else { vec![(PathBuf::from(name), 0..usize::MAX)] };
             Mutation { what: "foreign file", touched }
         }
         7 => {
@@ -196,6 +210,9 @@ fn damaged_spools() {
             "totals do not add up: {} {run}: {totals:?}",
             mutation.what
         );
+        let earlier = (BATCHES - pristine.places.len() as u64) * u64::from(RECORDS);
+        let delivered = earlier + found.len() as u64 * u64::from(RECORDS);
+        assert!(totals.delivered <= delivered, "{} {run}: {totals:?}", mutation.what);
         for (first_record, (file, range)) in &pristine.places {
             let hit = mutation.touched.iter().any(|(touched, bytes)| {
                 touched == file && bytes.start < range.end && range.start < bytes.end

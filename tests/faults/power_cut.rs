@@ -1,6 +1,6 @@
 //! Fault 6: a power cut. The image below a mounted ext4 is cloned at one instant (a reflink of
 //! XFS), mounted, and the spool in it recovered: what was reported durable must be there, and
-//! nothing that was never written.
+//! nothing that was never written. Every other cut meets a reader that delivers and compacts.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -46,6 +46,10 @@ fn body(number: u64) -> Vec<u8> {
     (0..bytes).map(|index| (number * 17 + index as u64 * 3) as u8).collect()
 }
 
+fn is_delivered(number: u64) -> bool {
+    !number.is_multiple_of(5)
+}
+
 #[test]
 fn power_cuts() {
     // 10 and 500 with each `spool.sync`.
@@ -56,23 +60,28 @@ fn power_cuts() {
         let (mode, sync) = MODES[cut as usize % MODES.len()];
         let mut random = row.random(cut);
         let until = 20 + random.below(400);
-        let (durable, committed, found) = cut_once(&outer, sync, until);
+        let compacts = cut % 2 == 1;
+        // With a reader, enough for several compactions.
+        let until = until + if compacts { 300 } else { 0 };
+        let (durable, committed, found) = cut_once(&outer, sync, until, compacts);
+        let waits = |number: &u64| !(compacts && is_delivered(*number));
         let valid: Vec<u64> = found.iter().filter(|(_, good)| *good).map(|(n, _)| *n).collect();
         invalid += (found.len() - valid.len()) as u64;
-        let missing = (0..durable).filter(|number| !valid.contains(number)).count() as u64;
+        let missing =
+            (0..durable).filter(waits).filter(|number| !valid.contains(number)).count() as u64;
         println!(
             "cut {cut}, sync {mode}: {durable} durable, {committed} committed, {} found",
             valid.len()
         );
         let verdict = Tally {
-            accepted: durable,
+            accepted: (0..durable).filter(waits).count() as u64,
             delivered: valid.len() as u64,
             missing,
             garbage: (found.len() - valid.len()) as u64,
             ..Tally::default()
         };
         verdict.assert_clean(&format!("cut {cut}, sync {mode}"));
-        lost += committed.saturating_sub(valid.len() as u64);
+        lost += (0..committed).filter(waits).filter(|it| !valid.contains(it)).count() as u64;
         tally += verdict;
         row.complete(1);
     }
@@ -85,7 +94,7 @@ fn power_cuts() {
 
 /// What was durable before the cut, what was committed after it, and what was found, each with
 /// whether it is true.
-fn cut_once(outer: &Mount, sync: Sync, until: u64) -> (u64, u64, Vec<(u64, bool)>) {
+fn cut_once(outer: &Mount, sync: Sync, until: u64, compacts: bool) -> (u64, u64, Vec<(u64, bool)>) {
     let mounted = TempDir::new().unwrap();
     let image = Image::new(outer, mounted.path());
     let (durable, committed, stops) =
@@ -93,7 +102,7 @@ fn cut_once(outer: &Mount, sync: Sync, until: u64) -> (u64, u64, Vec<(u64, bool)
     // As deep as a slot lies.
     let dir = mounted.path().join("spool/name/slot");
     let before = std::thread::scope(|scope| {
-        scope.spawn(|| write_all(&dir, sync, &durable, &committed, &stops));
+        scope.spawn(|| write_all(&dir, sync, compacts, &durable, &committed, &stops));
         if matches!(sync, Sync::None) {
             // The kernel writes back when it likes: else nothing would be there to be judged.
             wait::until("half of them are", || committed.load(Ordering::Acquire) >= until / 2);
@@ -113,6 +122,7 @@ fn cut_once(outer: &Mount, sync: Sync, until: u64) -> (u64, u64, Vec<(u64, bool)
 fn write_all(
     dir: &Path,
     sync: Sync,
+    compacts: bool,
     durable: &AtomicU64,
     committed: &AtomicU64,
     stops: &AtomicBool,
@@ -120,10 +130,17 @@ fn write_all(
     let clock = Clock::start();
     // Not synced here: that the way to the spool survives is the library's to see to.
     file::create_private_directory(dir).unwrap();
-    let (mut writer, _reader) = spool::create(dir, InstanceId([9; 16]), &options(sync)).unwrap();
-    let mut number = 0;
+    let (mut writer, mut reader) = spool::create(dir, InstanceId([9; 16]), &options(sync)).unwrap();
+    let (mut number, mut compactions) = (0, 0);
     while !stops.load(Ordering::Acquire) && number < 10_000 {
         commit(&mut writer, number);
+        if compacts {
+            let frame = reader.next().unwrap();
+            if is_delivered(number) {
+                reader.resolve(&frame, Resolution::Delivered);
+            }
+            compactions += u32::from(reader.compact_sparse());
+        }
         number += 1;
         writer.prepare(clock.moment());
         match sync {
@@ -141,6 +158,7 @@ fn write_all(
         }
         committed.store(number, Ordering::Release);
     }
+    assert_eq!(compactions > 1, compacts);
 }
 
 fn commit(writer: &mut Writer, number: u64) {

@@ -13,8 +13,7 @@ use logdrive::internals::ring::Options;
 use logdrive::internals::ring::Producer;
 use logdrive::internals::ring::Slice;
 use logdrive::internals::ring::consumer::Limits;
-use logdrive::internals::sender::sequence::AssignError;
-use logdrive::internals::sender::sequence::SequenceSpace;
+use logdrive::internals::sender::Sequence;
 use logdrive::internals::sys::mapping::Mapping;
 use logdrive::record::Record;
 use logdrive::record::RecordView;
@@ -113,24 +112,18 @@ fn drain(consumer: &mut Consumer, oracle: &mut Oracle) {
 
 /// Assigns sequences until many epochs have passed; how many did.
 fn sequences_never_wrap() -> u32 {
-    let mut space = SequenceSpace::new(1, 0, 5);
+    let mut sequence = Sequence { producer_id: 1, epoch: 0, next: 0 };
     let mut epochs = 0;
     let mut next = 0i64;
     for batch in 0..10_000 {
-        let records = 1 + (batch * 7_919) as u32 % 900_000;
-        let binding = match space.assign(batch, records) {
-            Err(AssignError::BumpNeeded) => {
-                space.bump().unwrap();
-                epochs += 1;
-                next = 0;
-                space.assign(batch, records).unwrap()
-            }
-            assigned => assigned.unwrap(),
-        };
-        assert_eq!(i64::from(binding.base_sequence), next, "batch {batch}");
+        let records = 1 + batch * 7_919 % 900_000;
+        if sequence.after(records).is_none() {
+            (sequence, epochs, next) = (sequence.next_epoch().unwrap(), epochs + 1, 0);
+        }
+        assert_eq!(i64::from(sequence.next), next, "batch {batch}");
         next += i64::from(records);
         assert!(next <= i64::from(i32::MAX), "a sequence wrapped at batch {batch}");
-        space.acknowledge(batch).unwrap();
+        sequence = sequence.after(records).unwrap();
     }
     assert!(epochs > 0, "the limit was never reached");
     epochs

@@ -28,6 +28,8 @@ const WITNESS: &str = "APPLICATION_WITNESS";
 const RECORDS: &str = "APPLICATION_RECORDS_PER_THREAD";
 /// How long closing may take, in seconds, where the rest may be left to an heir.
 pub const CLOSE_SECONDS: &str = "APPLICATION_CLOSE_SECONDS";
+/// A second topic, which gets a short record along with every hundredth one of each thread.
+pub const SIDE_TOPIC: &str = "APPLICATION_SIDE_TOPIC";
 /// Behind the threads' own slots: records that were refused for want of room,
 const REFUSED_SLOT: usize = THREADS;
 /// the test's wish that it logs no more and closes,
@@ -198,6 +200,7 @@ fn count_panics(witness: Witness) {
 
 fn log_all(client: &Client, witness: &Witness, run: u32, thread: usize, records: u64) {
     let mut texts = Texts::new(run, thread as u16);
+    let side = std::env::var(SIDE_TOPIC).ok().map(|topic| client.stream(&topic).unwrap());
     for sequence in 0..records {
         if witness.read(STOP_SLOT) != 0 {
             return;
@@ -214,5 +217,9 @@ fn log_all(client: &Client, witness: &Witness, run: u32, thread: usize, records:
             }
         }
         witness.store(thread, sequence + 1);
+        if let Some(side) = side.as_ref().filter(|_| sequence % 100 == 0) {
+            // Only accepted records get a number, and those are checked for gaps.
+            let _refused = side.log(Severity::Info, "side");
+        }
     }
 }

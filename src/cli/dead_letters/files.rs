@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::Letters;
-use crate::batch::{self, Compressor, Rewrite, Splitter};
+use crate::batch::{self, Compressor, Rewrite, Unpacked};
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::source::{self, SourceFile};
 use crate::log_files::{Found, SegmentReader, StoredBatch, layout};
@@ -90,9 +90,8 @@ fn copy(from: &Path, to: &Path, remaining: &Remaining) -> io::Result<()> {
 
 /// Returns `None` for a batch of another producer, which cannot be divided.
 fn cut(stored: &StoredBatch<'_>, records: &[Range<u32>]) -> Option<Vec<u8>> {
-    let mut scratch = Vec::new();
-    let splitter = Splitter::read(&stored.header.encode(), stored.body, &mut scratch).ok()?;
-    let part = splitter.cut(records, &Rewrite::default(), &mut Compressor::none()).ok()?;
+    let unpacked = Unpacked::verified(&stored.header.encode(), stored.body).ok()?;
+    let part = unpacked.cut(records, &Rewrite::default(), &mut Compressor::none()).ok()?;
     let mut header = part.sealed.header;
     batch::bind(&mut header, part.sealed.body_crc, part.body.len() as u32, -1, -1, -1);
     batch::set_base_offset(&mut header, stored.header.base_offset.cast_unsigned());

@@ -8,6 +8,7 @@ use std::fs::File;
 use std::fs::OpenOptions;
 use std::io;
 use std::io::Read;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -28,6 +29,7 @@ use crate::spool::format::SEGMENT_HEADER_BYTES;
 use crate::spool::format::STATE_STORED;
 use crate::spool::format::SegmentHeader;
 use crate::spool::format::SegmentHeaderFault;
+use crate::spool::outcomes::Outcomes;
 use crate::spool::scan;
 use crate::spool::scan::Item;
 use crate::spool::scan::Sections;
@@ -76,6 +78,8 @@ pub(crate) struct Stored<'a> {
     pub batch_header: &'a [u8],
     /// What it was bound to last.
     pub binding: Option<Binding>,
+    /// Which of its records are resolved; never all of them.
+    pub outcomes: Outcomes,
 }
 
 /// Reads the segment of `instance` at `path` into `scratch`; `None` where its owner removed or
@@ -145,6 +149,13 @@ impl<'a> Contents<'a> {
         self.bytes.len() as u64
     }
 
+    /// Its number, up to that of the last segment that it replaces if it is compacted.
+    pub(crate) fn segments(&self) -> RangeInclusive<u64> {
+        let header = SegmentHeader::decode(&format::array_at(self.bytes, 0)).ok();
+        let last = header.and_then(|header| header.compacted).map(|it| it.last_segment);
+        self.address.segment..=last.unwrap_or(self.address.segment)
+    }
+
     /// Calls `visit` with every batch that waits; the bytes between them that are unreadable.
     pub(crate) fn visit(&self, mut visit: impl FnMut(Stored<'a>)) -> u64 {
         let Self { address, bytes } = self;
@@ -183,13 +194,19 @@ impl<'a> Contents<'a> {
             let slot = &frame[start..start + BINDING_BYTES];
             std::array::from_fn(|index| format::u64_at(slot, 8 * index))
         });
-        let binding = scan::newest_binding(&self.address, offset, &words);
+        let binding = scan::newest_binding(&self.address, offset, &words).map(|it| it.2);
+        let records = header.first_record..header.first_record + u64::from(header.record_count);
+        let outcomes = match format::table_bytes(header.partition, header.record_count) {
+            0 => Outcomes::from_part(records, binding.unwrap_or_default().part),
+            bytes => Outcomes::from_table(records, &frame[frame.len() - bytes..]),
+        };
         let batch_header = header.batch_header_start();
         Some(Stored {
             header,
             topic: std::str::from_utf8(&frame[FRAME_TOPIC..batch_header]).ok()?,
             batch_header: &frame[batch_header..batch_header + BATCH_HEADER_BYTES],
-            binding: binding.map(|(_, _, binding)| binding),
+            binding,
+            outcomes: Some(outcomes).filter(|it| it.unresolved_count() > 0)?,
         })
     }
 }

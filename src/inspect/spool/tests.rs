@@ -25,11 +25,11 @@ const INSTANCE: InstanceId = InstanceId([3; 16]);
 const BODY: [u8; 1000] = [7; 1000];
 
 /// Commits `count` batches of ten records each, one per group.
-fn commit(writer: &mut Writer, count: u64) {
+fn commit(writer: &mut Writer, count: u64, partition: i32) {
     for number in 0..count {
         let batch = Batch {
             topic: "t",
-            partition: -1,
+            partition,
             severity_max: 2,
             batch_number: number,
             first_record: 10 * number,
@@ -46,12 +46,12 @@ fn commit(writer: &mut Writer, count: u64) {
     writer.publish();
 }
 
-fn spool(dir: &Path, batches: u64) -> (Writer, SpoolReader) {
+fn spool(dir: &Path, batches: u64, partition: i32) -> (Writer, SpoolReader) {
     // The slot's part: without a directory a spool stays in memory.
     DirBuilder::new().mode(0o700).create(dir).unwrap();
     let options = Options { segment_bytes: 64 << 10, ..Options::default() };
     let (mut writer, reader) = spool::create(dir, INSTANCE, &options).unwrap();
-    commit(&mut writer, batches);
+    commit(&mut writer, batches, partition);
     (writer, reader)
 }
 
@@ -64,7 +64,7 @@ fn newest_segment(dir: &Path) -> PathBuf {
 fn what_waits_is_counted_beside_a_living_owner_and_what_is_resolved_is_not() {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().join("spool");
-    let (_writer, mut reader) = spool(dir, 200);
+    let (_writer, mut reader) = spool(dir, 200, -1);
     let all = read(dir, INSTANCE).unwrap();
     assert_eq!((all.batches, all.records, all.oldest_ms), (200, 2000, Some(5_000)));
     assert!(all.segments > 1 && all.bytes > 200_000 && all.segment_bytes > all.bytes);
@@ -80,8 +80,6 @@ fn what_waits_is_counted_beside_a_living_owner_and_what_is_resolved_is_not() {
             base_sequence,
             partition: 4,
             batch_crc: 1,
-            member: None,
-            is_passed: false,
             origin: Origin::default(),
             part: Part::default(),
         };
@@ -102,10 +100,61 @@ fn what_waits_is_counted_beside_a_living_owner_and_what_is_resolved_is_not() {
 }
 
 #[test]
+fn only_unresolved_records_count_and_saved_batches_are_bound() {
+    for partition in [-1, spool::MIXED_KEYS] {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = &dir.path().join("spool");
+        let (_writer, mut reader) = spool(dir, 4, partition);
+        reader.index();
+        let key = reader.queues().next().unwrap().0.clone();
+        let batch = SavedBatch { producer_id: 77, partition: 4, ..SavedBatch::default() };
+        let mut save = |base_sequence, records: [_; 2]| {
+            let records = records.to_vec();
+            reader.save_batch(None, &SavedBatch { base_sequence, records, ..batch.clone() })
+        };
+        let delivered = save(0, [0..10, 10..13]);
+        save(13, [13..20, 20..22]);
+        save(22, [22..25, 30..31]);
+        reader.remove_batch(delivered, true);
+        reader.resolve_records(&key, 0..2, Resolution::Unconfirmed);
+        reader.resolve_records(&key, 2..13, Resolution::Delivered);
+        let view = read(dir, INSTANCE).unwrap();
+        assert_eq!((view.batches, view.records), (3, 27));
+        let bound = view.bound.iter().map(|it| (it.first_sequence, it.last_sequence, it.batches));
+        assert_eq!(Vec::from_iter(bound), [(13, 25, 2)]);
+        assert_eq!((&*view.bound[0].topic, view.bound[0].partition), ("t", 4));
+    }
+}
+
+#[test]
+fn segments_that_a_compaction_replaced_are_not_counted() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = &dir.path().join("spool");
+    let (_writer, mut reader) = spool(dir, 200, -1);
+    reader.index();
+    let key = reader.queues().next().unwrap().0.clone();
+    for first in (0..2000).step_by(100) {
+        reader.resolve_records(&key, first + 10..first + 100, Resolution::Delivered);
+    }
+    let second = dir.join("00000000000000000002.seg");
+    let replaced = fs::read(&second).unwrap();
+    assert!(reader.compact_sparse());
+    // As after a crash before its removal.
+    fs::write(second, replaced).unwrap();
+    let view = read(dir, INSTANCE).unwrap();
+    assert_eq!((view.records, view.segments, view.problems), (200, 3, vec![]));
+    // The compacted segment is released.
+    reader.resolve_records(&key, 0..2000, Resolution::Delivered);
+    reader.release();
+    let view = read(dir, INSTANCE).unwrap();
+    assert_eq!((view.records, view.segments), (0, 2));
+}
+
+#[test]
 fn strange_files_are_named_and_damage_hides_nothing_behind_it() {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().join("spool");
-    drop(spool(dir, 30));
+    drop(spool(dir, 30, -1));
     let good = newest_segment(dir);
     let mut bytes = fs::read(&good).unwrap();
     bytes[4096 + 2_000] ^= 1;

@@ -14,8 +14,8 @@ use fastrand::Rng;
 
 use crate::common::ids::EndpointId;
 use crate::common::ids::Moment;
-use crate::sender::fleet::backoff::Backoff;
-use crate::sender::fleet::backoff::Limits;
+use crate::sender::backoff::Backoff;
+use crate::sender::backoff::Limits;
 use crate::sender::fleet::meter::Latency;
 use crate::sender::fleet::meter::Recent;
 use crate::sender::fleet::meter::Totals;

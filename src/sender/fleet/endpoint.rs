@@ -12,9 +12,9 @@ use fastrand::Rng;
 
 use crate::common::ids::EndpointId;
 use crate::common::ids::Moment;
+use crate::sender::backoff::Backoff;
+use crate::sender::backoff::Limits;
 use crate::sender::fleet::Endpoint;
-use crate::sender::fleet::backoff::Backoff;
-use crate::sender::fleet::backoff::Limits;
 
 /// At most this many endpoints per fleet.
 pub(crate) const ENDPOINTS_MAX: usize = 1024;

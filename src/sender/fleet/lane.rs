@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use crate::common::ids::EndpointId;
 use crate::common::ids::Moment;
+use crate::sender::backoff::Backoff;
 use crate::sender::fleet::Batch;
 use crate::sender::fleet::CloseReason;
 use crate::sender::fleet::Options;
-use crate::sender::fleet::backoff::Backoff;
 use crate::sender::fleet::candidate::Target;
 use crate::sender::fleet::meter::Latency;
 use crate::sender::fleet::meter::Recent;

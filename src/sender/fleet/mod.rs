@@ -48,7 +48,6 @@ use std::time::Duration;
 use crate::common::ids::EndpointId;
 use crate::common::ids::LaneId;
 
-mod backoff;
 mod balance;
 mod bind;
 mod candidate;
@@ -65,6 +64,7 @@ mod window;
 pub(crate) use candidate::Target;
 pub(crate) use endpoint::EndpointsError;
 pub use fleet::Fleet;
+pub(crate) use fleet::LaneView;
 pub(crate) use lane::LaneState;
 
 /// At most this many addresses are known at a time over all endpoints; further ones are ignored.

@@ -30,7 +30,7 @@ fn lag(
         }
     }
     let lag = site.drain();
-    let stats = site.sender.carrier.counters.sender();
+    let stats = site.sender.counters.sender();
     assert_eq!((stats.delivered, stats.retries), (site.next_record, 0), "{scheme}");
     lag
 }
@@ -74,7 +74,7 @@ fn a_slow_link_is_filled_without_timeouts() {
         site.outdoors.lock().partitions = 16;
         (0..300).for_each(|_| site.commit(TOPIC, -1, ["x".repeat(100_000)]));
         assert!(site.drain() < Duration::from_secs(170), "{scheme}");
-        assert_eq!(site.sender.carrier.retries, 0, "{scheme}");
+        assert_eq!(site.sender.cx.retries, 0, "{scheme}");
     }
 }
 
@@ -96,17 +96,17 @@ fn a_slow_destination_loses_the_oldest_records_and_recovery_agrees() {
         while site.next_record < 500 || !has_evicted {
             site.advance(LINGER);
             site.commit(TOPIC, -1, [line(site.next_record)]);
-            has_evicted = !site.sender.carrier.flights.take_losses().is_empty();
+            has_evicted = !site.sender.cx.backlog.take_losses().is_empty();
         }
         let total = site.next_record;
-        let before = site.sender.carrier.flights.source(OWN).unwrap().reader.totals();
+        let before = site.sender.cx.backlog.own().reader.totals();
         assert!(before.delivered > 50 && before.dropped.iter().sum::<u64>() > 100, "{before:?}");
 
         // Killed while a segment is missing between others.
         let mut site = site.restart();
         site.adopt();
         site.drain();
-        assert_eq!(site.sender.carrier.counters.batch.spool_damages.value(), 0);
+        assert_eq!(site.sender.counters.batch.spool_damages.value(), 0);
         let received = site.received();
         assert_eq!(received.len() as u64 + before.dropped.iter().sum::<u64>(), total);
         assert!((total - 40..total).all(|number| received.contains(&line(number))));

@@ -72,7 +72,7 @@ impl Site {
             refusals: Refusals::Divided,
             in_flight_bytes_total: options.bytes_max / 4,
         });
-        sender.carrier.lanes.start(outdoors.now());
+        sender.cx.lanes.start(outdoors.now());
         Self {
             dir,
             _poller: poller,
@@ -87,7 +87,7 @@ impl Site {
 
     /// Kills the process and starts the next one, which has not looked for spools yet.
     pub(super) fn restart(self) -> Self {
-        let settings = self.sender.settings.clone();
+        let settings = self.sender.cx.settings.clone();
         drop((self.sender, self.writer));
         Self::start(self.dir, settings, self.outdoors)
     }
@@ -96,7 +96,7 @@ impl Site {
         let roots = Roots::new(Some(self.dir.path()), None, "test");
         for slot in roots.left_slots().into_iter().filter_map(|left| roots.adopt(left)) {
             let found =
-                spool::recover(slot.spool_dir(), &spool_options(&self.sender.settings)).unwrap();
+                spool::recover(slot.spool_dir(), &spool_options(&self.sender.cx.settings)).unwrap();
             self.sender.handover.give(Source {
                 reader: found.reader,
                 writer: Some(found.writer),
@@ -137,13 +137,22 @@ impl Site {
             body_crc: sealed.body_crc,
         };
         let group = spool::Group { first_record, positions: &[], batches: &[batch] };
-        if self.writer.commit(&group).is_err() {
-            self.sender.make_space();
-            self.writer.commit(&group).expect("old records make room for new ones");
-        }
+        let is_committed = (0..100).any(|_| {
+            self.writer.commit(&group).is_ok() || {
+                self.sender.cx.backlog.refresh(self.outdoors.now());
+                quota::make_space(&mut self.sender.cx.backlog);
+                false
+            }
+        });
+        assert!(is_committed, "old records make room for new ones");
         self.writer.publish();
         self.next_record += u64::from(record_count);
         self.next_batch += 1;
+    }
+
+    /// The last batch of our own spool up to which all are resolved.
+    pub(super) fn resolved_through(&mut self) -> Option<u64> {
+        self.sender.cx.backlog.own().reader.batch_watermarks().0
     }
 
     pub(super) fn advance(&mut self, time: Duration) {
@@ -159,9 +168,9 @@ impl Site {
         let start = self.outdoors.now();
         loop {
             let elapsed = self.outdoors.now().since(start);
-            assert!(elapsed < RECOVERY, "not drained: {:?}", self.sender.carrier.counters.sender());
+            assert!(elapsed < RECOVERY, "not drained: {:?}", self.sender.counters.sender());
             self.advance(Duration::from_millis(2) + elapsed / 20);
-            if self.sender.carrier.counters.sender().stored == 0 {
+            if self.sender.counters.sender().stored == 0 {
                 return self.outdoors.now().since(start);
             }
         }

@@ -45,7 +45,7 @@ fn hex(bytes: &[u8]) -> String {
 
 #[test]
 fn golden_segment_header() {
-    let header = SegmentHeader { address: ADDRESS, segment_bytes: 4 << 20 };
+    let header = SegmentHeader { address: ADDRESS, segment_bytes: 4 << 20, compacted: None };
     let bytes = header.encode();
     let expected = [
         "4c44534547303031", // magic
@@ -61,11 +61,56 @@ fn golden_segment_header() {
     assert_eq!(SegmentHeader::decode(&bytes), Ok(header));
 
     let mut other = bytes;
-    other[12] = 3;
+    other[12] = 4;
     assert_eq!(SegmentHeader::decode(&other), Err(SegmentHeaderFault::Damaged));
     let crc = checksum::crc32c(&other[12..]);
     other[8..12].copy_from_slice(&crc.to_le_bytes());
-    assert_eq!(SegmentHeader::decode(&other), Err(SegmentHeaderFault::Version(3)));
+    assert_eq!(SegmentHeader::decode(&other), Err(SegmentHeaderFault::Version(4)));
+}
+
+#[test]
+fn golden_compacted_segment_header() {
+    let compacted = Some(Compacted { last_segment: 9, summary_offset: 0x1140 });
+    let header = SegmentHeader { address: ADDRESS, segment_bytes: 0x183c, compacted };
+    let expected = [
+        "4c44534547303031", // magic
+        "49b24a13",
+        "03000000",
+        "abababababababababababababababab",
+        "0300000000000000",
+        "3c18000000000000",
+        "0900000000000000",
+        "4011000000000000",
+    ];
+    assert_eq!(hex(&header.encode()), expected.concat());
+    assert_eq!(SegmentHeader::decode(&header.encode()), Ok(header));
+}
+
+#[test]
+fn golden_outcome_table() {
+    let states = [STATE_DELIVERED, STATE_STORED, STATE_UNCONFIRMED, STATE_DROPPED + 2];
+    let word = outcome_word(0x0304, &states);
+    assert_eq!(word, 0x5331_0000_0000_5201);
+    assert_eq!(outcome_states(0x0304, word)[..4], states);
+    assert_eq!(outcome_states(0x0310, word), [STATE_STORED; 12], "the position is covered");
+    for bit in 0..64 {
+        assert_eq!(outcome_states(0x0304, word ^ 1 << bit), [STATE_STORED; 12]);
+    }
+    let unknown = outcome_word(0x0304, &[STATE_DELIVERED, STATE_DROPPED + 12]);
+    assert_eq!(outcome_states(0x0304, unknown), [STATE_STORED; 12]);
+    let mixed = Batch { partition: MIXED_KEYS, ..batch("app", &[0xcd; 61], b"body") };
+    assert_eq!([1, 96, 97].map(|count| table_bytes(MIXED_KEYS, count)), [64, 64, 128]);
+    assert_eq!(frame_bytes(&mixed), 320 + 64);
+    assert_eq!(hex(&frame(&ADDRESS, 4224, &mixed)[44..48]), "ffffff7f");
+}
+
+#[test]
+fn a_frame_with_an_absurd_record_count_is_invalid() {
+    let mut bytes = array_at(&frame(&ADDRESS, 4224, &batch("app", &[0; 61], b"body")), 0);
+    for (count, is_valid) in [(0, false), (1_u32 << 24, true), (u32::MAX, false)] {
+        bytes[40..44].copy_from_slice(&count.to_le_bytes());
+        assert_eq!(FrameHeader::decode(&bytes, 4096).is_some(), is_valid);
+    }
 }
 
 #[test]
@@ -154,8 +199,6 @@ fn golden_binding() {
         base_sequence: 0x22,
         partition: -1,
         batch_crc: 0x33,
-        member: None,
-        is_passed: false,
         origin: Origin::from_word(0x8044_0099),
         part: Part { first: 0x55, count: 0x66, rejected: 0x77, rewrite: 0x88, time_ms: -9 },
     };
@@ -210,7 +253,7 @@ proptest! {
     ) {
         let header61 = std::array::from_fn(|index| header[index % 32]);
         let mut batch = batch(&topic, &header61, &body);
-        batch.record_count = numbers.0;
+        batch.record_count = numbers.0 % FRAME_RECORDS_MAX + 1;
         batch.partition = numbers.1;
         batch.severity_max = numbers.2;
         batch.max_timestamp = numbers.3;

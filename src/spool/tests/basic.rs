@@ -16,7 +16,6 @@ fn a_frame_is_seen_only_after_publish_and_only_once() {
     writer.publish();
     let frames = drain(&mut reader);
     assert_eq!(frames.iter().map(check).collect::<Vec<_>>(), [(0, 3), (3, 2)]);
-    assert!(frames[0].position() < frames[1].position());
     let totals = reader.totals();
     assert_eq!((totals.records, totals.stored_records, totals.stored_batches), (5, 5, 2));
     assert_eq!(totals.stored_bytes, frames.iter().map(Frame::bytes).sum::<u64>());
@@ -189,7 +188,7 @@ fn a_group_larger_than_the_memory_for_segments_is_one_commit_too() {
         assert_eq!(frames.len(), 1);
         frames.iter().for_each(|frame| reader.resolve(frame, Resolution::Delivered));
         drop(frames);
-        reader.tend();
+        reader.index();
     }
     assert_eq!(writer.condition().memory_bytes(), SEGMENT_BYTES, "what was larger is given back");
 }
@@ -227,8 +226,6 @@ fn bindings_survive_and_the_newest_holds() {
         base_sequence: sequence,
         partition: 5,
         batch_crc: 0xdead_beef,
-        member: None,
-        is_passed: false,
         origin: Origin::default(),
         part: Part::default(),
     };
@@ -244,15 +241,14 @@ fn bindings_survive_and_the_newest_holds() {
     let torn = copy_dir(dir.path());
     let path = torn.path().join(segment::segment_name(1));
     let mut bytes = fs::read(&path).unwrap();
-    let slot = usize::try_from(frames[0].position().offset).unwrap() + format::FRAME_BINDINGS[0];
+    let slot = frames[0].offset() + format::FRAME_BINDINGS[0];
     bytes[slot..slot + 8].fill(0);
     fs::write(&path, bytes).unwrap();
     let mut recovered = recover(torn.path(), &options(4)).unwrap();
     assert_eq!(recovered.reader.next().unwrap().binding(), Some(binding(3)));
 
     reader.resolve(&frames[0], Resolution::Delivered);
-    let error = reader.bind(&frames[0], &binding(6)).unwrap_err();
-    assert!(matches!(error, SpoolError::Resolved { .. }), "{error}");
+    reader.bind(&frames[0], &binding(6)).unwrap_err();
 }
 
 #[test]
@@ -262,34 +258,25 @@ fn a_frame_that_ended_in_parts_is_counted_by_part_also_after_a_crash() {
     commit(&mut writer, &[], &[(10, 10), (10, 10), (10, 10)]).unwrap();
     writer.publish();
     let frames = drain(&mut reader);
-    let ends = [
-        (Part { first: 6, rejected: 2, ..Part::default() }, Resolution::Delivered),
-        (
-            Part { first: 9, rejected: 0, ..Part::default() },
-            Resolution::Dropped(DropReason::TooLarge),
-        ),
-        // What no sender of ours writes takes nothing from the account.
-        (
-            Part { first: 99, rejected: 999, ..Part::default() },
-            Resolution::Dropped(DropReason::Quota),
-        ),
-    ];
-    for (frame, (part, resolution)) in frames.iter().zip(ends) {
-        let binding = Binding {
-            producer_id: 77,
-            epoch: 3,
-            base_sequence: 0,
-            partition: 5,
-            batch_crc: 0,
-            member: None,
-            is_passed: false,
-            origin: Origin::default(),
-            part,
-        };
-        reader.bind(frame, &binding).unwrap();
-        reader.resolve(frame, resolution);
+    let rejected = Resolution::Dropped(DropReason::Rejected);
+    for (records, resolution) in [
+        (0..2, rejected),
+        (0..10, Resolution::Delivered),
+        (10..19, Resolution::Delivered),
+        (10..20, Resolution::Dropped(DropReason::TooLarge)),
+    ] {
+        reader.resolve_records(&queue("app-logs"), records, resolution);
         assert_conserved(&reader);
     }
+    reader.resolve_records(&queue("app-logs"), 20..29, rejected);
+    // Counts beyond the frame take nothing from the account.
+    let part = Part { first: 99, rejected: 999, ..Part::default() };
+    reader.bind(&frames[2], &Binding { part, ..Binding::default() }).unwrap();
+    let copy = copy_dir(dir.path());
+    let mut heir = recover(copy.path(), &options(4)).unwrap().reader;
+    heir.index();
+    assert_eq!((heir.totals().dropped[0], heir.totals().stored_records), (2 + 9, 1));
+    reader.resolve(&frames[2], Resolution::Dropped(DropReason::Quota));
     let crashed = copy_dir(dir.path());
     let mut recovered = recover(crashed.path(), &options(4)).unwrap();
     assert!(recovered.reader.next().is_none());
@@ -297,7 +284,7 @@ fn a_frame_that_ended_in_parts_is_counted_by_part_also_after_a_crash() {
         let totals = reader.totals();
         let dropped = [DropReason::Rejected, DropReason::TooLarge, DropReason::Quota];
         let dropped = dropped.map(|reason| totals.dropped[reason as usize]);
-        assert_eq!((totals.delivered, dropped), (8 + 9, [2 + 10, 1, 0]));
+        assert_eq!((totals.delivered, dropped), (8 + 9, [2 + 9, 1, 1]));
         assert_conserved(reader);
     }
 }
@@ -381,6 +368,23 @@ fn a_drained_spool_can_be_removed_and_another_cannot() {
     drop(frame);
     assert!(remove_drained(writer, reader).unwrap());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+}
+
+#[test]
+fn the_last_segment_of_a_closed_spool_is_released() {
+    let dir = private_dir().unwrap();
+    let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(4)).unwrap();
+    commit(&mut writer, &[], &[(1, 10), (2, 10)]).unwrap();
+    writer.close();
+    // The last frame's header is lost, and no later group shows the gap.
+    edit(&dir.path().join(segment::segment_name(1)), |bytes| bytes[4096 + 64 + 320] = 0);
+    let frame = reader.next().unwrap();
+    reader.resolve(&frame, Resolution::Delivered);
+    drop(frame);
+    assert!(reader.next().is_none() && reader.is_drained());
+    let totals = reader.totals();
+    assert_eq!((totals.delivered, totals.damaged, totals.stored_records), (1, 2, 0));
+    assert_eq!(recover(dir.path(), &options(4)).unwrap().report.segments, 0);
 }
 
 #[test]

@@ -97,7 +97,7 @@ fn crash_at_each_step_of_recycling() {
     assert_second_segment_is_left(copy_dir(dir.path()).path());
 
     let address = Address { instance: INSTANCE, segment: 3 };
-    let header = SegmentHeader { address, segment_bytes: SEGMENT_BYTES }.encode();
+    let header = SegmentHeader { address, segment_bytes: SEGMENT_BYTES, compacted: None }.encode();
     mapping.write(0, &header[..33]);
     assert_second_segment_is_left(copy_dir(dir.path()).path());
     mapping.write(0, &header);
@@ -141,7 +141,7 @@ fn half_a_group_is_none_and_a_whole_one_above_committed_counts() {
     commit(&mut writer, &[position(0, 10)], &[(1, 1000)]).unwrap();
     let second = commit(&mut writer, &[position(0, 20)], &[(1, 1000), (1, 1000)]).unwrap();
     let path = dir.path().join(segment::segment_name(1));
-    let first_group_bytes = 128 + format::frame_bytes(8, 1000);
+    let first_group_bytes = 128 + (192 + 8 + 61 + 1000_usize).next_multiple_of(64);
     let end = usize::try_from(second.end_offset).unwrap();
     assert!(DATA_START + first_group_bytes < end);
 

@@ -19,8 +19,7 @@ fn filled() -> (tempfile::TempDir, Vec<Stored>) {
     let stored = drain(&mut reader)
         .iter()
         .map(|frame| {
-            let Position { segment, offset } = frame.position();
-            let start = usize::try_from(offset).unwrap();
+            let (segment, start) = (frame.segment().address.segment, frame.offset());
             let end = start + usize::try_from(frame.bytes()).unwrap();
             let path = PathBuf::from(segment::segment_name(segment));
             (frame.first_record(), frame.record_count(), path, start..end)
@@ -104,7 +103,8 @@ proptest! {
         let (found, totals, _) = salvage(dir.path());
         for (first_record, _, path, bytes) in &stored {
             let must_be_found = !hit(path, bytes);
-            prop_assert!(!must_be_found || found.contains(first_record), "{first_record} {touched:?}");
+            let is_found = found.contains(first_record);
+            prop_assert!(!must_be_found || is_found, "{first_record} {touched:?}");
         }
         let records: u64 =
             stored.iter().filter(|s| found.contains(&s.0)).map(|s| u64::from(s.1)).sum();
@@ -176,6 +176,30 @@ fn a_segment_that_vanishes_before_it_is_reached_is_counted_and_said() {
     let mut heir = recover(dir.path(), &options(8)).unwrap().reader;
     let lost = Loss { instance: INSTANCE, records: 30..45, cause: Cause::Damaged };
     assert_eq!(heir.take_adopted_losses().next(), Some(lost));
+}
+
+#[test]
+fn a_file_that_is_cut_or_removed_after_it_was_indexed_costs_only_its_missing_frames() {
+    for (is_removed, is_loaded) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (dir, stored) = filled();
+        let mut reader = recover(dir.path(), &options(8)).unwrap().reader;
+        while reader.index() {}
+        let path = dir.path().join(&stored[7].2);
+        let file = fs::File::options().write(true).open(&path).unwrap();
+        file.set_len(stored[7].3.end as u64).unwrap();
+        if is_removed {
+            fs::remove_file(path).unwrap();
+        }
+        if is_loaded {
+            let missing = if is_removed { 15 } else { 10 };
+            assert_eq!(unresolved(&mut reader, &queue("app-logs")).len(), 75 - missing);
+            assert_eq!(reader.totals().damaged, missing as u64);
+        }
+        // Eviction does not load frames.
+        reader.resolve_records(&queue("app-logs"), 0..75, Resolution::Dropped(DropReason::Quota));
+        assert!(reader.is_drained());
+        assert_conserved(&reader);
+    }
 }
 
 #[test]

@@ -9,7 +9,6 @@ use super::disk::MemoryDisk;
 use super::*;
 use std::collections::BTreeSet;
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::path::PathBuf;
 
 /// The numbers of writes before a call and after it.
@@ -47,6 +46,7 @@ struct Run {
     /// The rings had given up all groups up to this one, before so many writes.
     released: Vec<(usize, u64)>,
     open: VecDeque<Frame>,
+    compactions: usize,
 }
 
 /// The ring that `group` was drained from, and the position to which it was.
@@ -83,7 +83,8 @@ impl Run {
         (heir.writer, heir.reader)
     }
 
-    /// One life of a process: commits, binds and resolves, never the newest batches.
+    /// One life of a process: commits, binds, resolves and compacts. The newest batches and a
+    /// few others stay unresolved.
     fn live(&mut self, (mut writer, mut reader): (Writer, Reader), groups: usize) {
         for round in 0..groups {
             let batches = match round % 8 {
@@ -101,12 +102,14 @@ impl Run {
             for _ in 0..2 {
                 if let Some(frame) = reader.next() {
                     self.bind(&mut reader, &frame);
-                    self.open.push_back(frame);
+                    let is_blocked = frame.record_count() == 1 && frame.first_record() % 4 == 0;
+                    self.open.extend((!is_blocked).then_some(frame));
                 }
             }
             while self.open.len() > 3 {
                 self.resolve(&mut reader, round % 3);
             }
+            self.compactions += usize::from(round % 4 == 3 && reader.compact(true, None, thin));
         }
         self.open.clear();
     }
@@ -151,8 +154,6 @@ impl Run {
                 base_sequence,
                 partition: 2,
                 batch_crc: base_sequence.cast_unsigned(),
-                member: None,
-                is_passed: false,
                 origin: Origin::default(),
                 part: Part::default(),
             };
@@ -290,7 +291,7 @@ fn run(sync: Sync, lives: [usize; 3]) -> Run {
     let (disk, options) = (MemoryDisk::of(Image::default()), options_with(sync));
     let spool = create_on(Arc::new(disk.clone()), &directory(), INSTANCE, &options).unwrap();
     let (entries, released, open) = (Vec::new(), Vec::new(), VecDeque::new());
-    let mut run = Run { disk, options, entries, groups: 0, released, open };
+    let mut run = Run { disk, options, entries, groups: 0, released, open, compactions: 0 };
     run.live(spool, lives[0]);
     for groups in &lives[1..] {
         let heir = run.recover();
@@ -299,6 +300,7 @@ fn run(sync: Sync, lives: [usize; 3]) -> Run {
     let last = run.recover();
     run.finish(last);
     assert_eq!(run.groups, lives.iter().sum::<usize>() as u64, "the spool was full");
+    assert!(run.compactions >= 2);
     run
 }
 
@@ -320,6 +322,99 @@ fn a_power_cut_at_every_write_loses_nothing_that_was_synced() {
         for (way, image) in image.after_power_cuts().enumerate() {
             println!("power cut after write {writes}, in way {way}");
             run.judge_power_cut(writes, image);
+        }
+    }
+}
+
+/// A Kafka batch with records of each of two frames, and the writes that saved and ended it.
+struct Sent {
+    batch: SavedBatch,
+    saved: Span,
+    acknowledged: Option<Span>,
+}
+
+/// Sends frames of mixed keys to three partitions, of which the last one answers only at first.
+/// Returns the writes that committed each group of 60 records, and the batches.
+fn run_keyed(disk: &MemoryDisk, options: &Options) -> (Vec<Span>, Vec<Sent>) {
+    let spool = create_on(Arc::new(disk.clone()), &directory(), INSTANCE, options);
+    let (mut writer, mut reader) = spool.unwrap();
+    reader.set_created_ms(1);
+    let (mut commits, mut sent, mut compactions) = (Vec::new(), Vec::new(), 0);
+    for first in (0..360).step_by(60) {
+        let before = disk.writes();
+        commit_to(&mut writer, ("t", MIXED_KEYS), &[], &[(30, 14_000); 2]).unwrap();
+        commits.push(before..disk.writes());
+        writer.publish();
+        reader.index();
+        for (part, is_blocked) in [(0..13, false), (13..16, first > 0), (16..30, false)] {
+            let records = [first, first + 30].map(|it| it + part.start..it + part.end);
+            let (batch, before) = (saved_batch(first as i32, records.clone()), disk.writes());
+            let id = reader.save_batch(None, &batch);
+            let saved = before..disk.writes();
+            let acknowledged = (!is_blocked).then(|| {
+                reader.remove_batch(id, true);
+                let span = saved.end..disk.writes();
+                for records in records {
+                    reader.resolve_records(&queue("t"), records, Resolution::Delivered);
+                }
+                span
+            });
+            sent.push(Sent { batch, saved, acknowledged });
+        }
+        compactions += usize::from(reader.compact(true, None, thin));
+    }
+    assert_eq!(compactions, 2);
+    (commits, sent)
+}
+
+/// Recovers as the sender does. Returns the unresolved records and the batches to send again.
+fn adopt_keyed(image: Image, options: &Options) -> (Vec<u64>, Vec<SavedBatch>, Totals) {
+    let disk = Arc::new(MemoryDisk::of(image));
+    let mut reader = recover_on(disk, &directory(), options).unwrap().reader;
+    while reader.index() {}
+    let mut open = Vec::new();
+    for (key, _, batch) in reader.take_saved_batches().unwrap() {
+        let Some(outcome) = batch.outcome else {
+            open.push(batch);
+            continue;
+        };
+        batch.records.into_iter().for_each(|it| _ = reader.resolve_records(&key, it, outcome));
+    }
+    assert_conserved(&reader);
+    (unresolved(&mut reader, &queue("t")), open, reader.totals())
+}
+
+#[test]
+fn a_crash_at_every_write_divides_no_batch_of_mixed_keys() {
+    let (disk, options) = (MemoryDisk::of(Image::default()), options_with(Sync::None));
+    let (_, sent) = run_keyed(&disk, &options);
+    for (writes, image) in disk.images().into_iter().enumerate() {
+        println!("crash after write {writes}");
+        let (left, open, totals) = adopt_keyed(image, &options);
+        let mut delivered = 0;
+        for it in sent.iter().filter(|it| it.batch.records[0].start < totals.records) {
+            let is_delivered = it.acknowledged.as_ref().is_some_and(|span| span.end <= writes);
+            let mut records = it.batch.records.iter().cloned().flatten();
+            assert!(records.all(|record| left.contains(&record) != is_delivered));
+            assert_eq!(open.contains(&it.batch), it.saved.end <= writes && !is_delivered);
+            delivered += if is_delivered { it.batch.record_count() } else { 0 };
+        }
+        assert_eq!((totals.delivered, totals.damaged), (delivered, 0));
+    }
+}
+
+#[test]
+fn a_power_cut_at_every_write_loses_no_unacknowledged_record_of_mixed_keys() {
+    let (disk, options) = (MemoryDisk::of(Image::default()), options_with(Sync::Batch));
+    let (commits, sent) = run_keyed(&disk, &options);
+    for (writes, image) in disk.images().iter().enumerate() {
+        let committed = 60 * commits.iter().filter(|span| span.end <= writes).count() as u64;
+        let is_open = |it: &&Sent| it.acknowledged.as_ref().is_none_or(|span| writes < span.end);
+        let open = sent.iter().filter(is_open).flat_map(|it| it.batch.records.clone()).flatten();
+        let expected: Vec<u64> = open.filter(|record| *record < committed).collect();
+        for (way, image) in image.after_power_cuts().enumerate() {
+            let (left, ..) = adopt_keyed(image, &options);
+            assert!(expected.iter().all(|it| left.contains(it)), "write {writes}, way {way}");
         }
     }
 }

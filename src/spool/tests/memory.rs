@@ -41,16 +41,14 @@ fn a_directory_that_cannot_be_made_is_found_when_it_can() {
         file::create_private_directory(&dir).unwrap();
         writer.prepare(later(60));
         assert!(!condition.is_memory_mode());
-        reader.tend();
-        reader.tend();
+        reader.index();
+        reader.index();
         let binding = Binding {
             producer_id: 1,
             epoch: 2,
             base_sequence: 3,
             partition: 0,
             batch_crc: 4,
-            member: None,
-            is_passed: false,
             origin: Origin::default(),
             part: Default::default(),
         };
@@ -92,7 +90,7 @@ fn memory_has_its_own_bound_and_room_comes_with_every_delivery() {
         }
         assert_conserved(&reader);
         drop(frames);
-        reader.tend();
+        reader.index();
     }
 }
 
@@ -221,13 +219,13 @@ fn a_disk_that_takes_files_but_no_copies_costs_no_room() {
         writer.prepare(later(60 * round));
         writer.prepare(later(60 * round + 30));
         assert!(!writer.condition().is_memory_mode(), "a file can be had");
-        reader.tend();
+        reader.index();
         assert!(writer.condition().is_memory_mode(), "no copy can");
     }
     fs::remove_dir(&copy).unwrap();
     writer.prepare(later(60 * 60));
     writer.prepare(later(60 * 61));
-    (0..4).for_each(|_| reader.tend());
+    (0..4).for_each(|_| _ = reader.index());
     assert_eq!((reader.take_error().is_some(), writer.condition().memory_bytes()), (true, 0));
     (0..6).for_each(|_| fill(&mut writer));
     assert_eq!(segment_files(&dir).len(), 8, "two of them moved there");
@@ -250,7 +248,7 @@ fn a_file_that_was_given_up_is_used_at_once_when_memory_is_full() {
         let frames = drain(&mut reader);
         reader.resolve(&frames[0], Resolution::Dropped(DropReason::Quota));
         drop(frames);
-        reader.tend();
+        reader.index();
         fill(&mut writer);
         assert!(writer.condition().is_memory_mode(), "the disk still makes no file");
         assert_eq!(segment_files(dir.path()).len(), 2, "the oldest one's file, and the second");

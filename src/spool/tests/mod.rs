@@ -1,15 +1,21 @@
 //! Tests of the whole spool: what it promises, a model, crashes, damage.
+#![allow(clippy::single_range_in_vec_init, reason = "lists of record ranges")]
 
 mod basic;
+mod compaction;
 mod crash;
 mod damage;
 mod disk;
 mod every_write;
+mod index;
 mod memory;
 mod model;
+mod outcomes;
+mod send_log;
 
 use std::fs;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -20,6 +26,7 @@ use crate::common::ids::RingId;
 use crate::common::ids::SourcePosition;
 use crate::common::loss::Cause;
 use crate::common::loss::Loss;
+use crate::spool::send_log::SavedBatch;
 use crate::spool::*;
 
 const INSTANCE: InstanceId = InstanceId([0x5a; 16]);
@@ -61,6 +68,15 @@ fn commit(
     positions: &[SourcePosition],
     batches: &[(u32, usize)],
 ) -> Result<Committed, CommitError> {
+    commit_to(writer, ("app-logs", -1), positions, batches)
+}
+
+fn commit_to(
+    writer: &mut Writer,
+    (topic, partition): (&str, i32),
+    positions: &[SourcePosition],
+    batches: &[(u32, usize)],
+) -> Result<Committed, CommitError> {
     let first_record = writer.next_record();
     let mut next = first_record;
     let bodies: Vec<(u64, u32, Vec<u8>)> = batches
@@ -75,8 +91,8 @@ fn commit(
     let batches: Vec<Batch<'_>> = bodies
         .iter()
         .map(|(first_record, record_count, body)| Batch {
-            topic: "app-logs",
-            partition: -1,
+            topic,
+            partition,
             severity_max: 3,
             batch_number: *first_record,
             first_record: *first_record,
@@ -114,6 +130,45 @@ fn assert_conserved(reader: &Reader) {
 /// Everything the reader hands out at once.
 fn drain(reader: &mut Reader) -> Vec<Frame> {
     std::iter::from_fn(|| reader.next()).collect()
+}
+
+fn queue(topic: &str) -> QueueKey {
+    QueueKey { topic: topic.into(), class: QueueClass::Plain }
+}
+
+/// Indexes everything, and lists the unresolved records of a queue. Their frames must be intact.
+fn unresolved(reader: &mut Reader, key: &QueueKey) -> Vec<u64> {
+    while reader.index() {}
+    let (mut records, mut next) = (Vec::new(), 0);
+    while let Some(entry) = reader.find(key, next).unwrap() {
+        if let Some(frame) = reader.load(key, &entry).unwrap() {
+            assert_eq!(frame.body(), body(frame.first_record(), frame.body().len()));
+            assert_eq!((frame.topic(), frame.records()), (&*key.topic, entry.records()));
+            records.extend(reader.unresolved(&entry).into_iter().flatten());
+        }
+        next = entry.records().end;
+    }
+    records
+}
+
+/// Removes the resolved records from a frame, as the sender does for a compaction.
+fn thin(frame: &Frame, unresolved: &[Range<u64>]) -> Option<ThinnedFrame> {
+    let records = unresolved.first()?.start..unresolved.last()?.end;
+    let left = unresolved.iter().cloned().flatten().count();
+    let body = body(records.start, frame.body().len() * left / frame.record_count() as usize);
+    Some(ThinnedFrame { records, header: frame.header(), body })
+}
+
+fn saved_batch(base_sequence: i32, records: impl IntoIterator<Item = Range<u64>>) -> SavedBatch {
+    let records = records.into_iter().collect();
+    SavedBatch { records, producer_id: 7, partition: 2, base_sequence, ..SavedBatch::default() }
+}
+
+/// Changes the bytes of a file in place.
+fn edit(path: &Path, change: impl FnOnce(&mut [u8])) {
+    let mut bytes = fs::read(path).unwrap();
+    change(&mut bytes);
+    io::Write::write_all(&mut fs::File::options().write(true).open(path).unwrap(), &bytes).unwrap();
 }
 
 /// The directory as a crash at this instant would leave it: mappings and files are one.

@@ -1,50 +1,66 @@
-//! Random operations and crashes against a plain list.
+//! Random operations and crashes against a plain list of records.
 
 use super::*;
 use proptest::prelude::*;
+use proptest::sample::Index;
+
+/// Topic and partition. The first one is rarely resolved, so that segments become sparse.
+const QUEUES: [(&str, i32); 3] = [("blocked", -1), ("plain", -1), ("keyed", MIXED_KEYS)];
+const RESOLUTIONS: [Resolution; 5] = [
+    Resolution::Delivered,
+    Resolution::Delivered,
+    Resolution::Dropped(DropReason::Rejected),
+    Resolution::Dropped(DropReason::InDoubt),
+    Resolution::Unconfirmed,
+];
 
 #[derive(Clone, Debug)]
 enum Operation {
-    Commit(Vec<(u32, usize)>),
+    Commit(usize, Vec<(u32, usize)>),
     Publish,
     Prepare,
-    Next,
-    Skip(prop::sample::Index),
-    NextAhead,
-    Bind(prop::sample::Index),
-    Resolve(prop::sample::Index, u8),
+    /// Loads a frame, and keeps it in the place of the last one.
+    Hold(Index),
+    Bind(Index),
+    Resolve(usize, Index, u64, usize),
+    Compact {
+        is_urgent: bool,
+        evicted: Option<Index>,
+        thins: bool,
+    },
     Crash,
     Reopen,
 }
 
 fn operation() -> impl Strategy<Value = Operation> {
-    let batches = prop::collection::vec((1u32..20, 0usize..9_000), 1..5);
-    let index = any::<prop::sample::Index>;
+    let batches = |bytes, count| prop::collection::vec((1u32..40, bytes), count);
+    let index = any::<Index>;
+    let queue = prop_oneof![1 => Just(0), 20 => 1usize..3];
     prop_oneof![
-        6 => batches.prop_map(Operation::Commit),
+        3 => batches(0usize..500, 1..2).prop_map(|it| Operation::Commit(0, it)),
+        8 => (1usize..3, batches(0..12_000, 1..5)).prop_map(|(to, it)| Operation::Commit(to, it)),
         // Larger than a segment.
-        1 => prop::collection::vec((1u32..20, 20_000usize..30_000), 3..5)
-            .prop_map(Operation::Commit),
+        1 => batches(20_000..30_000, 3..5).prop_map(|it| Operation::Commit(1, it)),
         6 => Just(Operation::Publish),
         1 => Just(Operation::Prepare),
-        12 => Just(Operation::Next),
-        3 => index().prop_map(Operation::Skip),
-        8 => Just(Operation::NextAhead),
-        4 => index().prop_map(Operation::Bind),
-        12 => (index(), any::<u8>()).prop_map(|(index, how)| Operation::Resolve(index, how)),
+        2 => index().prop_map(Operation::Hold),
+        2 => index().prop_map(Operation::Bind),
+        20 => (queue, index(), 1u64..120, 0..RESOLUTIONS.len())
+            .prop_map(|(queue, first, count, how)| Operation::Resolve(queue, first, count, how)),
+        4 => any::<(bool, Option<Index>, bool)>().prop_map(|(is_urgent, evicted, thins)| {
+            Operation::Compact { is_urgent, evicted, thins }
+        }),
         1 => Just(Operation::Crash),
         1 => Just(Operation::Reopen),
     ]
 }
 
-/// What the spool should know about one batch.
+/// What the spool should know about one record.
 #[derive(Clone, Debug)]
-struct Entry {
-    first_record: u64,
-    records: u32,
-    binding: Option<Binding>,
+struct Record {
+    queue: usize,
+    frame: Range<u64>,
     resolution: Option<Resolution>,
-    is_taken: bool,
 }
 
 /// The quota of five segments.
@@ -57,203 +73,169 @@ struct Model {
     dir: tempfile::TempDir,
     writer: Writer,
     reader: Reader,
-    entries: Vec<Entry>,
+    records: Vec<Record>,
     published: usize,
-    /// Places that were the end of what is published, and how many batches that was.
-    places: Vec<(u64, usize)>,
-    /// The first batch that this process committed.
-    own_from: usize,
-    /// The first batch behind what was skipped.
-    ahead_from: usize,
-    open: Vec<Frame>,
-    ring: u64,
-    bindings: i32,
+    batches: u64,
+    held: Option<Frame>,
+    /// The first record of the frame that was bound last, while none of it is resolved.
+    bound: Option<(u64, Binding)>,
 }
 
 impl Model {
     fn new(store: StoreKind) -> Self {
         let dir = private_dir().unwrap();
         let (writer, reader) = create(dir.path(), INSTANCE, &options_of(store)).unwrap();
+        let records = Vec::new();
         Self {
             store,
             dir,
             writer,
             reader,
-            entries: Vec::new(),
+            records,
             published: 0,
-            places: Vec::new(),
-            own_from: 0,
-            ahead_from: 0,
-            open: Vec::new(),
-            ring: 0,
-            bindings: 0,
+            batches: 0,
+            held: None,
+            bound: None,
         }
     }
 
     fn apply(&mut self, operation: Operation) {
         match operation {
-            Operation::Commit(batches) => self.commit(&batches),
+            Operation::Commit(queue, batches) => self.commit(queue, &batches),
             Operation::Publish => {
                 self.writer.publish();
-                self.published = self.entries.len();
-                self.places.push((self.reader.published_position(), self.published));
+                self.published = self.records.len();
             }
             Operation::Prepare => self.writer.prepare(Moment(0)),
-            Operation::Next => self.next(false),
-            Operation::NextAhead => self.next(true),
-            Operation::Skip(index) => {
-                if !self.places.is_empty() {
-                    self.skip_to(self.places[index.index(self.places.len())]);
-                }
-            }
+            Operation::Hold(index) => self.held = self.pick(1, index).map(|it| self.load(it)),
             Operation::Bind(index) => self.bind(index),
-            Operation::Resolve(index, how) => {
-                if !self.open.is_empty() {
-                    self.resolve(index.index(self.open.len()), how);
+            Operation::Resolve(queue, first, count, how) => {
+                if let Some(first) = self.pick(queue, first) {
+                    self.resolve(first, count, RESOLUTIONS[how]);
                 }
             }
-            Operation::Crash => {
-                let crashed = copy_dir(self.dir.path());
-                self.recover(crashed);
+            Operation::Compact { is_urgent, evicted, thins } => {
+                let sealed = self.reader.sealed_segments();
+                let evicted = evicted.filter(|_| !sealed.is_empty()).map(|it| it.get(&sealed).0);
+                self.reader
+                    .compact(is_urgent, evicted, |it, left| thin(it, left).filter(|_| thins));
             }
+            Operation::Crash => self.recover(copy_dir(self.dir.path())),
             Operation::Reopen => {
                 let dir = std::mem::replace(&mut self.dir, private_dir().unwrap());
                 self.recover(dir);
             }
         }
         assert_conserved(&self.reader);
-        assert!(segment_files(self.dir.path()).len() <= 5, "the quota");
+        self.compare();
     }
 
-    fn commit(&mut self, batches: &[(u32, usize)]) {
-        let mut first_record = self.writer.next_record();
-        self.ring += 1;
-        match commit(&mut self.writer, &[position(0, self.ring)], batches) {
-            Ok(_) => {}
+    fn commit(&mut self, queue: usize, batches: &[(u32, usize)]) {
+        match commit_to(&mut self.writer, QUEUES[queue], &[], batches) {
+            Ok(_) => self.batches += batches.len() as u64,
             Err(CommitError::Full { .. }) => return,
             Err(error) => panic!("{error}"),
         }
-        for (records, _) in batches {
-            let (binding, resolution, is_taken) = (None, None, false);
-            self.entries.push(Entry {
-                first_record,
-                records: *records,
-                binding,
-                resolution,
-                is_taken,
-            });
-            first_record += u64::from(*records);
+        for (count, _) in batches {
+            let frame = self.records.len() as u64..self.records.len() as u64 + u64::from(*count);
+            self.records.resize(frame.end as usize, Record { queue, frame, resolution: None });
         }
     }
 
-    /// The next entry that the reader must hand out.
-    fn expected(&self, is_ahead: bool) -> Option<usize> {
-        let is_left = |index: &usize| {
-            let entry = &self.entries[*index];
-            !entry.is_taken && entry.resolution.is_none()
-        };
-        let from = if is_ahead { self.ahead_from } else { 0 };
-        (from..self.published).find(is_left)
+    fn unresolved(&self, queue: usize) -> Vec<u64> {
+        let records = (0..).zip(&self.records[..self.published]);
+        records
+            .filter(|(_, it)| it.queue == queue && it.resolution.is_none())
+            .map(|it| it.0)
+            .collect()
     }
 
-    fn skip_to(&mut self, (position, batches): (u64, usize)) {
-        let from = self.ahead_from.max(self.own_from);
-        let skips = (from..batches).any(|index| !self.entries[index].is_taken);
-        assert_eq!(self.reader.skip_to(position), skips && batches < self.published);
-        if skips && batches < self.published {
-            self.ahead_from = batches;
+    fn pick(&self, queue: usize, index: Index) -> Option<u64> {
+        let records = self.unresolved(queue);
+        (!records.is_empty()).then(|| *index.get(&records))
+    }
+
+    fn load(&mut self, record: u64) -> Frame {
+        let key = queue(QUEUES[self.records[record as usize].queue].0);
+        let entry = self.reader.find(&key, record).unwrap().unwrap();
+        self.reader.load(&key, &entry).unwrap().unwrap()
+    }
+
+    fn bind(&mut self, index: Index) {
+        let Some(frame) = self.pick(0, index).map(|record| self.load(record)) else { return };
+        if self.records[frame.first_record() as usize].resolution.is_none() {
+            let base_sequence = self.records.len() as i32;
+            let binding = Binding { producer_id: 1 << 40, base_sequence, ..Binding::default() };
+            self.reader.bind(&frame, &binding).unwrap();
+            self.bound = Some((frame.first_record(), binding));
         }
     }
 
-    fn next(&mut self, is_ahead: bool) {
-        let expected = self.expected(is_ahead);
-        let frame = if is_ahead { self.reader.next_ahead() } else { self.reader.next() };
-        assert_eq!(frame.is_some(), expected.is_some());
-        let (Some(frame), Some(index)) = (frame, expected) else { return };
-        let entry = &mut self.entries[index];
-        assert_eq!(check(&frame), (entry.first_record, entry.records));
-        assert_eq!(frame.binding(), entry.binding);
-        entry.is_taken = true;
-        self.open.push(frame);
-    }
-
-    fn entry(&mut self, frame: &Frame) -> &mut Entry {
-        let index = self
-            .entries
-            .binary_search_by_key(&frame.first_record(), |entry| entry.first_record)
-            .unwrap();
-        &mut self.entries[index]
-    }
-
-    fn bind(&mut self, index: prop::sample::Index) {
-        if self.open.is_empty() {
-            return;
+    fn resolve(&mut self, first: u64, count: u64, resolution: Resolution) {
+        let Record { queue: index, frame, .. } = self.records[first as usize].clone();
+        let mut records = first..(first + count).min(self.published as u64);
+        if QUEUES[index].1 != MIXED_KEYS {
+            // A binding is exact only for a prefix of delivered and rejected records.
+            records.start = frame.start;
+            if !RESOLUTIONS[..3].contains(&resolution) {
+                records.end = self.records[records.end as usize - 1].frame.end;
+            }
         }
-        self.bindings += 1;
-        let binding = Binding {
-            producer_id: 1 << 40,
-            epoch: 7,
-            base_sequence: self.bindings,
-            partition: 2,
-            batch_crc: 0x1234_5678,
-            member: None,
-            is_passed: false,
-            origin: Origin::default(),
-            part: Part::default(),
-        };
-        let frame = self.open[index.index(self.open.len())].clone();
-        self.reader.bind(&frame, &binding).unwrap();
-        self.entry(&frame).binding = Some(binding);
+        let mut expected = self.unresolved(index);
+        expected.retain(|record| records.contains(record));
+        let resolved = self.reader.resolve_records(&queue(QUEUES[index].0), records, resolution);
+        assert_eq!(Vec::from_iter(resolved.into_iter().flatten()), expected);
+        expected.iter().for_each(|it| self.records[*it as usize].resolution = Some(resolution));
+        self.bound.take_if(|(record, _)| expected.contains(record));
     }
 
-    fn resolve(&mut self, index: usize, how: u8) {
-        let frame = self.open.swap_remove(index);
-        let resolution = match how % 4 {
-            0 => Resolution::Unconfirmed,
-            1 => Resolution::Dropped(DropReason::InDoubt),
-            _ => Resolution::Delivered,
-        };
-        self.reader.resolve(&frame, resolution);
-        self.entry(&frame).resolution = Some(resolution);
-    }
-
-    /// A new process on `dir`: every committed batch is published, none is handed out.
+    /// A new process on `dir`, for which every committed batch is published.
     fn recover(&mut self, dir: tempfile::TempDir) {
-        self.open.clear();
+        self.held = None;
         let recovered = recover(dir.path(), &options_of(self.store)).unwrap();
         assert_eq!(recovered.instance, INSTANCE);
         assert_eq!(recovered.report.set_aside, []);
         assert!(!recovered.report.ledger_lost && !recovered.report.tail_unknown);
-        let end = self.entries.last();
-        let next_record = end.map_or(0, |entry| entry.first_record + u64::from(entry.records));
-        assert_eq!(recovered.next_record, next_record);
+        assert_eq!(recovered.next_record, self.records.len() as u64);
         (self.dir, self.writer, self.reader) = (dir, recovered.writer, recovered.reader);
-        (self.published, self.own_from) = (self.entries.len(), self.entries.len());
-        self.ahead_from = 0;
-        self.places.clear();
-        self.entries.iter_mut().for_each(|entry| entry.is_taken = false);
+        self.published = self.records.len();
+    }
+
+    fn compare(&mut self) {
+        for (index, (topic, _)) in QUEUES.into_iter().enumerate() {
+            assert_eq!(unresolved(&mut self.reader, &queue(topic)), self.unresolved(index));
+        }
+        if let Some((record, binding)) = self.bound {
+            assert_eq!(self.load(record).binding(), Some(binding));
+        }
+        if let Some(held) = &self.held {
+            assert_eq!(held.body(), body(held.first_record(), held.body().len()));
+        }
+        let totals = self.reader.totals();
+        let count =
+            |how| self.records.iter().filter(|it| it.resolution == Some(how)).count() as u64;
+        let (delivered, dropped) = (totals.delivered, totals.dropped);
+        let found = [delivered, delivered, dropped[0], dropped[3], totals.unconfirmed];
+        assert_eq!(found, RESOLUTIONS.map(count));
+        assert_eq!((totals.damaged, self.reader.take_damage()), (0, None));
+        assert!(self.reader.take_error().is_none());
+        let size = |name: &String| fs::metadata(self.dir.path().join(name)).unwrap().len();
+        let bytes: u64 = segment_files(self.dir.path()).iter().map(size).sum();
+        assert!(bytes <= 5 * SEGMENT_BYTES, "{bytes} bytes exceed the quota");
     }
 
     fn finish(mut self) {
-        self.recover(copy_dir(self.dir.path()));
-        while self.expected(false).is_some() {
-            self.next(false);
-            self.resolve(0, 3);
+        self.apply(Operation::Crash);
+        for index in 0..QUEUES.len() {
+            if let Some(first) = self.unresolved(index).first() {
+                self.resolve(*first, 1 << 32, Resolution::Delivered);
+            }
         }
-        assert!(self.reader.next().is_none());
+        self.compare();
         assert!(self.reader.is_drained());
-        assert_eq!(self.reader.take_damage(), None);
         let totals = self.reader.totals();
-        let sum = |resolution| {
-            let ended = self.entries.iter().filter(|entry| entry.resolution == Some(resolution));
-            ended.map(|entry| u64::from(entry.records)).sum::<u64>()
-        };
-        assert_eq!(totals.delivered, sum(Resolution::Delivered));
-        assert_eq!(totals.unconfirmed, sum(Resolution::Unconfirmed));
-        assert_eq!(totals.dropped[3], sum(Resolution::Dropped(DropReason::InDoubt)));
-        assert_eq!((totals.stored_records, totals.stored_batches), (0, 0));
-        assert_eq!(totals.stored_bytes, 0);
-        assert_eq!(totals.batches, self.entries.len() as u64);
+        assert_eq!((totals.stored_records, totals.stored_batches, totals.stored_bytes), (0, 0, 0));
+        assert_eq!(totals.batches, self.batches);
     }
 }
 

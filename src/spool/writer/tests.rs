@@ -61,8 +61,7 @@ fn a_batch_that_waited_is_read_from_the_copy_of_a_segment_whose_disk_failed() {
         spool::create(dir.path(), InstanceId([3; 16]), &options).unwrap();
     with_batch(0, b"the body", |group| writer.commit(group)).unwrap();
     writer.publish();
-    let mut frame = reader.next().unwrap();
-    frame.let_body_go();
+    reader.index();
     let first = fs::File::options().write(true).open(dir.path().join(segment_name(1))).unwrap();
     // A sync failed.
     writer.active.as_ref().unwrap().give_up();
@@ -71,9 +70,9 @@ fn a_batch_that_waited_is_read_from_the_copy_of_a_segment_whose_disk_failed() {
     with_batch(1, b"second", |group| writer.commit(group)).unwrap();
     writer.publish();
     writer.shared.condition().leave_memory_mode();
-    reader.tend();
+    reader.index();
     // The kernel drops the pages that it could not write.
     first.write_all_at(&[0; 4096], 4096).unwrap();
-    frame.recall_body().unwrap();
+    let frame = reader.next().unwrap();
     assert_eq!(frame.body(), b"the body");
 }

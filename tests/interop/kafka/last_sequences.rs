@@ -1,4 +1,4 @@
-//! A real broker at the end of the sequences: what [`SequenceSpace`] numbers, and the next epoch.
+//! A real broker at the end of the sequences: the last numbers, and the next epoch.
 //!
 //! Two thousand million records would take an hour, so the first of them are only said to have been
 //! sent: a broker takes any sequence from a producer that it does not know.
@@ -8,9 +8,7 @@ use std::collections::VecDeque;
 use logdrive::batch;
 use logdrive::batch::HEADER_BYTES;
 use logdrive::checksum;
-use logdrive::internals::sender::sequence::AssignError;
-use logdrive::internals::sender::sequence::Binding;
-use logdrive::internals::sender::sequence::SequenceSpace;
+use logdrive::internals::sender::Sequence;
 
 use crate::kafka::peers::Peer;
 use crate::kafka::peers::consume;
@@ -26,13 +24,13 @@ const BATCHES: u64 = 8;
 /// Sequences that are left for the first batches: not a multiple of [`RECORDS`].
 const LEFT: i32 = 34;
 
-/// The batch as it is sent under this binding.
-fn bound(number: u64, binding: &Binding) -> Vec<u8> {
+/// The batch as it is sent with this sequence.
+fn bound(number: u64, sequence: Sequence) -> Vec<u8> {
     let mut bytes = Spec::of(number * u64::from(RECORDS), RECORDS).batch();
     let (header, body) = bytes.split_first_chunk_mut::<HEADER_BYTES>().unwrap();
     let (crc, body_bytes) = (checksum::crc32c(body), body.len() as u32);
-    let Binding { producer_id, epoch, base_sequence } = *binding;
-    batch::bind(header, crc, body_bytes, producer_id, epoch, base_sequence);
+    let Sequence { producer_id, epoch, next } = sequence;
+    batch::bind(header, crc, body_bytes, producer_id, epoch, next);
     bytes
 }
 
@@ -56,24 +54,18 @@ fn no_sequence_wraps_and_a_broker_follows_the_bumped_epoch() {
         let mut kafka = Peer::kafka(release, 1, &[]);
         kafka.tell(&format!("create {TOPIC} 1 1"));
         let mut client = Client::connect(kafka.bootstrap.parse().unwrap());
-        let mut space = SequenceSpace::new(PRODUCER_ID, 0, 5);
-        space.assign(u64::MAX, (i32::MAX - LEFT) as u32).unwrap();
-        space.acknowledge(u64::MAX).unwrap();
+        let mut sequence = Sequence { producer_id: PRODUCER_ID, epoch: 0, next: i32::MAX - LEFT };
         let mut sent: VecDeque<(Vec<u8>, i64)> = VecDeque::new();
         let mut numbers = Vec::new();
         for number in 0..BATCHES {
-            let binding = match space.assign(number, RECORDS) {
-                Err(AssignError::BumpNeeded) => {
-                    assert_eq!(space.bump().unwrap(), [], "nothing waits to be bound anew");
-                    space.assign(number, RECORDS).unwrap()
-                }
-                assigned => assigned.unwrap(),
-            };
-            numbers.push((binding.epoch, binding.base_sequence));
-            let batch = bound(number, &binding);
+            if sequence.after(RECORDS).is_none() {
+                sequence = sequence.next_epoch().unwrap();
+            }
+            numbers.push((sequence.epoch, sequence.next));
+            let batch = bound(number, sequence);
             let offset = (number * u64::from(RECORDS)) as i64;
-            assert_eq!(produce(&mut client, &batch), (0, offset), "{release}: {binding:?}");
-            space.acknowledge(number).unwrap();
+            assert_eq!(produce(&mut client, &batch), (0, offset), "{release}: {sequence:?}");
+            sequence = sequence.after(RECORDS).unwrap();
             sent.push_back((batch, offset));
         }
         let end = i32::MAX - LEFT;

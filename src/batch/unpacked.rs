@@ -1,0 +1,192 @@
+//! A sealed batch, decompressed so that its records can be copied into other batches.
+
+use std::ops::Range;
+
+use crate::batch::identity::{self, IDENTITY_NAME};
+use crate::batch::reader::{self, RecordProblem};
+use crate::batch::split::TIME_BEFORE_NAME;
+use crate::batch::{
+    Builder, Compressor, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, Record, RecordError,
+    RecordIter, RecordView, Rewrite, SplitBatch, SplitError, decompress,
+};
+use crate::common::ids::BatchIdentity;
+
+/// The uncompressed records of a batch.
+pub(crate) struct Unpacked {
+    header: Header,
+    raw: Vec<u8>,
+    /// Where each record starts, and where the last one ends.
+    offsets: Vec<u32>,
+    /// The identities, each with the index of its first record. A merged batch has several. Empty
+    /// unless they cover all records.
+    runs: Vec<(u32, BatchIdentity)>,
+}
+
+impl Unpacked {
+    /// Finds the records of a batch. Their contents are checked when they are used.
+    pub(crate) fn new(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<Self, SplitError> {
+        let (header, mut raw) = (Header::decode(header)?, Vec::new());
+        decompress(header.codec, body, RECORDS_BYTES_MAX_HARD, &mut raw)?;
+        let count = header.record_count.cast_unsigned();
+        let mut offsets = Vec::with_capacity(raw.len().min(count as usize) + 1);
+        let mut rest = &raw[..];
+        offsets.push(0);
+        for index in 0..count {
+            let record = match rest.is_empty() {
+                true => Err(RecordProblem::Missing),
+                false => reader::take_bytes(&mut rest),
+            };
+            record.map_err(|problem| RecordError { index, problem })?;
+            offsets.push((raw.len() - rest.len()) as u32);
+        }
+        if !rest.is_empty() {
+            let problem = RecordProblem::TrailingBytes { bytes: rest.len() };
+            return Err(RecordError { index: count, problem }.into());
+        }
+        let mut unpacked = Self { header, raw, offsets, runs: Vec::new() };
+        unpacked.runs = unpacked.find_runs().unwrap_or_default();
+        Ok(unpacked)
+    }
+
+    /// As [`Unpacked::new`], but checks every record and requires an identity.
+    pub(crate) fn verified(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<Self, SplitError> {
+        let unpacked = Self::new(header, body)?;
+        unpacked.records().try_for_each(|record| record.map(drop))?;
+        let record_count = unpacked.record_count();
+        unpacked.has_identity().then_some(unpacked).ok_or(SplitError::Identity { record_count })
+    }
+
+    fn find_runs(&self) -> Option<Vec<(u32, BatchIdentity)>> {
+        let (mut runs, mut next, count) = (Vec::new(), 0, self.record_count());
+        while next < count {
+            let fits = |run: &BatchIdentity| (1..=count - next).contains(&run.record_count);
+            let run = identity::identity(&self.record(next).ok()?).filter(fits)?;
+            runs.push((next, run));
+            next += run.record_count;
+        }
+        Some(runs)
+    }
+
+    pub(crate) fn header(&self) -> &Header {
+        &self.header
+    }
+
+    pub(crate) fn record_count(&self) -> u32 {
+        self.offsets.len() as u32 - 1
+    }
+
+    pub(crate) fn records(&self) -> RecordIter<'_> {
+        RecordIter::new(&self.header, &self.raw)
+    }
+
+    /// Whether readers can tell the number of each record, in whatever batch it arrives.
+    pub(crate) fn has_identity(&self) -> bool {
+        !self.runs.is_empty()
+    }
+
+    /// The memory that it takes.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.raw.len() + 4 * self.offsets.len()
+    }
+
+    /// Uncompressed bytes of `records`.
+    pub(crate) fn raw_bytes(&self, records: &Range<u32>) -> usize {
+        self.encoded(records.clone()).len()
+    }
+
+    /// The key of a record; `None` if it has none or is malformed.
+    pub(crate) fn key(&self, index: u32) -> Option<&[u8]> {
+        reader::parse_key(self.encoded(index..index + 1)).ok()?
+    }
+
+    fn encoded(&self, Range { start, end }: Range<u32>) -> &[u8] {
+        &self.raw[self.offsets[start as usize] as usize..self.offsets[end as usize] as usize]
+    }
+
+    fn record(&self, index: u32) -> Result<RecordView<'_>, RecordError> {
+        reader::parse_record(&mut self.encoded(index..index + 1), self.header.base_timestamp)
+            .map_err(|problem| RecordError { index, problem })
+    }
+
+    /// The identity of `part` up to the end of the run in which it starts, and whether it starts
+    /// that run.
+    fn identity_of(&self, part: Range<u32>) -> Option<(BatchIdentity, bool)> {
+        let run = self.runs.partition_point(|(first, _)| *first <= part.start).checked_sub(1)?;
+        let (first, run) = self.runs[run];
+        let first_record = run.first_record.wrapping_add(u64::from(part.start - first));
+        let record_count = part.end.min(first + run.record_count) - part.start;
+        Some((BatchIdentity { first_record, record_count, ..run }, first == part.start))
+    }
+
+    /// Appends `records` unchanged.
+    pub(super) fn copy(&self, to: &mut Builder, records: Range<u32>) -> Result<(), RecordError> {
+        let (index, encoded) = (records.start, self.encoded(records));
+        to.push_encoded(encoded, self.header.base_timestamp)
+            .map_err(|problem| RecordError { index, problem })
+    }
+
+    /// Appends `records`. The first record of each run gets an identity for the records of that run
+    /// before `identity_end`.
+    pub(super) fn append(
+        &self,
+        to: &mut Builder,
+        mut records: Range<u32>,
+        identity_end: u32,
+        rewrite: &Rewrite<'_>,
+    ) -> Result<(), RecordError> {
+        while !records.is_empty() {
+            let identity = self.identity_of(records.start..identity_end);
+            let count = identity.map_or(records.len() as u32, |(run, _)| run.record_count);
+            let end = records.end.min(records.start + count);
+            self.rewrite(to, records.start, identity, rewrite)?;
+            if *rewrite == Rewrite::default() {
+                self.copy(to, records.start + 1..end)?;
+            } else {
+                (records.start + 1..end).try_for_each(|it| self.rewrite(to, it, None, rewrite))?;
+            }
+            records.start = end;
+        }
+        Ok(())
+    }
+
+    /// Appends one record. An `identity` replaces its own, if the flag says that it has one.
+    fn rewrite(
+        &self,
+        to: &mut Builder,
+        index: u32,
+        identity: Option<(BatchIdentity, bool)>,
+        rewrite: &Rewrite<'_>,
+    ) -> Result<(), RecordError> {
+        let record = self.record(index)?;
+        let timestamp_ms = rewrite.times.of(record.timestamp_ms);
+        let before = (timestamp_ms != record.timestamp_ms).then(|| record.timestamp_ms.to_string());
+        let before = before.as_ref().map(|text| (TIME_BEFORE_NAME, Some(text.as_bytes())));
+        let own = record.headers().skip(identity.map_or(0, |(_, has_own)| usize::from(has_own)));
+        let identity = identity.map(|(identity, _)| identity::encode(&identity));
+        let identity = identity.as_ref().map(|value| (IDENTITY_NAME, Some(&value[..])));
+        let headers = identity.into_iter().chain(own).chain(before).chain(rewrite.note);
+        to.push_as_is(&Record { timestamp_ms, key: record.key, value: record.value, headers });
+        Ok(())
+    }
+
+    /// One batch with the records of `parts`. Each part starts with its own identity.
+    pub(crate) fn cut(
+        &self,
+        parts: &[Range<u32>],
+        rewrite: &Rewrite<'_>,
+        compressor: &mut Compressor,
+    ) -> Result<SplitBatch, SplitError> {
+        let record_count = self.record_count();
+        let first = parts.first().unwrap_or(&(0..0));
+        let is_invalid = |part: &&Range<u32>| part.is_empty() || part.end > record_count;
+        if let Some(&Range { start, end }) = parts.iter().chain([first]).find(is_invalid) {
+            return Err(SplitError::Range { start, end, record_count });
+        }
+        let (identity, _) =
+            self.identity_of(first.clone()).ok_or(SplitError::Identity { record_count })?;
+        let (mut builder, mut body) = (Builder::default(), Vec::new());
+        parts.iter().try_for_each(|it| self.append(&mut builder, it.clone(), it.end, rewrite))?;
+        let sealed = builder.seal_as_is(compressor, &mut body)?;
+        Ok(SplitBatch { sealed, body, identity })
+    }
+}

@@ -1,0 +1,681 @@
+//! The spools of this process and of earlier runs, as one ordered set of queues.
+//!
+//! Routers pull from the queues that they can send, and leave the others alone. A pulled record is
+//! *claimed* until it is resolved or released, and is not offered again. Records of a queue are
+//! offered oldest spool first, unless `spool.order` is `fresh_first`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::batch::Unpacked;
+use crate::common::ids::{InstanceId, Moment};
+use crate::common::loss::{self, Cause, Loss};
+use crate::config::{Settings, SpoolOrder};
+use crate::links::handover::{Handover, Source};
+use crate::outputs::session::Routing;
+use crate::record::Severity;
+use crate::sender::batch::Selection;
+use crate::spool::send_log::{EntryId, SavedBatch};
+use crate::spool::{
+    DropReason, Entry, Frame, QueueInfo, QueueKey, Queueing, Reader, Resolution, Totals,
+    Unavailable,
+};
+use crate::stats::Counters;
+
+/// With `fresh_first`, unread records become backlog after one to two of these intervals.
+const FRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a spool that cannot be indexed, for lack of descriptors, holds back newer ones.
+const INDEXING_WAIT_MAX: Duration = Duration::from_secs(5);
+/// Parked spools that are recalled together, and how long a spool stays open after its last use.
+const RECALLED_MAX: usize = 4;
+const PARK_AFTER: Duration = Duration::from_millis(100);
+
+/// Identifies a spool. Older spools have lower IDs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SpoolId {
+    created_ms: i64,
+    instance: InstanceId,
+}
+
+/// The spool of this process, which is the newest.
+pub(super) const OWN: SpoolId = SpoolId { created_ms: i64::MAX, instance: InstanceId([0xff; 16]) };
+
+/// A record's place in the backlog.
+pub(super) type Position = (SpoolId, u64);
+
+/// A frame with records that are neither resolved nor claimed.
+#[derive(Clone, Debug)]
+pub(super) struct Offer {
+    pub(super) entry: Entry,
+    /// Those records.
+    pub(super) selection: Selection,
+    /// With `fresh_first`: whether it is ahead of the backlog, and whether it is out of turn.
+    is_fresh: bool,
+    pub(super) is_out_of_turn: bool,
+}
+
+/// Where reading continues in a queue of one spool.
+#[derive(Clone, Copy, Default)]
+struct Cursor {
+    next: u64,
+    /// With `fresh_first`, where recent records are read while `next` is behind.
+    fresh: u64,
+}
+
+enum State {
+    Open(Box<Source>),
+    /// Closed to stay within `adoption.slots_max`.
+    Parked {
+        queues: BTreeMap<QueueKey, QueueInfo>,
+        totals: Box<Totals>,
+        is_recalled: bool,
+    },
+}
+
+struct Spool {
+    state: State,
+    instance: InstanceId,
+    /// The end of each claimed range, by its start.
+    claims: BTreeMap<u64, u64>,
+    cursors: BTreeMap<QueueKey, Cursor>,
+    /// Whether the batches that its owner may have sent were taken.
+    is_restored: bool,
+    /// It was open before, so the losses that indexing finds are known.
+    is_reopened: bool,
+    /// When it was last read or indexed.
+    used_at: Option<Moment>,
+    indexed_at: Moment,
+}
+
+impl Spool {
+    fn new(source: Source, now: Moment) -> Self {
+        Self {
+            instance: source.slot.instance(),
+            state: State::Open(Box::new(source)),
+            claims: BTreeMap::new(),
+            cursors: BTreeMap::new(),
+            is_restored: false,
+            is_reopened: false,
+            used_at: None,
+            indexed_at: now,
+        }
+    }
+
+    fn source(&mut self) -> Option<&mut Source> {
+        if let State::Open(source) = &mut self.state { Some(source) } else { None }
+    }
+
+    fn into_source(self) -> Option<Source> {
+        if let State::Open(source) = self.state { Some(*source) } else { None }
+    }
+
+    fn queues(&self) -> Vec<(&QueueKey, QueueInfo)> {
+        match &self.state {
+            State::Open(source) => source.reader.queues().collect(),
+            State::Parked { queues, .. } => queues.iter().map(|(key, it)| (key, *it)).collect(),
+        }
+    }
+
+    fn queue(&self, key: &QueueKey) -> Option<QueueInfo> {
+        match &self.state {
+            State::Open(source) => source.reader.queue(key),
+            State::Parked { queues, .. } => queues.get(key).copied(),
+        }
+    }
+
+    fn cursor(&self, key: &QueueKey) -> Cursor {
+        self.cursors.get(key).copied().unwrap_or_default()
+    }
+
+    /// Whether newer spools must wait, because older records of any queue may still be found.
+    fn is_loading(&self, now: Moment) -> bool {
+        matches!(&self.state, State::Open(source) if !source.reader.is_indexed())
+            && now.since(self.indexed_at) < INDEXING_WAIT_MAX
+    }
+
+    /// The parts of `ranges` that are not claimed.
+    fn unclaimed(&self, ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
+        let mut free = Vec::with_capacity(ranges.len());
+        for mut rest in ranges {
+            let before = self.claims.range(..rest.start).next_back();
+            for (start, end) in before.into_iter().chain(self.claims.range(rest.clone())) {
+                free.extend(Some(rest.start..*start).filter(|it| !it.is_empty()));
+                rest.start = rest.start.max(*end);
+            }
+            free.extend(Some(rest).filter(|it| !it.is_empty()));
+        }
+        free
+    }
+
+    fn unclaim(&mut self, records: &Range<u64>) {
+        while let Some((&start, &end)) = self.claims.range(..records.end).next_back()
+            && end > records.start
+        {
+            self.claims.remove(&start);
+            self.claims.extend((end > records.end).then_some((records.end, end)));
+            self.claims.extend((start < records.start).then_some((start, records.start)));
+        }
+    }
+}
+
+/// The turns of fresh records and the backlog, for `spool.order=fresh_first`.
+struct FreshFirst {
+    /// The backlog's share of the frames, in percent, and the hundredths of a frame that it is due.
+    share: i64,
+    owed: i64,
+    /// The number of records in our spool at the last two intervals, and when the last one began.
+    marks: [u64; 2],
+    marked_at: Moment,
+}
+
+pub(super) struct Backlog {
+    spools: BTreeMap<SpoolId, Spool>,
+    handover: Arc<Handover>,
+    counters: Arc<Counters>,
+    queueing: Queueing,
+    slots_max: usize,
+    fresh_first: Option<FreshFirst>,
+    now: Moment,
+    /// Whether a read has failed since the last [`Backlog::refresh`], and should be tried again.
+    pub(super) is_unavailable: bool,
+    /// Batches of earlier runs that may have been sent, until the router takes them.
+    pub(super) restored: Vec<(Selection, EntryId, SavedBatch)>,
+    losses: Vec<Loss>,
+    /// Records of adopted spools that this process has delivered and dropped.
+    pub(super) adopted_delivered: u64,
+    pub(super) adopted_dropped: u64,
+}
+
+/// The set of spools.
+impl Backlog {
+    pub(super) fn new(
+        mut own: Source,
+        settings: &Settings,
+        (handover, counters): (Arc<Handover>, Arc<Counters>),
+        tracks_batches: bool,
+    ) -> Self {
+        let queueing = match settings.target.scheme {
+            scheme if scheme.routing == Routing::Partitions => Queueing::ByKey,
+            scheme if scheme.dated.is_some() => Queueing::ByDay,
+            _ => Queueing::ByTopic,
+        };
+        own.reader.configure(queueing, tracks_batches);
+        let (share, now) = (i64::from(settings.spool.backlog_share), Moment(0));
+        let fresh_first = FreshFirst { share, owed: 0, marks: [0; 2], marked_at: now };
+        Self {
+            spools: [(OWN, Spool { is_restored: true, ..Spool::new(own, now) })].into(),
+            handover,
+            counters,
+            queueing,
+            slots_max: settings.spool.adoption_slots_max as usize,
+            fresh_first: (settings.spool.order == SpoolOrder::FreshFirst).then_some(fresh_first),
+            now,
+            is_unavailable: false,
+            restored: Vec::new(),
+            losses: Vec::new(),
+            adopted_delivered: 0,
+            adopted_dropped: 0,
+        }
+    }
+
+    /// Takes over adopted spools and indexes new frames. Returns true if there is more to index.
+    pub(super) fn refresh(&mut self, now: Moment) -> bool {
+        (self.now, self.is_unavailable) = (now, false);
+        self.handover.take().into_iter().for_each(|source| self.adopt(source));
+        let gone = std::mem::take(&mut self.handover.parking().gone);
+        self.spools.retain(|_, it| it.source().is_some() || !gone.contains(&it.instance));
+        let mut has_more = false;
+        for id in self.open_spools() {
+            let Some(spool) = self.spools.get_mut(&id) else { continue };
+            let State::Open(source) = &mut spool.state else { continue };
+            // One recovered segment per turn, so that responses are read in between.
+            if id == OWN || !has_more && !source.reader.is_indexed() {
+                has_more |= source.reader.index();
+            }
+            source.reader.release();
+            // Nothing is written to an adopted spool, so its released files are of no use.
+            let discarded = source.writer.as_mut().map(|writer| writer.discard_free());
+            self.counters.batch.spool_errors.add(discarded.is_some_and(|it| it.is_err()).into());
+            match has_more || source.reader.is_indexed() {
+                true => spool.indexed_at = now,
+                false => self.is_unavailable = true,
+            }
+            if !spool.is_restored
+                && let Some(saved) = source.reader.take_saved_batches()
+            {
+                spool.is_restored = true;
+                saved.into_iter().for_each(|saved| self.restore(id, saved));
+            }
+        }
+        let records = self.fresh_first.is_some().then(|| self.own().reader.totals().records);
+        if let Some((order, records)) = self.fresh_first.as_mut().zip(records)
+            && now.since(order.marked_at) >= FRESH_INTERVAL
+        {
+            (order.marks, order.marked_at) = ([order.marks[1], records], now);
+        }
+        has_more
+    }
+
+    fn adopt(&mut self, mut source: Source) {
+        source.reader.configure(self.queueing, false);
+        let instance = source.slot.instance();
+        if let Some(parked) = self.spools.values_mut().find(|it| it.instance == instance) {
+            let spool = Spool::new(source, self.now);
+            // Another process may have sent some of it meanwhile, and left saved batches.
+            let cursors = std::mem::take(&mut parked.cursors);
+            *parked = Spool { cursors, is_reopened: true, used_at: Some(self.now), ..spool };
+            return;
+        }
+        let created_ms = source.reader.created_ms().unwrap_or_else(|| {
+            source.reader.index();
+            source.reader.queues().map(|(_, queue)| queue.oldest.max_ms).min().unwrap_or(0)
+        });
+        let id = SpoolId { created_ms: created_ms.min(i64::MAX - 1), instance };
+        self.spools.insert(id, Spool::new(source, self.now));
+    }
+
+    fn restore(&mut self, spool: SpoolId, (queue, id, saved): (QueueKey, EntryId, SavedBatch)) {
+        let selection = Selection { spool, queue, ranges: saved.records.clone() };
+        if let Some(outcome) = saved.outcome {
+            self.resolve(&selection, outcome, true);
+        } else if self.queueing == Queueing::ByKey {
+            self.claim(&selection);
+            return self.restored.push((selection, id, saved));
+        }
+        self.reader(spool).into_iter().for_each(|reader| reader.remove_batch(id, false));
+    }
+
+    /// Whether every open spool has handed over the batches that its owner may have sent.
+    pub(super) fn is_restored(&self) -> bool {
+        self.spools.values().all(|spool| spool.is_restored || !spool.is_loading(self.now))
+    }
+
+    /// Closes an idle spool if an orphan waits for its place, and recalls parked ones if there is
+    /// room. Returns false if an orphan waits and no spool can be closed now or later.
+    pub(super) fn rotate(&mut self, mut compact: impl FnMut(&mut Reader)) -> bool {
+        if !self.handover.parking().wants_slot {
+            if self.handover.adoption_done() {
+                let room = self.slots_max.saturating_sub(self.handover.adopted_slots());
+                self.recall(room, |_, _| true);
+            }
+            return true;
+        }
+        if self.handover.adopted_slots() < self.slots_max {
+            return true;
+        }
+        let now = self.now;
+        let mut unclaimed: Vec<&mut Spool> = (self.spools.range_mut(..OWN).rev())
+            .map(|(_, spool)| spool)
+            .filter(|it| it.claims.is_empty() && matches!(it.state, State::Open(_)))
+            .collect();
+        let has_candidates = !unclaimed.is_empty() || self.handover.has_adopted();
+        let is_idle = |it: &Spool| it.used_at.is_none_or(|at| now.since(at) >= PARK_AFTER);
+        unclaimed.retain(|it| it.is_restored && !it.is_loading(now) && is_idle(it));
+        self.is_unavailable = true;
+        let Some(spool) = unclaimed.into_iter().min_by_key(|it| it.used_at) else {
+            return has_candidates;
+        };
+        if let State::Open(source) = &mut spool.state {
+            compact(&mut source.reader);
+            let queues = source.reader.queues().map(|(key, it)| (key.clone(), it)).collect();
+            let totals = Box::new(source.reader.totals());
+            self.handover.parking().parked.insert(spool.instance);
+            spool.state = State::Parked { queues, totals, is_recalled: false };
+            self.handover.note_adopted_removed();
+        }
+        true
+    }
+
+    /// Has the oldest `count` parked spools that are `wanted` adopted again.
+    fn recall(&mut self, count: usize, wanted: impl Fn(SpoolId, &Spool) -> bool) {
+        let is_parked = |it: &Spool| matches!(it.state, State::Parked { .. });
+        let parked = self.spools.iter_mut().filter(|(id, it)| is_parked(it) && wanted(**id, it));
+        for (_, spool) in parked.take(count) {
+            if let State::Parked { is_recalled, .. } = &mut spool.state
+                && !std::mem::replace(is_recalled, true)
+            {
+                self.handover.parking().recalled.push(spool.instance);
+            }
+        }
+    }
+
+    /// Takes out the adopted spools that are resolved, unless they `must_stay`.
+    pub(super) fn take_drained(&mut self, must_stay: impl Fn(InstanceId) -> bool) -> Vec<Source> {
+        let is_drained = |_: &SpoolId, spool: &mut Spool| {
+            let (instance, is_unclaimed) = (spool.instance, spool.claims.is_empty());
+            spool
+                .source()
+                .is_some_and(|it| is_unclaimed && it.reader.is_drained() && !must_stay(instance))
+        };
+        let drained = self.spools.extract_if(..OWN, is_drained);
+        drained.filter_map(|(_, spool)| spool.into_source()).collect()
+    }
+
+    /// Forgets all claims, and takes the batches that may have been sent from the send logs.
+    pub(super) fn restart(&mut self) {
+        self.restored.clear();
+        for spool in self.spools.values_mut() {
+            (spool.claims, spool.cursors, spool.is_restored) = Default::default();
+            spool.source().into_iter().for_each(|source| source.reader.reload_saved_batches());
+        }
+    }
+
+    /// The spools that are open, oldest first.
+    pub(super) fn open_spools(&self) -> Vec<SpoolId> {
+        let open = self.spools.iter().filter(|(_, it)| matches!(it.state, State::Open(_)));
+        open.map(|(id, _)| *id).collect()
+    }
+
+    pub(super) fn source(&mut self, spool: SpoolId) -> Option<&mut Source> {
+        self.spools.get_mut(&spool)?.source()
+    }
+
+    pub(super) fn reader(&mut self, spool: SpoolId) -> Option<&mut Reader> {
+        Some(&mut self.source(spool)?.reader)
+    }
+
+    /// Whether a spool is on the same file system as ours.
+    pub(super) fn is_beside_own(&self, spool: SpoolId) -> bool {
+        match [spool, OWN].map(|id| self.spools.get(&id).map(|it| &it.state)) {
+            [Some(State::Open(other)), Some(State::Open(own))] => other.slot.lies_beside(&own.slot),
+            _ => false,
+        }
+    }
+
+    pub(super) fn own(&mut self) -> &mut Source {
+        self.source(OWN).expect("our own spool is never parked or removed")
+    }
+
+    pub(super) fn into_own(mut self) -> Option<Source> {
+        self.spools.remove(&OWN)?.into_source()
+    }
+
+    /// The account of each spool.
+    pub(super) fn totals(&self) -> impl Iterator<Item = (SpoolId, Totals)> {
+        self.spools.iter().map(|(id, spool)| match &spool.state {
+            State::Open(source) => (*id, source.reader.totals()),
+            State::Parked { totals, .. } => (*id, **totals),
+        })
+    }
+
+    /// Each queue of each spool that has unresolved records.
+    pub(super) fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
+        self.spools.values().flat_map(Spool::queues)
+    }
+
+    /// The spool bytes of a queue's unresolved frames, if it has any.
+    pub(super) fn queued_bytes(&self, key: &QueueKey) -> Option<usize> {
+        let queues = self.spools.values().filter_map(|spool| spool.queue(key));
+        queues.map(|queue| queue.bytes as usize).reduce(usize::saturating_add)
+    }
+
+    /// The queues that have unresolved records in any spool.
+    pub(super) fn keys(&self) -> BTreeSet<QueueKey> {
+        self.queues().map(|(key, _)| key.clone()).collect()
+    }
+}
+
+/// Pulling records.
+impl Backlog {
+    /// The next frame of a queue, if there is one that can be read now.
+    pub(super) fn peek(&mut self, key: &QueueKey) -> Option<Offer> {
+        let oldest = self.peek_oldest(key);
+        let Some(FreshFirst { owed, marks: [stale, recent], .. }) = self.fresh_first else {
+            return oldest;
+        };
+        let cursor = self.spools[&OWN].cursor(key);
+        let mut fresh = self.offer(OWN, key, cursor.fresh.max(cursor.next)).ok().flatten();
+        if fresh.as_ref().is_some_and(|it| it.entry.first_record < stale) {
+            self.cursor_mut(OWN, key)?.fresh = recent;
+            fresh = self.offer(OWN, key, recent).ok().flatten();
+        }
+        let position = |offer: &Offer| offer.selection.position();
+        match oldest.filter(|it| Some(position(it)) != fresh.as_ref().map(position)) {
+            Some(old) if owed > 0 || fresh.is_none() => {
+                Some(Offer { is_out_of_turn: owed <= 0, ..old })
+            }
+            Some(_) | None => fresh.map(|it| Offer { is_fresh: true, ..it }),
+        }
+    }
+
+    fn peek_oldest(&mut self, key: &QueueKey) -> Option<Offer> {
+        let mut next = self.spools.keys().next().copied();
+        while let Some(id) = next {
+            let offer = self.offer(id, key, self.spools[&id].cursor(key).next).ok()?;
+            if let Some(offer) = offer {
+                self.cursor_mut(id, key)?.next = offer.entry.first_record;
+                return Some(offer);
+            }
+            let spool = self.spools.get_mut(&id)?;
+            match spool.queue(key).map(|queue| queue.newest.records().end) {
+                Some(end) => spool.cursors.entry(key.clone()).or_default().next = end,
+                None => drop(spool.cursors.remove(key)),
+            }
+            if spool.is_loading(self.now) {
+                return None;
+            }
+            next = self.spools.range(id..).nth(1).map(|(id, _)| *id);
+        }
+        None
+    }
+
+    /// The frame that follows `previous` in its spool.
+    pub(super) fn peek_after(&mut self, previous: &Offer) -> Option<Offer> {
+        let Selection { spool, queue, .. } = &previous.selection;
+        let Offer { entry, selection, .. } =
+            self.offer(*spool, queue, previous.entry.records().end).ok()??;
+        Some(Offer { entry, selection, ..*previous })
+    }
+
+    /// The first frame from `position` on that [`Backlog::advance`] has already passed.
+    pub(super) fn peek_passed(
+        &mut self,
+        key: &QueueKey,
+        (first, record): Position,
+    ) -> Result<Option<Offer>, Unavailable> {
+        for id in Vec::from_iter(self.spools.range(first..).map(|(id, _)| *id)) {
+            let (from, cursor) =
+                (if id == first { record } else { 0 }, self.spools[&id].cursor(key));
+            let end = cursor.next.max(cursor.fresh);
+            if from < end {
+                match self.offer(id, key, from)? {
+                    Some(offer) if offer.entry.first_record < end => return Ok(Some(offer)),
+                    None if self.spools[&id].is_loading(self.now) => return Err(Unavailable),
+                    Some(_) | None => {}
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// The newest frame of a queue, if it is unclaimed.
+    pub(super) fn peek_newest(&mut self, key: &QueueKey) -> Option<Offer> {
+        let newest = |(id, spool): (&SpoolId, &Spool)| Some((*id, spool.queue(key)?.newest));
+        let (id, entry) = self.spools.iter().rev().find_map(newest)?;
+        self.offer(id, key, entry.first_record).ok()?
+    }
+
+    /// The first frame from `record` on that has unclaimed records. Recalls a parked spool.
+    pub(super) fn offer(
+        &mut self,
+        id: SpoolId,
+        key: &QueueKey,
+        mut record: u64,
+    ) -> Result<Option<Offer>, Unavailable> {
+        let Some(spool) = self.spools.get_mut(&id) else { return Ok(None) };
+        if spool.queue(key).is_none_or(|queue| queue.newest.records().end <= record) {
+            return Ok(None);
+        }
+        spool.used_at = Some(self.now);
+        let is_restored = spool.is_restored;
+        while let Some(source) = spool.source().filter(|_| is_restored) {
+            let found = source.reader.find(key, record);
+            self.is_unavailable |= found.is_err();
+            let Some(entry) = found? else { return Ok(None) };
+            let unresolved = source.reader.unresolved(&entry);
+            let ranges = spool.unclaimed(unresolved);
+            if !ranges.is_empty() {
+                let selection = Selection { spool: id, queue: key.clone(), ranges };
+                return Ok(Some(Offer {
+                    entry,
+                    selection,
+                    is_fresh: false,
+                    is_out_of_turn: false,
+                }));
+            }
+            record = entry.records().end;
+        }
+        self.recall(RECALLED_MAX, |other, spool| other >= id && spool.queue(key).is_some());
+        Err(Unavailable)
+    }
+
+    /// Moves the queue's cursor past a frame from [`Backlog::peek`] or [`Backlog::peek_after`].
+    pub(super) fn advance(&mut self, offer: &Offer) {
+        if let Some(cursor) = self.cursor_mut(offer.selection.spool, &offer.selection.queue) {
+            let end = offer.entry.records().end;
+            *(if offer.is_fresh { &mut cursor.fresh } else { &mut cursor.next }) = end;
+        }
+        if let Some(order) = self.fresh_first.as_mut().filter(|_| !offer.is_out_of_turn) {
+            let change = if offer.is_fresh { order.share } else { order.share - 100 };
+            order.owed = (order.owed + change).clamp(-100, 100);
+        }
+    }
+
+    fn cursor_mut(&mut self, spool: SpoolId, key: &QueueKey) -> Option<&mut Cursor> {
+        Some(self.spools.get_mut(&spool)?.cursors.entry(key.clone()).or_default())
+    }
+
+    /// Offers every unclaimed record of a queue again.
+    pub(super) fn rewind(&mut self, key: &QueueKey) {
+        for spool in self.spools.values_mut() {
+            spool.cursors.remove(key);
+        }
+    }
+
+    pub(super) fn claim(&mut self, selection: &Selection) {
+        if let Some(spool) = self.spools.get_mut(&selection.spool) {
+            spool.claims.extend(selection.ranges.iter().map(|range| (range.start, range.end)));
+        }
+    }
+
+    /// Gives up a claim. The caller must come back for the records by [`Backlog::peek_passed`].
+    pub(super) fn unclaim(&mut self, selection: &Selection) {
+        if let Some(spool) = self.spools.get_mut(&selection.spool) {
+            selection.ranges.iter().for_each(|records| spool.unclaim(records));
+        }
+    }
+
+    /// Gives up a claim, and offers the records again.
+    pub(super) fn release(&mut self, selection: &Selection) {
+        self.unclaim(selection);
+        if let Some(cursor) = self.cursor_mut(selection.spool, &selection.queue) {
+            cursor.next = cursor.next.min(selection.position().1);
+        }
+    }
+
+    /// The frame that holds `records`. `None` unless all of them are unresolved and readable.
+    pub(super) fn load(
+        &mut self,
+        selection: &Selection,
+        records: &Range<u64>,
+    ) -> Result<Option<Frame>, Unavailable> {
+        let Some(reader) = self.reader(selection.spool) else { return Ok(None) };
+        let loaded = reader.find(&selection.queue, records.start).and_then(|entry| {
+            let covers = |it: &Range<u64>| it.start <= records.start && records.end <= it.end;
+            let entry = entry.filter(|entry| reader.unresolved(entry).iter().any(covers));
+            entry.map_or(Ok(None), |entry| reader.load(&selection.queue, &entry))
+        });
+        self.is_unavailable |= loaded.is_err();
+        loaded
+    }
+}
+
+/// Outcomes and losses.
+impl Backlog {
+    /// Stores the outcome of records and ends their claims. A drop is noted as a loss if it
+    /// `is_reported`.
+    pub(super) fn resolve(
+        &mut self,
+        selection: &Selection,
+        outcome: Resolution,
+        is_reported: bool,
+    ) {
+        self.unclaim(selection);
+        let Some(State::Open(source)) =
+            self.spools.get_mut(&selection.spool).map(|it| &mut it.state)
+        else {
+            return;
+        };
+        for records in &selection.ranges {
+            for records in source.reader.resolve_records(&selection.queue, records.clone(), outcome)
+            {
+                let adopted = if selection.spool == OWN { 0 } else { records.end - records.start };
+                let Resolution::Dropped(reason) = outcome else {
+                    self.adopted_delivered += adopted;
+                    continue;
+                };
+                self.adopted_dropped += adopted;
+                let (instance, cause) = (source.slot.instance(), Cause::Dropped(reason));
+                self.losses.extend(is_reported.then_some(Loss { instance, records, cause }));
+            }
+        }
+    }
+
+    /// Drops the unclaimed records of a queue among `records` for lack of space. Returns the bytes
+    /// of their frames.
+    pub(super) fn evict(&mut self, id: SpoolId, key: &QueueKey, mut records: Range<u64>) -> u64 {
+        let mut bytes = 0;
+        while let Ok(Some(Offer { entry, selection, .. })) = self.offer(id, key, records.start)
+            && entry.first_record < records.end
+        {
+            let mut reason = DropReason::Quota;
+            if id != OWN
+                && let Ok(Some(frame)) = self.load(&selection, &selection.ranges[0])
+            {
+                // The ledger repeats a spool's own losses, but not those that its owner reported
+                // for a third process, whose spool is gone.
+                self.losses.extend(reported_losses(&frame, id.instance));
+                reason = if frame.binding().is_some() { DropReason::InDoubt } else { reason };
+            }
+            self.resolve(&selection, Resolution::Dropped(reason), true);
+            bytes += u64::from(entry.bytes);
+            records.start = entry.records().end;
+        }
+        bytes
+    }
+
+    /// Takes the losses that were found or caused since the last call, and counts I/O errors.
+    pub(super) fn take_losses(&mut self) -> Vec<Loss> {
+        for spool in self.spools.values_mut() {
+            let (instance, State::Open(source)) = (spool.instance, &mut spool.state) else {
+                continue;
+            };
+            let mut found: Vec<Loss> = source.reader.take_adopted_losses().collect();
+            if spool.is_reopened {
+                found.clear();
+            }
+            while let Some(damage) = source.reader.take_damage() {
+                self.counters.batch.spool_damages.add(1);
+                found.push(Loss { instance, records: damage.records, cause: Cause::Damaged });
+            }
+            self.losses.extend(found.into_iter().filter(|loss| !loss.records.is_empty()));
+            self.counters.batch.spool_errors.add(source.reader.take_error().is_some().into());
+        }
+        self.losses.sort_unstable_by_key(|loss| (loss.instance, loss.records.start));
+        self.losses.dedup_by(|next, previous| previous.merge(next));
+        std::mem::take(&mut self.losses)
+    }
+}
+
+/// The losses of other processes that a frame of `owner` reports.
+fn reported_losses(frame: &Frame, owner: InstanceId) -> Vec<Loss> {
+    let may_report = frame.severity_max() >= Severity::Error as u8;
+    let unpacked = may_report.then(|| Unpacked::new(&frame.header(), frame.body()).ok()).flatten();
+    let headers = unpacked.iter().flat_map(Unpacked::records).flatten().flat_map(|it| it.headers());
+    let values = headers.filter(|(name, _)| *name == loss::HEADER_NAME.as_bytes());
+    let losses =
+        values.flat_map(|(_, value)| Loss::all_from_header(value.unwrap_or_default(), owner));
+    losses.filter(|loss| loss.instance != owner).collect()
+}

@@ -1,0 +1,743 @@
+//! The router for destinations where any server takes any batch.
+//!
+//! A batch is one frame. It is in exactly one place: ready in its queue, backing off, or in flight.
+//! A queue that is paused on every server is not pulled from, except for probes.
+//!
+//! Receivers share one sequence. They ignore gaps in it and only detect repeats, so a retry keeps
+//! its numbers whichever receiver gets it.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use crate::batch::HEADER_BYTES;
+use crate::common::ids::{LaneId, Moment};
+use crate::config::{Settings, SpoolOrder};
+use crate::outputs::session::{Answer, Misnumbered, Offer, Room, Scope, Until};
+use crate::sender::backlog::{self, Position};
+use crate::sender::backoff::RETRY;
+use crate::sender::batch::{Batch, Encoding, Selection};
+use crate::sender::context::{Context, Rejection};
+use crate::sender::fleet::{LaneState, LaneView, Target};
+use crate::sender::payload::{BuildError, Payload};
+use crate::sender::producer::{Idempotence, ProducerIdManager, Sequence};
+use crate::sender::retry::Verdict;
+use crate::sender::retry::breakers::{Attempt, Breakers, Probe};
+use crate::sender::retry::unnumbered::{Evaluation, History, Progress};
+use crate::spool::{Binding, DropReason, Entry, Part, QueueKey, Resolution};
+use crate::stats::blocked::BlockedQueue;
+
+/// The only partition of a receiver.
+const PARTITION: i32 = 0;
+/// Batches that may back off, and those that one paused queue may hold because of probes.
+const DELAYED_MAX: usize = 1 << 14;
+const PROBED_MAX: usize = 1024;
+/// With `spool.order=strict`, how far in event time a request may be ahead of an unacknowledged
+/// one. Loki refuses records that are more than an hour behind the newest of their stream.
+const REORDER_MS_MAX: i64 = 10 * 60 * 1000;
+/// Failures of a batch, while its queue is not paused, after which newer ones may overtake it.
+const HOLDING_FAILURES_MAX: u32 = 4;
+
+/// A batch and what is known of its attempts.
+struct Pending {
+    batch: Batch,
+    /// Its position when it was pulled, which orders it.
+    position: Position,
+    entry: Entry,
+    history: History,
+    is_divisible: Option<bool>,
+    sequence: Option<Sequence>,
+    /// See [`HOLDING_FAILURES_MAX`].
+    own_failures: u32,
+}
+
+impl Pending {
+    fn new(batch: Batch, entry: Entry) -> Self {
+        let (position, history) = (batch.selection.position(), History::default());
+        Self {
+            batch,
+            position,
+            entry,
+            history,
+            is_divisible: None,
+            sequence: None,
+            own_failures: 0,
+        }
+    }
+
+    fn is_divisible(&mut self, cx: &mut Context) -> bool {
+        *self.is_divisible.get_or_insert_with(|| cx.is_divisible(&self.batch.selection))
+    }
+}
+
+struct InFlight {
+    pending: Pending,
+    lane: LaneId,
+    attempt: Attempt,
+}
+
+#[derive(Default)]
+struct Queue {
+    ready: BTreeMap<Position, Pending>,
+    /// Batches that are in flight or back off.
+    absent: usize,
+    /// The first timestamp and the lane of each batch that newer ones must not get far ahead of.
+    holding: BTreeMap<Position, (i64, Option<LaneId>)>,
+    /// When it began to fail, and the latest reason.
+    failure: Option<(Moment, String)>,
+    /// It was paused and is older than the others, so it gets only every second turn.
+    is_catching_up: bool,
+}
+
+/// The responses that one read of a connection has produced.
+#[derive(Default)]
+struct Exchange {
+    /// The batches that were in flight on it, which share the status of their request.
+    batches: usize,
+    is_overloaded: bool,
+    /// The server itself is failing, and has paused a queue.
+    is_failing: bool,
+}
+
+/// Why a batch was not sent.
+#[derive(PartialEq, Eq)]
+enum Refusal {
+    /// A batch of another queue may be.
+    Queue,
+    /// The lanes are full.
+    All,
+}
+
+pub(super) struct BalancedRouter {
+    queues: BTreeMap<QueueKey, Queue>,
+    /// By the time of their retry.
+    delayed: BTreeMap<(Moment, Position), Pending>,
+    in_flight: HashMap<u64, InFlight>,
+    breakers: Breakers,
+    /// The probes that are due in this dispatch.
+    probes: Vec<Probe>,
+    exchange: Option<Exchange>,
+    pub(super) producer: ProducerIdManager,
+    next_sequence: Option<Sequence>,
+    /// Whether [`REORDER_MS_MAX`] applies. Daily indices have no time window.
+    limits_reordering: bool,
+    /// Whether the last batch came from a queue that is catching up.
+    was_catching_up: bool,
+}
+
+/// Sending.
+impl BalancedRouter {
+    pub(super) fn new(settings: &Settings, seed: u64) -> Self {
+        let scheme = settings.target.scheme;
+        let is_ordered = scheme.is_serial && settings.spool.order == SpoolOrder::Strict;
+        Self {
+            queues: BTreeMap::new(),
+            delayed: BTreeMap::new(),
+            in_flight: HashMap::new(),
+            breakers: Breakers::new(settings, is_ordered, seed),
+            probes: Vec::new(),
+            exchange: None,
+            producer: ProducerIdManager::new(settings),
+            next_sequence: None,
+            limits_reordering: is_ordered && scheme.dated.is_none(),
+            was_catching_up: false,
+        }
+    }
+
+    /// Sends batches until the lanes are full or nothing is left.
+    pub(super) fn dispatch(&mut self, cx: &mut Context) {
+        let keys = cx.backlog.keys();
+        self.queues.retain(|key, it| keys.contains(key) || it.absent > 0 || !it.ready.is_empty());
+        for key in keys {
+            self.queues.entry(key).or_default();
+        }
+        self.probes = self.breakers.poll_probes(cx.now, |it| self.in_flight.contains_key(&it));
+        // Retries go first, except after a failure: a new connection carries one batch until it
+        // has succeeded, and that must not always be the batch that ends connections.
+        if !self.breakers.is_failing {
+            self.send_delayed(cx);
+            self.send_probes(cx);
+        }
+        self.send_ready(cx);
+        self.send_delayed(cx);
+        self.send_probes(cx);
+        // What is due already waits for a lane, which is an event.
+        let retry = self.delayed.keys().map(|(at, _)| *at).find(|at| *at > cx.now);
+        retry.into_iter().chain(self.breakers.poll_timeout(cx.now)).for_each(|at| cx.wake_by(at));
+    }
+
+    fn is_blocked(&self, cx: &Context, key: &QueueKey) -> bool {
+        let connected = cx.lanes.connections().filter(|connection| connection.is_open);
+        self.breakers.is_blocked(key, connected.map(|connection| connection.target))
+    }
+
+    /// Sends from the open queue with the oldest head, again and again.
+    fn send_ready(&mut self, cx: &mut Context) {
+        let mut heads = Vec::new();
+        for key in Vec::from_iter(self.queues.keys().cloned()) {
+            if self.is_blocked(cx, &key) {
+                self.queue(&key).is_catching_up = true;
+            } else {
+                heads.extend(self.head(cx, &key).map(|head| (key, head)));
+            }
+        }
+        let (mut has_sent, mut has_more) = (false, false);
+        while let Some(index) = self.choose(&heads) {
+            let (key, (_, _, offer)) = heads.swap_remove(index);
+            let Some(pending) = self.take(cx, &key, offer.as_ref()) else { continue };
+            match self.send(cx, pending, None) {
+                Ok(()) => {
+                    has_sent = true;
+                    self.was_catching_up = self.queue(&key).is_catching_up;
+                    offer.inspect(|offer| cx.backlog.advance(offer));
+                    heads.extend(self.head(cx, &key).map(|head| (key, head)));
+                }
+                Err((pending, refusal)) => {
+                    has_more = true;
+                    self.put_back(cx, *pending, offer.is_some());
+                    if refusal == Refusal::All {
+                        break;
+                    }
+                }
+            }
+        }
+        if has_sent && has_more {
+            cx.lanes.scale_out(cx.now);
+        }
+    }
+
+    /// The rank and position of a queue's next batch, and its frame if it is not pulled yet.
+    fn head(&mut self, cx: &mut Context, key: &QueueKey) -> Option<Head> {
+        let has_room = self.delayed.len() < DELAYED_MAX;
+        let queue = self.queue(key);
+        if let Some(position) = queue.ready.keys().next() {
+            return Some((false, *position, None));
+        }
+        let mut offer = has_room.then(|| cx.backlog.peek(key)).flatten();
+        if offer.is_none() && queue.absent == 0 {
+            // Any record that is still unresolved has lost its outcome.
+            cx.backlog.rewind(key);
+            offer = has_room.then(|| cx.backlog.peek(key)).flatten();
+        }
+        queue.is_catching_up &= offer.is_some();
+        offer.map(|offer| (offer.is_out_of_turn, offer.selection.position(), Some(offer)))
+    }
+
+    fn choose(&self, heads: &[(QueueKey, Head)]) -> Option<usize> {
+        (0..heads.len()).min_by_key(|index| {
+            let (key, (is_out_of_turn, position, _)) = &heads[*index];
+            (*is_out_of_turn, self.was_catching_up && self.queues[key].is_catching_up, *position)
+        })
+    }
+
+    /// Claims an offered frame, or else takes the queue's oldest ready batch.
+    fn take(
+        &mut self,
+        cx: &mut Context,
+        key: &QueueKey,
+        offer: Option<&backlog::Offer>,
+    ) -> Option<Pending> {
+        let Some(offer) = offer else { return Some(self.queue(key).ready.pop_first()?.1) };
+        cx.backlog.claim(&offer.selection);
+        Some(Pending::new(Batch::new(offer.selection.clone()), offer.entry))
+    }
+
+    /// Returns a batch that was not sent to its queue, or to the backlog if it `is_new`.
+    fn put_back(&mut self, cx: &mut Context, pending: Pending, is_new: bool) {
+        match is_new {
+            true => cx.backlog.unclaim(&pending.batch.selection),
+            false => self.enqueue(pending),
+        }
+    }
+
+    fn queue(&mut self, key: &QueueKey) -> &mut Queue {
+        self.queues.entry(key.clone()).or_default()
+    }
+
+    fn enqueue(&mut self, pending: Pending) {
+        self.queue(&pending.batch.selection.queue).ready.insert(pending.position, pending);
+    }
+
+    /// Sends the batches whose backoff has ended.
+    fn send_delayed(&mut self, cx: &mut Context) {
+        let due: Vec<_> =
+            self.delayed.keys().take_while(|(at, _)| *at <= cx.now).copied().collect();
+        for at in due {
+            let Some(pending) = self.delayed.remove(&at) else { continue };
+            let key = pending.batch.selection.queue.clone();
+            self.queue(&key).absent -= 1;
+            if self.is_blocked(cx, &key) {
+                self.enqueue(pending);
+            } else if let Err((pending, refusal)) = self.send(cx, pending, None) {
+                self.queue(&key).absent += 1;
+                self.delayed.insert(at, *pending);
+                if refusal == Refusal::All {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Sends one batch for each due probe of a queue that is paused everywhere.
+    fn send_probes(&mut self, cx: &mut Context) {
+        for probe in std::mem::take(&mut self.probes) {
+            let is_idle = |it: LaneView| {
+                (it.target, it.state, it.in_flight_batches)
+                    == (Some(probe.server), LaneState::Ready, 0)
+            };
+            let pulls_newest = probe.takes_newest
+                && !(probe.stays_near && self.limits_reordering)
+                && cx.lanes.fleet.lanes().any(is_idle);
+            let chosen = self
+                .is_blocked(cx, &probe.queue)
+                .then(|| self.choose_probe(cx, &probe, pulls_newest));
+            let result =
+                chosen.flatten().map(|(it, is_new)| (self.send(cx, it, Some(&probe)), is_new));
+            match result {
+                Some((Ok(()), _)) => continue,
+                Some((Err((pending, _)), is_new)) => self.put_back(cx, *pending, is_new),
+                None => {}
+            }
+            self.probes.push(probe);
+        }
+    }
+
+    /// The batch for a probe, and whether it was pulled for that.
+    fn choose_probe(
+        &mut self,
+        cx: &mut Context,
+        probe: &Probe,
+        pulls_newest: bool,
+    ) -> Option<(Pending, bool)> {
+        let ready = &mut self.queue(&probe.queue).ready;
+        // The best sample is a neighbour of a record that was accepted.
+        let accepted = ready.values().rfind(|it| probe.is_sample && it.history.was_accepted);
+        if let Some(position) = accepted.map(|it| it.position) {
+            return Some((ready.remove(&position)?, false));
+        }
+        let pulls = pulls_newest && ready.len() < PROBED_MAX;
+        let newest = pulls.then(|| cx.backlog.peek_newest(&probe.queue)).flatten();
+        if probe.takes_newest
+            && newest.is_none()
+            && let Some((_, pending)) = ready.pop_last()
+        {
+            return Some((pending, false));
+        }
+        let first = ready.keys().next().copied();
+        let is_older =
+            |it: &backlog::Offer| first.is_none_or(|first| it.selection.position() < first);
+        let offer = newest.or_else(|| cx.backlog.peek(&probe.queue).filter(is_older));
+        Some((self.take(cx, &probe.queue, offer.as_ref())?, offer.is_some()))
+    }
+
+    /// Sends a batch if a lane accepts it, or gives it back.
+    fn send(
+        &mut self,
+        cx: &mut Context,
+        mut pending: Pending,
+        probe: Option<&Probe>,
+    ) -> Result<(), (Box<Pending>, Refusal)> {
+        let key = pending.batch.selection.queue.clone();
+        // The queue is paused on some servers only, so any of its batches can probe those.
+        if probe.is_none()
+            && let Some(index) = self.probes.iter().position(|it| it.queue == key)
+        {
+            let probe = self.probes.swap_remove(index);
+            return self
+                .send(cx, pending, Some(&probe))
+                .or_else(|(it, _)| self.send(cx, *it, None));
+        }
+        if pending.sequence.is_none() && self.producer.state == Idempotence::Pending {
+            return Err((Box::new(pending), Refusal::Queue));
+        }
+        let limit = if probe.is_some() { Some(1) } else { self.breakers.batches_max(&key) };
+        let batches_max = limit.into_iter().chain(pending.history.batches_max).min();
+        let share = u64::from(pending.batch.selection.record_count());
+        let bytes =
+            u64::from(pending.entry.body_bytes) * share / u64::from(pending.entry.record_count);
+        let offer = Offer {
+            topic: &key.topic,
+            partition: PARTITION,
+            bytes: HEADER_BYTES + bytes as usize,
+            batches_max: batches_max.unwrap_or(usize::MAX),
+        };
+        let joins = if probe.is_none() { self.request_to_join(&key, &pending) } else { Ok(None) };
+        let Ok(joins) = joins else { return Err((Box::new(pending), Refusal::Queue)) };
+        let allows = |server: Target| match probe {
+            Some(probe) => probe.server == server,
+            None => !self.breakers.is_paused(&key, server) && !self.breakers.is_throttled(server),
+        };
+        let reservation = cx.reservation(offer.bytes);
+        let Some((lane, server)) = cx.lanes.assign(cx.now, reservation, &offer, joins, allows)
+        else {
+            let others_fit = joins.is_some() || cx.lanes.has_room(&offer, Room::OtherTopic);
+            return Err((
+                Box::new(pending),
+                if others_fit { Refusal::Queue } else { Refusal::All },
+            ));
+        };
+        pending.history.is_probe = probe.is_some();
+        let is_sample = probe.is_some_and(|probe| probe.is_sample);
+        let Some((payload, flattens)) = self.build(cx, &mut pending, is_sample) else {
+            cx.lanes.handle_returned(cx.now, lane, reservation.token);
+            self.requeue(cx, pending, RETRY.shortest);
+            return Ok(());
+        };
+        self.bind(cx, &mut pending, &payload);
+        probe.inspect(|probe| self.breakers.record_probe(cx.now, probe, reservation.token));
+        let Pending { batch, sequence, history, .. } = &mut pending;
+        history.was_accepted = false;
+        cx.transmit((lane, reservation.token), batch, payload, *sequence, (offer, flattens));
+        self.hold(&pending, Some(lane));
+        self.queue(&key).absent += 1;
+        let attempt = self.breakers.start_attempt(server);
+        self.in_flight.insert(reservation.token, InFlight { pending, lane, attempt });
+        Ok(())
+    }
+
+    /// For a batch that is far ahead of an unacknowledged one: the lane whose next request has all
+    /// older ones, which it may join. `Err` if it must wait.
+    fn request_to_join(&self, key: &QueueKey, pending: &Pending) -> Result<Option<LaneId>, ()> {
+        let mut older = self.queues[key].holding.range(..pending.position).map(|(_, it)| *it);
+        match older.next() {
+            Some((first_ms, lane))
+                if pending.entry.max_ms.saturating_sub(first_ms) > REORDER_MS_MAX =>
+            {
+                lane.filter(|_| older.all(|(_, other)| other == lane)).map(Some).ok_or(())
+            }
+            Some(_) | None => Ok(None),
+        }
+    }
+
+    /// Updates whether a batch holds back newer ones.
+    fn hold(&mut self, pending: &Pending, lane: Option<LaneId>) {
+        let holds = self.limits_reordering
+            && pending.own_failures < HOLDING_FAILURES_MAX
+            && !pending.batch.selection.ranges.is_empty();
+        let holding = &mut self.queue(&pending.batch.selection.queue).holding;
+        match holds {
+            true => holding.insert(pending.position, (pending.entry.first_ms, lane)),
+            false => holding.remove(&pending.position),
+        };
+    }
+
+    /// The bytes of the next attempt, and whether to flatten its records. Drops a batch that is
+    /// unreadable.
+    fn build(
+        &mut self,
+        cx: &mut Context,
+        pending: &mut Pending,
+        is_sample: bool,
+    ) -> Option<(Payload, bool)> {
+        let limit = cx.placement.batch_bytes_max(&pending.batch.selection.queue.topic);
+        let parts = (HEADER_BYTES + pending.entry.body_bytes as usize).div_ceil(limit.max(1));
+        let is_first = pending.batch.attempts == 0;
+        if !cx.settings.target.scheme.is_numbered
+            && !pending.history.is_triaged()
+            && (is_sample || is_first && parts > 1)
+        {
+            let is_divisible = pending.is_divisible(cx);
+            pending.history.triage(&pending.batch.selection, is_divisible, parts);
+        }
+        let (mut selection, mut flattens) = (pending.batch.selection.clone(), false);
+        if let Some((records, is_flattened)) = pending.history.select(is_sample) {
+            selection = selection.extract(|record| records.binary_search(&record).is_ok());
+            flattens = is_flattened;
+        }
+        let encoding = pending.batch.encoding;
+        match cx.payloads.build(&mut cx.backlog, &selection, encoding, &[]) {
+            Ok(payload) => Some((payload, flattens)),
+            Err(BuildError::Unavailable) => None,
+            Err(BuildError::Range(_)) => {
+                let lost = pending.batch.selection.extract(|_| true);
+                cx.settle(lost, None, Resolution::Dropped(DropReason::Unreadable));
+                None
+            }
+        }
+    }
+
+    /// Numbers a batch. For a whole frame that is stored in its binding (I4), unless an earlier
+    /// process has done so. Readers recognize other records by their identity.
+    fn bind(&mut self, cx: &mut Context, pending: &mut Pending, payload: &Payload) {
+        let frame = if let Payload::Stored(frame) = payload { Some(frame) } else { None };
+        let is_numbered = cx.settings.target.scheme.is_numbered;
+        if pending.sequence.is_some() || !is_numbered && pending.batch.attempts > 0 {
+            return;
+        }
+        let is_adopted = pending.batch.selection.spool != backlog::OWN;
+        let earlier = frame.filter(|_| is_numbered && is_adopted).and_then(|it| it.binding());
+        if let Some(binding) = earlier.filter(is_for_receivers) {
+            let Binding { producer_id, epoch, base_sequence: next, .. } = binding;
+            pending.sequence = Some(Sequence { producer_id, epoch, next });
+            return;
+        }
+        pending.sequence = self.assign(payload.record_count());
+        let Sequence { producer_id, epoch, next } = pending.sequence.unwrap_or(Sequence::NONE);
+        let binding = Binding { producer_id, epoch, base_sequence: next, ..Binding::default() };
+        if let Some((frame, reader)) = frame.zip(cx.backlog.reader(pending.batch.selection.spool)) {
+            // The frame was unresolved when it was loaded a moment ago.
+            let _ = reader.bind(frame, &binding);
+        }
+    }
+
+    fn assign(&mut self, records: u32) -> Option<Sequence> {
+        let Idempotence::Enabled(producer) = self.producer.state else { return None };
+        let current = self.next_sequence.filter(|it| it.producer_id == producer.id);
+        let mut sequence = current.unwrap_or(Sequence::first(producer));
+        if sequence.after(records).is_none() {
+            let next_epoch = sequence.next_epoch();
+            next_epoch.is_none().then(|| self.producer.replace(None));
+            sequence = next_epoch?;
+        }
+        self.next_sequence = sequence.after(records);
+        Some(sequence)
+    }
+
+    /// Queues the rest of a batch that has left its lane, to be sent after `pause`.
+    fn requeue(&mut self, cx: &mut Context, pending: Pending, pause: Duration) {
+        self.hold(&pending, None);
+        if pending.batch.selection.ranges.is_empty() {
+        } else if pause.is_zero() {
+            self.enqueue(pending);
+        } else {
+            self.queue(&pending.batch.selection.queue).absent += 1;
+            self.delayed.insert((cx.now.after(pause), pending.position), pending);
+        }
+    }
+}
+
+/// Whether a queue's head is out of turn, its position, and its frame if it is not pulled yet.
+type Head = (bool, Position, Option<backlog::Offer>);
+
+/// Whether a binding was made for a whole frame and a receiver, and not for a Kafka cluster.
+fn is_for_receivers(binding: &Binding) -> bool {
+    binding.producer_id >= 0
+        && binding.partition == PARTITION
+        && !binding.origin.has_cluster()
+        && binding.part == Part::default()
+}
+
+/// Responses.
+impl BalancedRouter {
+    fn land(&mut self, token: u64) -> Option<InFlight> {
+        let flight = self.in_flight.remove(&token)?;
+        self.queue(&flight.pending.batch.selection.queue).absent -= 1;
+        Some(flight)
+    }
+
+    fn evaluate<'a>(
+        &'a mut self,
+        cx: &mut Context,
+        InFlight { pending, attempt, .. }: &'a mut InFlight,
+        batches: usize,
+        is_success: bool,
+    ) -> Evaluation<'a> {
+        let may_triage = !is_success && !cx.settings.target.scheme.is_numbered;
+        Evaluation {
+            now: cx.now,
+            wall_ms: if is_success { 0 } else { cx.lanes.wall_ms() },
+            is_divisible: may_triage && pending.is_divisible(cx),
+            is_returned: cx.is_returned(&pending.batch.selection),
+            breakers: &mut self.breakers,
+            selection: &pending.batch.selection,
+            history: &mut pending.history,
+            attempt: *attempt,
+            batches,
+            progress: Progress::default(),
+        }
+    }
+
+    pub(super) fn handle_answer(&mut self, cx: &mut Context, token: u64, answer: Answer) {
+        let Some(mut flight) = self.land(token) else { return };
+        let (lane, server) = (flight.lane, flight.attempt.server);
+        let key = flight.pending.batch.selection.queue.clone();
+        let mut exchange = self.exchange.take().unwrap_or_else(|| {
+            let view = cx.lanes.fleet.lanes().nth(lane.0 as usize);
+            Exchange { batches: view.map_or(0, |it| it.in_flight_batches), ..Exchange::default() }
+        });
+        cx.report_answer(lane, &flight.pending.batch, &answer);
+        let scope = if let Answer::Later(later) = &answer { later.scope } else { Scope::Topic };
+        let is_success = matches!(answer, Answer::Delivered(_) | Answer::Written);
+        let (reason, is_regroup) =
+            (answer.reason().map(str::to_owned), matches!(answer, Answer::Regroup(_)));
+        let evaluation = self.evaluate(cx, &mut flight, exchange.batches, is_success);
+        let progress = if cx.settings.target.scheme.is_numbered {
+            let progress = evaluation.of_numbered(&answer);
+            let verdict = cx.judge(lane, &mut flight.pending.batch, answer, false);
+            self.apply_verdict(cx, (lane, token), flight.pending, verdict, progress.pause);
+            progress
+        } else {
+            let progress = evaluation.of_answer(answer);
+            match progress.is_acknowledged {
+                true => cx.lanes.handle_acknowledged(cx.now, lane, token),
+                false => cx.lanes.handle_returned(cx.now, lane, token),
+            }
+            self.apply_progress(cx, flight, &progress);
+            progress
+        };
+        let is_paused = self.breakers.is_paused(&key, server);
+        let failure = &mut self.queue(&key).failure;
+        if is_success || progress.is_acknowledged {
+            *failure = None;
+        } else if let Some(reason) = reason.filter(|_| is_paused) {
+            *failure = Some((failure.take().map_or(cx.now, |(since, _)| since), reason));
+        }
+        cx.throttled_ms += progress.throttled.as_millis() as u64;
+        // A standby also replaces a server that refuses every topic.
+        let fails_over =
+            || cx.settings.transport.standby.is_some() && !self.breakers.is_in_use(cx.now, server);
+        exchange.is_failing |= is_paused && (scope == Scope::Server || fails_over());
+        exchange.is_overloaded |= progress.is_overloaded;
+        exchange.batches -= usize::from(is_regroup);
+        self.exchange = Some(exchange);
+    }
+
+    /// Decides about a connection, once all responses that were read from it are handled.
+    pub(super) fn finish_exchange(&mut self, cx: &mut Context, lane: LaneId) {
+        let Some(Exchange { is_overloaded, is_failing, .. }) = self.exchange.take() else { return };
+        if is_failing && let Some(server) = cx.lanes.connection(lane).map(|it| it.target) {
+            if cx.lanes.has_alternative(server) && !self.breakers.is_in_use(cx.now, server) {
+                cx.lanes.close(cx.now, lane, false);
+            } else {
+                // Behind a load balancer, a new connection may reach another server.
+                cx.lanes.fleet.drain(cx.now, lane);
+            }
+        }
+        if is_overloaded || is_failing {
+            cx.lanes.fleet.throttle(cx.now);
+        }
+    }
+
+    /// Connections have ended without a response to these attempts.
+    pub(super) fn handle_lost(&mut self, cx: &mut Context, tokens: &[u64]) {
+        let mut flights: Vec<InFlight> = tokens.iter().filter_map(|it| self.land(*it)).collect();
+        let mut batches: BTreeMap<LaneId, usize> = BTreeMap::new();
+        flights.iter().for_each(|flight| *batches.entry(flight.lane).or_default() += 1);
+        for mut flight in flights.drain(..) {
+            flight.pending.batch.losses += 1;
+            let progress = if cx.settings.target.scheme.is_numbered {
+                Progress::default()
+            } else {
+                let words = cx.lanes.failures.get(&cx.lanes.label(flight.attempt.server)).cloned();
+                let batches = batches[&flight.lane];
+                self.evaluate(cx, &mut flight, batches, false).of_loss(&words.unwrap_or_default())
+            };
+            self.apply_progress(cx, flight, &progress);
+        }
+    }
+
+    fn apply_progress(&mut self, cx: &mut Context, flight: InFlight, progress: &Progress) {
+        let InFlight { mut pending, attempt, .. } = flight;
+        let batch = &mut pending.batch;
+        if progress.is_too_large {
+            cx.learn_limit(&batch.selection.queue.topic, batch.sent.bytes);
+        }
+        if progress.is_regrouped {
+            cx.lanes.scale_out(cx.now);
+            // It is neither in doubt nor a retry.
+            batch.attempts -= u32::from(batch.attempts == 1 && !pending.history.is_triaged());
+        }
+        let selection = &mut batch.selection;
+        let delivered = match progress.is_complete {
+            true => selection.take(),
+            false => selection.extract(|record| progress.delivered.binary_search(&record).is_ok()),
+        };
+        cx.settle(delivered, None, Resolution::Delivered);
+        if let Some((reason, is_proven)) = progress.rejection {
+            reject(cx, selection, reason, &progress.rejected, is_proven);
+            let unnamed = selection.extract(|it| progress.unnamed.binary_search(&it).is_ok());
+            let rejection = Rejection { partition: PARTITION, reasons: Vec::new(), is_proven };
+            cx.reject(unnamed, reason, rejection);
+        }
+        let is_paused = self.breakers.is_paused(&selection.queue, attempt.server);
+        let is_own_failure = !progress.pause.is_zero() && !progress.is_overloaded;
+        pending.own_failures =
+            if is_paused { 0 } else { pending.own_failures + u32::from(is_own_failure) };
+        self.requeue(cx, pending, progress.pause);
+    }
+
+    /// Applies the verdict on a numbered batch. The breakers' `pause` replaces its own.
+    fn apply_verdict(
+        &mut self,
+        cx: &mut Context,
+        (lane, token): (LaneId, u64),
+        mut pending: Pending,
+        verdict: Verdict,
+        pause: Duration,
+    ) {
+        match verdict {
+            Verdict::Delivered(_) | Verdict::Unconfirmed => {
+                cx.lanes.handle_acknowledged(cx.now, lane, token)
+            }
+            _ => cx.lanes.handle_returned(cx.now, lane, token),
+        }
+        // A number belongs to one record, so that a receiver that has the record sees a repeat.
+        let is_renumbered = matches!(verdict, Verdict::Reject(..) | Verdict::Renumber(_));
+        let sequence = pending.sequence.take_if(|_| is_renumbered);
+        let batch = &mut pending.batch;
+        match verdict {
+            Verdict::Delivered(_) => {
+                self.producer.handle_written(cx.now);
+                cx.settle(batch.selection.take(), None, Resolution::Delivered);
+            }
+            Verdict::Unconfirmed => {
+                cx.settle(batch.selection.take(), None, Resolution::Unconfirmed)
+            }
+            Verdict::Retry(_, later) if later.until == Until::Reconnected => {
+                cx.lanes.close(cx.now, lane, true)
+            }
+            Verdict::Retry(..) => {}
+            Verdict::Rewrite(encoding) => batch.encoding = encoding,
+            Verdict::Split(count) => {
+                let sequence = pending.sequence.and_then(|it| it.after(count));
+                self.enqueue(Pending {
+                    sequence,
+                    ..Pending::new(batch.split_off(count), pending.entry)
+                });
+            }
+            Verdict::Reject(reason, records) => {
+                reject(cx, &mut batch.selection, reason, &records, true)
+            }
+            Verdict::Renumber(cause) => {
+                match cause {
+                    Misnumbered::OutOfOrder | Misnumbered::Forgotten => {}
+                    Misnumbered::Producer => {
+                        self.producer.replace(sequence.map(|it| it.producer_id))
+                    }
+                    Misnumbered::Forbidden | Misnumbered::Topic => {
+                        self.producer.handle_denied(cx.now);
+                        // They were refused for the numbers, or will be refused again.
+                        cx.payloads.refused_codecs.clear();
+                        batch.encoding = Encoding::default();
+                    }
+                }
+                cx.lanes.close(cx.now, lane, false);
+            }
+        }
+        self.requeue(cx, pending, pause);
+    }
+
+    /// The queues that are paused.
+    pub(super) fn blocked(&self, cx: &Context) -> Vec<BlockedQueue> {
+        let failing = self.queues.iter().filter_map(|(key, it)| Some((key, it.failure.as_ref()?)));
+        let describe = |(key, (since, cause)): (&QueueKey, &(Moment, String))| BlockedQueue {
+            topic: key.topic.to_string(),
+            partition: None,
+            cause: cause.clone(),
+            blocked_for: cx.now.since(*since),
+        };
+        failing.map(describe).collect()
+    }
+}
+
+/// Takes rejected records out of a selection, and drops them.
+fn reject(
+    cx: &mut Context,
+    selection: &mut Selection,
+    reason: DropReason,
+    records: &BTreeMap<u64, String>,
+    is_proven: bool,
+) {
+    let rejected = selection.extract(|record| records.contains_key(&record));
+    let reasons = records.values().cloned().collect();
+    cx.reject(rejected, reason, Rejection { partition: PARTITION, reasons, is_proven });
+}

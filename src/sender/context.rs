@@ -1,0 +1,232 @@
+//! What a router works with, and what it hands to the event loop.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::batch::{self, Header};
+use crate::common::ids::{LaneId, Moment};
+use crate::config::Settings;
+use crate::links::placement::Placement;
+use crate::outputs::session::{Answer, Later, Offer, Outgoing, Until};
+use crate::sender::announce::ServerError;
+use crate::sender::backlog::{Backlog, OWN};
+use crate::sender::batch::{Batch, Selection, Sent};
+use crate::sender::fleet;
+use crate::sender::lanes::Lanes;
+use crate::sender::payload::{Payload, PayloadBuilder};
+use crate::sender::producer::Sequence;
+use crate::sender::retry::{self, Facts, Verdict};
+use crate::spool::send_log::EntryId;
+use crate::spool::{DropReason, Resolution};
+
+/// The slowest link that a deadline is extended for.
+const BYTES_PER_SECOND_MIN: usize = 2_000;
+
+/// Who splits a batch of our own spool that the destination rejects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusals {
+    /// We do, and deliver its valid records.
+    Divided,
+    /// The producer that gave it to this relay and waits for the outcome.
+    Returned,
+}
+
+/// The final outcome of records, for the event loop to store and report.
+pub(super) struct Settlement {
+    pub(super) selection: Selection,
+    /// Their entry in the send log.
+    pub(super) entry: Option<EntryId>,
+    pub(super) resolution: Resolution,
+    /// Set if the server has rejected them.
+    pub(super) rejection: Option<Rejection>,
+}
+
+/// What goes into the dead letters.
+pub(super) struct Rejection {
+    pub(super) partition: i32,
+    /// The server's reason for each record. Empty if it has not named the records.
+    pub(super) reasons: Vec<String>,
+    /// If false, the records are dropped only if their dead letters can be written.
+    pub(super) is_proven: bool,
+}
+
+pub(super) struct Context {
+    pub(super) now: Moment,
+    pub(super) settings: Arc<Settings>,
+    pub(super) lanes: Lanes,
+    pub(super) backlog: Backlog,
+    pub(super) payloads: PayloadBuilder,
+    pub(super) placement: Arc<Placement>,
+    pub(super) refusals: Refusals,
+    /// Outcomes and the latest error of each topic, until the event loop takes them.
+    pub(super) settlements: Vec<Settlement>,
+    pub(super) errors: BTreeMap<String, ServerError>,
+    /// Set if the destination has become another cluster.
+    pub(super) cluster_change: Option<String>,
+    /// When a size limit was first learned, unless the limits were forgotten since.
+    pub(super) limited_at: Option<Moment>,
+    /// When the router must run again without an event.
+    pub(super) wake_at: Option<Moment>,
+    /// Names the attempts, so that a response can only belong to one.
+    pub(super) last_token: u64,
+    pub(super) retries: u64,
+    pub(super) throttled_ms: u64,
+}
+
+impl Context {
+    pub(super) fn wake_by(&mut self, at: Moment) {
+        self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at)));
+    }
+
+    /// Returns whether `at` has come. If not, the router runs again then.
+    pub(super) fn is_due(&mut self, at: Moment) -> bool {
+        if at > self.now {
+            self.wake_by(at);
+        }
+        at <= self.now
+    }
+
+    /// A reservation for the next attempt, with an estimate of its size.
+    pub(super) fn reservation(&mut self, bytes: usize) -> fleet::Batch {
+        self.last_token += 1;
+        fleet::Batch { token: self.last_token, bytes: bytes as u32, records: 0 }
+    }
+
+    /// Whether a rejected batch goes back to its producer as a whole.
+    pub(super) fn is_returned(&self, selection: &Selection) -> bool {
+        self.refusals == Refusals::Returned && selection.spool == OWN
+    }
+
+    pub(super) fn is_divisible(&mut self, selection: &Selection) -> bool {
+        !self.is_returned(selection) && self.payloads.is_divisible(&mut self.backlog, selection)
+    }
+
+    /// The largest batch that a topic is expected to accept.
+    pub(super) fn bytes_max(&self, topic: &str) -> usize {
+        self.placement.batch_bytes_max(topic).min(self.settings.batch.bytes_max as usize)
+    }
+
+    /// A topic has refused a batch of this size.
+    pub(super) fn learn_limit(&mut self, topic: &str, bytes: usize) {
+        self.placement.learn_refused_bytes(topic, bytes);
+        self.limited_at.get_or_insert(self.now);
+    }
+
+    pub(super) fn settle(
+        &mut self,
+        selection: Selection,
+        entry: Option<EntryId>,
+        resolution: Resolution,
+    ) {
+        self.push(Settlement { selection, entry, resolution, rejection: None });
+    }
+
+    /// Drops rejected records.
+    pub(super) fn reject(
+        &mut self,
+        selection: Selection,
+        reason: DropReason,
+        rejection: Rejection,
+    ) {
+        let (resolution, rejection) = (Resolution::Dropped(reason), Some(rejection));
+        self.push(Settlement { selection, entry: None, resolution, rejection });
+    }
+
+    fn push(&mut self, settlement: Settlement) {
+        self.settlements.extend(Some(settlement).filter(|it| !it.selection.ranges.is_empty()));
+    }
+
+    /// Sends a batch on the lane that was reserved with `token`.
+    pub(super) fn transmit(
+        &mut self,
+        (lane, token): (LaneId, u64),
+        batch: &mut Batch,
+        payload: Payload,
+        sequence: Option<Sequence>,
+        (offer, flattens): (Offer<'_>, bool),
+    ) {
+        let mut header = payload.header();
+        let (bytes, body_bytes) = (payload.bytes(), payload.body().len() as u32);
+        let Sequence { producer_id, epoch, next } = sequence.unwrap_or(Sequence::NONE);
+        batch::bind(&mut header, payload.body_crc(), body_bytes, producer_id, epoch, next);
+        batch.sent = Header::decode(&header).map_or(Sent { bytes, ..Sent::default() }, |it| Sent {
+            bytes,
+            codec: Some(it.codec),
+            first_ms: it.base_timestamp,
+            max_ms: it.max_timestamp,
+        });
+        batch.attempts += 1;
+        self.retries += u64::from(batch.attempts > 1);
+        let records = payload.record_count();
+        self.lanes.fleet.resize(lane, fleet::Batch { token, bytes: bytes as u32, records });
+        if self.settings.target.scheme.is_numbered {
+            // A batch that may be stored is not split. In case the link has become too slow for it,
+            // its deadline doubles with each lost attempt after the first.
+            let factor = 2u32.saturating_pow(batch.losses.saturating_sub(1)) - 1;
+            let extra = self.settings.acknowledgement_deadline().saturating_mul(factor);
+            let extra = extra.min(Duration::from_secs((bytes / BYTES_PER_SECOND_MIN) as u64));
+            let extra = self.lanes.fleet.extend_deadline(lane, extra);
+            self.lanes.session(lane).into_iter().for_each(|it| it.extend_timeout(extra));
+        }
+        let Offer { topic, partition, batches_max, .. } = offer;
+        let batch = Outgoing { topic, partition, token, header, body_bytes, batches_max, flattens };
+        self.lanes.send(self.now, lane, batch, payload);
+    }
+
+    /// Asks the retry policy about a numbered batch, and learns what the response says about the
+    /// destination's limits.
+    pub(super) fn judge(
+        &mut self,
+        lane: LaneId,
+        batch: &mut Batch,
+        answer: Answer,
+        is_in_doubt: bool,
+    ) -> Verdict {
+        let is_failure = !matches!(answer, Answer::Delivered(_) | Answer::Written);
+        let facts = Facts {
+            is_divisible: matches!(answer, Answer::Never(_)) && self.is_divisible(&batch.selection),
+            is_in_doubt,
+            accepted: if is_failure { self.lanes.taken_batches(lane) } else { 0 },
+            wall_ms: if is_failure { self.lanes.wall_ms() } else { 0 },
+        };
+        if retry::is_too_large(&answer) {
+            self.learn_limit(&batch.selection.queue.topic, batch.sent.bytes);
+        }
+        let verdict = retry::decide(batch, answer, &facts);
+        match &verdict {
+            Verdict::Rewrite(encoding) if encoding.codec != batch.encoding.codec => {
+                let refused = &mut self.payloads.refused_codecs;
+                refused.extend(batch.sent.codec.filter(|codec| !refused.contains(codec)));
+            }
+            Verdict::Retry(pause, later) if later.until == Until::Calm => {
+                self.throttled_ms += pause.as_millis() as u64;
+            }
+            _ => {}
+        }
+        verdict
+    }
+
+    /// Records the reason of an error response.
+    pub(super) fn report_answer(&mut self, lane: LaneId, batch: &Batch, answer: &Answer) {
+        let Some(reason) = answer.reason() else { return };
+        let is_routine = batch.attempts == 1
+            && matches!(answer, Answer::Later(Later { until: Until::Soon | Until::Asked, .. }));
+        self.report_error(lane, &batch.selection.queue.topic, reason, !is_routine);
+    }
+
+    /// Puts a server's reason into its statistics, and into an event if it `is_notable`.
+    pub(super) fn report_error(
+        &mut self,
+        lane: LaneId,
+        topic: &str,
+        reason: &str,
+        is_notable: bool,
+    ) {
+        self.lanes.note_failure(lane, format!("topic {topic}: {reason}"));
+        if is_notable && let Some(connection) = self.lanes.connection(lane) {
+            let (address, reason) = (self.lanes.label(connection.target), reason.to_owned());
+            self.errors.insert(topic.to_owned(), ServerError { address, reason });
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! The cluster's identity and brokers, and when to request its metadata.
+//!
+//! A producer ID means something only in the cluster that issued it, and an advertised address can
+//! lead anywhere. So a connection takes batches only after its broker has named its cluster, and
+//! only a host of the URL may name a new one.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::outputs::session::{self, Broker};
+use crate::sender::backoff::{Backoff, RETRY};
+use crate::sender::connection::{Connection, ConnectionError};
+use crate::sender::context::Context;
+use crate::sender::fleet::Endpoint;
+use crate::sender::hosts::{broker_endpoint, is_host};
+
+/// While no broker is reachable, the hosts of the URL and one more broker are tried this often.
+const BOOTSTRAP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Whose metadata a response is.
+#[derive(PartialEq, Eq)]
+pub(super) enum Identity {
+    Same,
+    /// The URL leads to another cluster now.
+    Replaced,
+    /// Another cluster's. Its connection is closed.
+    Foreign,
+}
+
+#[derive(Default)]
+pub(super) struct Cluster {
+    pub(super) id: Option<String>,
+    /// All brokers, by ascending ID. A cluster may have hundreds, so only the leaders that we need
+    /// are connected, and `spares` others, which know the new leaders when the old ones are gone.
+    brokers: Vec<Endpoint>,
+    spares: usize,
+    first_spare: usize,
+    /// When the metadata was received; `None` if it is stale.
+    received_at: Option<Moment>,
+    /// No request is sent before this time.
+    request_at: Moment,
+    backoff: Backoff,
+    /// When the hosts of the URL are tried next, while no broker is reachable.
+    bootstrap_at: Option<Moment>,
+}
+
+impl Cluster {
+    /// `seed` spreads the spare connections of many processes.
+    pub(super) fn new(seed: u64) -> Self {
+        Self { first_spare: seed as usize, ..Self::default() }
+    }
+
+    /// The metadata may be wrong.
+    pub(super) fn invalidate(&mut self) {
+        self.received_at = None;
+    }
+
+    /// Something new is needed, whatever the backoff of earlier requests.
+    pub(super) fn refresh_at_once(&mut self) {
+        (self.received_at, self.request_at) = (None, Moment(0));
+        self.backoff.reset();
+    }
+
+    /// Whether to request metadata now. It `is_incomplete` if records wait for something in it.
+    pub(super) fn is_due(&mut self, cx: &mut Context, is_incomplete: bool) -> bool {
+        let age_max = cx.settings.session.metadata_age_max;
+        let expires_at = self.received_at.filter(|_| !is_incomplete).map(|at| at.after(age_max));
+        if expires_at.is_some_and(|at| at > cx.now && cx.now.since(self.request_at) > RETRY.longest)
+        {
+            self.backoff.reset();
+        }
+        cx.lanes.connections().any(|it| it.is_open)
+            && cx.is_due(expires_at.unwrap_or_default().max(self.request_at))
+    }
+
+    pub(super) fn handle_requested(&mut self, cx: &mut Context) {
+        self.request_at = cx.now.after(self.backoff.next_ceiling(RETRY));
+        cx.wake_by(self.request_at);
+    }
+
+    /// Whether a connection can be asked for a producer ID. One to a host of the URL is closed once
+    /// the brokers are known, possibly before it has answered.
+    pub(super) fn may_ask_producer(&self, connection: &Connection) -> bool {
+        connection.is_open && (!is_host(connection.target.endpoint) || self.brokers.is_empty())
+    }
+
+    /// Checks the cluster ID of a response, and takes over its brokers.
+    pub(super) fn identify(
+        &mut self,
+        cx: &mut Context,
+        lane: LaneId,
+        new: &session::Cluster,
+    ) -> Identity {
+        let mut identity = Identity::Same;
+        if self.id.as_ref().zip(new.id.as_ref()).is_some_and(|(known, new)| known != new) {
+            let is_from_url =
+                cx.lanes.connection(lane).is_some_and(|it| is_host(it.target.endpoint));
+            if !is_from_url || cx.lanes.connections().any(|it| it.is_open) {
+                cx.lanes.fail(cx.now, lane, &ConnectionError::OtherCluster);
+                return Identity::Foreign;
+            }
+            identity = Identity::Replaced;
+        }
+        self.id = new.id.clone().or(self.id.take());
+        (self.received_at, self.bootstrap_at) = (Some(cx.now), None);
+        if !new.brokers.is_empty() {
+            self.brokers = new.brokers.iter().map(endpoint).collect();
+            self.brokers.sort_unstable_by_key(|broker| broker.id);
+            // The spare that was added last may be the one that has answered.
+            self.first_spare = self.first_spare.wrapping_add(self.spares.saturating_sub(1));
+            self.spares = 1;
+        }
+        identity
+    }
+
+    /// Adds a leader that a Produce response has named.
+    pub(super) fn add_broker(&mut self, broker: &Broker) {
+        if self.brokers.iter().all(|known| known.id != broker_endpoint(broker.id)) {
+            self.brokers.push(endpoint(broker));
+        }
+    }
+
+    /// Returns true if no broker is reachable and more should be tried now.
+    pub(super) fn must_bootstrap(&mut self, cx: &mut Context) -> bool {
+        if self.brokers.is_empty() || cx.lanes.connections().any(|it| it.is_open) {
+            self.bootstrap_at = None;
+            return false;
+        }
+        let at = *self.bootstrap_at.get_or_insert(cx.now.after(BOOTSTRAP_INTERVAL));
+        let has_hosts = cx.lanes.endpoints().iter().any(|known| is_host(known.id));
+        let is_due = (self.spares < self.brokers.len() || !has_hosts) && cx.is_due(at);
+        if is_due {
+            self.spares = self.brokers.len().min(self.spares + 1);
+            self.bootstrap_at = Some(cx.now.after(BOOTSTRAP_INTERVAL));
+            cx.wake_by(cx.now.after(BOOTSTRAP_INTERVAL));
+            cx.lanes.try_hosts_again(cx.now);
+        }
+        is_due
+    }
+
+    /// Connects to `leaders` and the spare brokers, and disconnects from others. The hosts of the
+    /// URL stay while they are needed.
+    pub(super) fn connect(&self, cx: &mut Context, leaders: &BTreeSet<EndpointId>) {
+        let (mut chosen, others): (Vec<_>, Vec<_>) =
+            self.brokers.iter().cloned().partition(|broker| leaders.contains(&broker.id));
+        let first = self.first_spare.checked_rem(others.len()).unwrap_or_default();
+        chosen
+            .extend(others.iter().cycle().skip(first).take(self.spares.min(others.len())).cloned());
+        let known = cx.lanes.endpoints();
+        if self.bootstrap_at.is_some() {
+            chosen.extend(known.iter().filter(|known| is_host(known.id)).cloned());
+        }
+        if !chosen.is_empty() && chosen != known {
+            cx.lanes.replace_endpoints(cx.now, chosen);
+        }
+    }
+}
+
+fn endpoint(broker: &Broker) -> Endpoint {
+    Endpoint { id: broker_endpoint(broker.id), host: broker.host.clone(), port: broker.port }
+}

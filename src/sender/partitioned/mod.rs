@@ -1,0 +1,802 @@
+//! The router for Kafka, where each partition has one leader.
+//!
+//! Each [`Partition`] owns its batches. The router forms a batch when a partition and its leader's
+//! connection have room: from the partition's queued keyed records, or from the topic's frames
+//! without keys. A topic or partition that cannot be written is not pulled from.
+
+mod cluster;
+mod partition;
+mod topic;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::batch::{HEADER_BYTES, Header, Times};
+use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::config::Settings;
+use crate::outputs::session::{self, Answer, Later, Misnumbered, Offer, TopicState, Until};
+use crate::sender::backoff::RETRY;
+use crate::sender::batch::{Batch, Encoding, Selection};
+use crate::sender::context::{Context, Rejection};
+use crate::sender::fleet::LaneState;
+use crate::sender::hosts::broker_endpoint;
+use crate::sender::payload::{BuildError, Payload, UnpackedFrame, WINDOW_BYTES_MAX};
+use crate::sender::producer::{Idempotence, ProducerIdManager};
+use crate::sender::retry::{self, DENIED_PAUSE, NO_TIME, Verdict};
+use crate::spool::{DropReason, QueueClass, Resolution};
+use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
+use cluster::{Cluster, Identity};
+use partition::{Partition, Turn};
+use topic::{TimeRule, Topic};
+
+/// How long metadata is requested for a topic after its last record (Java's
+/// `metadata.max.idle.ms`). A topic that is no longer written should stay deleted.
+const TOPIC_IDLE_MAX: Duration = Duration::from_secs(300);
+/// How long a topic that is created with its first batch may be missing without an error.
+const CREATION_TIME: Duration = Duration::from_secs(1);
+/// A leader that has not responded for this long may have been replaced, and must not hold the
+/// window for the others.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+/// Responses that a broker is not the leader, which the metadata contradicts, after which its
+/// connection is replaced. The address may have led to another broker.
+const MISDIRECTIONS_MAX: u32 = 3;
+/// Frames or parts of frames per batch.
+const RANGES_MAX: usize = 1024;
+/// The round-trip time that five default batches cover at 2 Gbit/s. If a topic has too few
+/// partitions for the actual time, its batches grow, up to [`GROWTH_MAX`] times `batch.bytes`.
+const ROUND_TRIP_PER_PARTITION: Duration = Duration::from_millis(5);
+const GROWTH_MAX: usize = 4;
+/// The size of a batch before the link's rate is known. It must be acknowledged in time.
+const UNPROVEN_BYTES_MAX: usize = 64 << 10;
+/// The size from which a keyed batch compresses about as well as a full one.
+const KEYED_BYTES: usize = 64 << 10;
+const NO_LEADER: &str = "the partition has no leader";
+const LEADER_UNREACHABLE: &str = "the leader of the partition is unreachable";
+
+/// A connected broker during one dispatch.
+struct Leader {
+    endpoint: EndpointId,
+    lane: LaneId,
+    is_silent: bool,
+    is_full: bool,
+}
+
+/// The frames of a new batch that are already decompressed.
+type Unpacked = Vec<Option<Arc<UnpackedFrame>>>;
+
+pub(super) struct PartitionedRouter {
+    topics: BTreeMap<Arc<str>, Topic>,
+    cluster: Cluster,
+    pub(super) producer: ProducerIdManager,
+    /// The topic and the partition of each attempt in flight.
+    in_flight: HashMap<u64, (Arc<str>, i32)>,
+    leaders: Vec<Leader>,
+    /// When each lane last responded to a batch.
+    responded_at: BTreeMap<LaneId, Moment>,
+    /// Whether records wait for a leader, as the last dispatch found.
+    needs_metadata: bool,
+    /// Whether batches were restored or a topic has changed, so that numbers may be foreign.
+    checks_origins: bool,
+    /// Acknowledgements at offsets that were acknowledged before.
+    pub(super) regressions: u64,
+    /// The topic whose turn is next.
+    turn: usize,
+    random: fastrand::Rng,
+}
+
+/// Metadata.
+impl PartitionedRouter {
+    pub(super) fn new(settings: &Settings, seed: u64) -> Self {
+        Self {
+            topics: BTreeMap::new(),
+            cluster: Cluster::new(seed),
+            producer: ProducerIdManager::new(settings),
+            in_flight: HashMap::new(),
+            leaders: Vec::new(),
+            responded_at: BTreeMap::new(),
+            needs_metadata: false,
+            checks_origins: false,
+            regressions: 0,
+            turn: 0,
+            random: fastrand::Rng::with_seed(seed),
+        }
+    }
+
+    fn topic(&mut self, name: &Arc<str>) -> &mut Topic {
+        self.topics
+            .entry(Arc::clone(name))
+            .or_insert_with(|| Topic::new(Arc::clone(name), self.random.u64(..)))
+    }
+
+    /// Requests metadata and a producer ID if they are needed.
+    pub(super) fn maintain(&mut self, cx: &mut Context) {
+        let names: BTreeSet<Arc<str>> =
+            cx.backlog.keys().into_iter().map(|key| key.topic).collect();
+        self.topics.values_mut().for_each(|topic| topic.has_records = false);
+        for name in names {
+            let topic = self.topic(&name);
+            let was_idle = !is_wanted(topic, cx.now);
+            (topic.has_records, topic.used_at) = (true, cx.now);
+            if was_idle {
+                self.cluster.refresh_at_once();
+            }
+        }
+        for (selection, entry, saved) in std::mem::take(&mut cx.backlog.restored) {
+            let name = Arc::clone(&selection.queue.topic);
+            self.topic(&name).partition(saved.partition).restore(selection, entry, &saved);
+            self.checks_origins = true;
+        }
+        let next =
+            self.producer.poll(cx.now, &mut cx.lanes, |it| self.cluster.may_ask_producer(it));
+        next.into_iter().for_each(|at| cx.wake_by(at));
+        if self.cluster.must_bootstrap(cx) {
+            self.connect(cx);
+        }
+        if self.cluster.is_due(cx, self.needs_metadata) {
+            self.cluster.handle_requested(cx);
+            // A broker that is busy or hangs answers late.
+            let mut lanes: Vec<LaneId> = cx.lanes.in_turn().collect();
+            lanes.retain(|lane| cx.lanes.connection(*lane).is_some_and(|it| it.is_open));
+            lanes.sort_by_key(|lane| cx.lanes.fleet.oldest_age(cx.now, *lane) >= SILENCE_MAX);
+            lanes.into_iter().any(|lane| self.request_metadata(cx, lane));
+        }
+    }
+
+    /// Sends a Metadata request. On a new connection its response also identifies the cluster.
+    pub(super) fn request_metadata(&mut self, cx: &mut Context, lane: LaneId) -> bool {
+        let wanted = || self.topics.values().filter(|topic| is_wanted(topic, cx.now));
+        let names: Vec<&str> = wanted().map(|topic| &*topic.name).collect();
+        let may_create = cx.settings.session.topic_auto_create
+            && cx.lanes.connection(lane).is_some_and(|connection| connection.is_open);
+        let missing =
+            wanted().filter(|topic| may_create && topic.has_records && topic.is_missing());
+        let missing: Vec<&str> = missing.map(|topic| &*topic.name).collect();
+        cx.lanes.cluster(lane).is_some_and(|cluster| {
+            cluster.ask_topics(cx.now, &names, false)
+                && (missing.is_empty() || cluster.ask_topics(cx.now, &missing, true))
+        })
+    }
+
+    pub(super) fn handle_metadata(
+        &mut self,
+        cx: &mut Context,
+        lane: LaneId,
+        new: &session::Cluster,
+    ) {
+        let known_id = self.cluster.id.clone().unwrap_or_default();
+        match self.cluster.identify(cx, lane, new) {
+            Identity::Same => {}
+            Identity::Foreign => return,
+            Identity::Replaced => {
+                let new_id = new.id.as_deref().unwrap_or_default();
+                let reason = format!("the URL now leads to cluster {new_id}, not {known_id}");
+                new.topics.iter().for_each(|it| cx.report_error(lane, &it.name, &reason, true));
+                cx.cluster_change = Some(reason);
+                self.topics.values_mut().for_each(Topic::forget);
+                cx.payloads.refused_codecs.clear();
+                self.producer = ProducerIdManager::new(&cx.settings);
+            }
+        }
+        for listed in &new.topics {
+            let Some(topic) = self.topics.get_mut(listed.name.as_str()) else { continue };
+            let was_missing = topic.is_missing();
+            if topic.update(cx, self.cluster.id.as_deref(), listed) {
+                // The whole cluster may have been recreated under its old ID.
+                self.producer.replace(None);
+            }
+            if topic.is_missing() && !was_missing {
+                self.cluster.refresh_at_once();
+            }
+            if let Some((TopicState::Missing(words) | TopicState::Refused(words), since)) =
+                &topic.refusal
+                && topic.has_records
+                && cx.now.since(*since) >= CREATION_TIME
+            {
+                cx.report_error(lane, &topic.name, words, true);
+            }
+        }
+        self.checks_origins = true;
+        cx.lanes.open(cx.now, lane);
+        self.connect(cx);
+    }
+
+    fn connect(&self, cx: &mut Context) {
+        let wanted = self.topics.values().filter(|topic| is_wanted(topic, cx.now));
+        let leaders = wanted.flat_map(|topic| topic.partitions.values()).filter_map(|it| it.leader);
+        self.cluster.connect(cx, &leaders.collect());
+    }
+
+    /// The topics and partitions that have records and cannot be written.
+    pub(super) fn blocked(&self, cx: &Context) -> Vec<BlockedQueue> {
+        let mut blocked = Vec::new();
+        for topic in self.topics.values().filter(|topic| topic.has_records) {
+            let partitions = topic.partitions.values().filter(|it| it.has_records());
+            let partitions =
+                partitions.filter_map(|it| Some((Some(it.index), it.failure.as_ref()?)));
+            let all = topic.failure.iter().map(|failure| (None, failure)).chain(partitions);
+            let count = if topic.failure.is_some() { 1 } else { BLOCKED_QUEUES_MAX };
+            blocked.extend(all.take(count).map(|(partition, (since, cause))| BlockedQueue {
+                topic: topic.name.to_string(),
+                partition,
+                cause: cause.clone(),
+                blocked_for: cx.now.since(*since),
+            }));
+        }
+        blocked
+    }
+}
+
+fn is_wanted(topic: &Topic, now: Moment) -> bool {
+    topic.has_records || topic.used_at != Moment(0) && now.since(topic.used_at) < TOPIC_IDLE_MAX
+}
+
+/// Notes a failure. Its time is that of the first one since the last success.
+fn set_failure(failure: &mut Option<(Moment, String)>, now: Moment, cause: &str) {
+    if failure.as_ref().is_none_or(|(_, known)| known != cause) {
+        *failure = Some((failure.take().map_or(now, |(since, _)| since), cause.to_owned()));
+    }
+}
+
+/// Sending.
+impl PartitionedRouter {
+    /// Sends batches until the lanes are full or nothing is left.
+    pub(super) fn dispatch(&mut self, cx: &mut Context) {
+        if !cx.backlog.is_restored() || !cx.backlog.restored.is_empty() {
+            return;
+        }
+        self.find_leaders(cx);
+        // Taken out, so that a topic can be borrowed beside the rest of the router.
+        let mut topics = std::mem::take(&mut self.topics);
+        if std::mem::take(&mut self.checks_origins) {
+            topics.values_mut().for_each(|topic| topic.release_foreign(cx));
+        }
+        let mut active: Vec<&mut Topic> = topics.values_mut().filter(|it| it.has_records).collect();
+        let needed_metadata = std::mem::take(&mut self.needs_metadata);
+        active.retain_mut(|topic| self.prepare(cx, topic));
+        self.turn = self.turn.wrapping_add(1);
+        let first = self.turn.checked_rem(active.len()).unwrap_or(0);
+        active.rotate_left(first);
+        fill_window(cx, &mut active);
+        while !active.is_empty() {
+            active
+                .retain_mut(|topic| self.send_partitions(cx, topic) | self.send_unkeyed(cx, topic));
+        }
+        self.topics = topics;
+        if self.needs_metadata && !needed_metadata {
+            cx.wake_by(cx.now);
+        }
+    }
+
+    /// Returns keyed records that are in no batch yet to the backlog, where they can be evicted.
+    pub(super) fn release_queued(&mut self, cx: &mut Context) {
+        for topic in self.topics.values_mut() {
+            let keyed = topic.queue(QueueClass::Keyed);
+            topic.partitions.values_mut().for_each(|it| it.release_queued(&mut cx.backlog, &keyed));
+        }
+    }
+
+    fn find_leaders(&mut self, cx: &mut Context) {
+        self.leaders.clear();
+        for view in Vec::from_iter(cx.lanes.fleet.lanes().filter(|it| it.state == LaneState::Ready))
+        {
+            let Some(target) = view.target else { continue };
+            let responded_at = self.responded_at.get(&view.id).copied().unwrap_or_default();
+            let silence =
+                cx.lanes.fleet.oldest_age(cx.now, view.id).min(cx.now.since(responded_at));
+            let is_silent = view.in_flight_batches > 0
+                && cx.is_due(cx.now.after(SILENCE_MAX.saturating_sub(silence)));
+            self.leaders.push(Leader {
+                endpoint: target.endpoint,
+                lane: view.id,
+                is_silent,
+                is_full: false,
+            });
+        }
+    }
+
+    /// Finds out which partitions accept records. Returns whether anything may be sent.
+    fn prepare(&mut self, cx: &mut Context, topic: &mut Topic) -> bool {
+        let keyed = topic.queue(QueueClass::Keyed);
+        let is_denied = topic.probe_at.is_some_and(|at| !cx.is_due(at));
+        let (mut is_led, mut is_idle) = (false, true);
+        for partition in topic.partitions.values_mut() {
+            let leader = self.leaders.iter().find(|it| Some(it.endpoint) == partition.leader);
+            let is_reachable = leader.is_some_and(|leader| !leader.is_silent);
+            is_led |= is_reachable;
+            partition.is_accepting = is_reachable && !is_denied && !partition.is_retrying();
+            if !partition.has_records() {
+                continue;
+            }
+            is_idle = false;
+            if !is_reachable {
+                self.needs_metadata = true;
+                let cause = if partition.leader.is_none() { NO_LEADER } else { LEADER_UNREACHABLE };
+                set_failure(&mut partition.failure, cx.now, cause);
+            }
+            if !cx.is_due(partition.retry_at) || !is_reachable || is_denied {
+                partition.release_queued(&mut cx.backlog, &keyed);
+            }
+            // Nothing goes to a new leader before the batches on the old connection have ended.
+            if let Some(lane) =
+                partition.lane().filter(|it| leader.is_some_and(|new| new.lane != *it))
+                && cx.is_due(
+                    cx.now
+                        .after(SILENCE_MAX.saturating_sub(cx.lanes.fleet.oldest_age(cx.now, lane))),
+                )
+            {
+                cx.lanes.note_failure(lane, "no response, and the leader has changed".to_owned());
+                cx.lanes.close(cx.now, lane, false);
+            }
+        }
+        if is_idle {
+            // Any record that is still unresolved has lost its outcome.
+            for class in [QueueClass::Plain, QueueClass::Keyed] {
+                cx.backlog.rewind(&topic.queue(class));
+            }
+        }
+        self.needs_metadata |= !is_led || topic.count.is_none();
+        match &topic.refusal {
+            Some((TopicState::Missing(words) | TopicState::Refused(words), _)) => {
+                set_failure(&mut topic.failure, cx.now, words);
+            }
+            _ if !is_led => {
+                set_failure(&mut topic.failure, cx.now, "no leader of the topic is reachable")
+            }
+            _ if topic.probe_at.is_none() => topic.failure = None,
+            _ => {}
+        }
+        !is_denied && topic.count.is_some()
+    }
+
+    fn idempotence(&self, topic: &Topic) -> Idempotence {
+        if topic.is_unnumbered { Idempotence::Disabled } else { self.producer.state }
+    }
+
+    /// The index of a partition's leader if that has room, and what the partition may send.
+    fn turn_of(&self, cx: &Context, topic: &Topic, partition: &Partition) -> Option<(usize, Turn)> {
+        let is_open = |it: &Leader| Some(it.endpoint) == partition.leader && !it.is_full;
+        let leader = self.leaders.iter().position(is_open)?;
+        let window = cx.settings.fleet.lane_batches_in_flight_max as usize;
+        let turn =
+            partition.turn(cx.now, self.leaders[leader].lane, self.idempotence(topic), window)?;
+        (topic.probe_at.is_none_or(|at| at <= cx.now)).then_some((leader, turn))
+    }
+
+    /// Sends one waiting or keyed batch of each partition that can. Returns whether any did.
+    fn send_partitions(&mut self, cx: &mut Context, topic: &mut Topic) -> bool {
+        let first = topic.next_partition;
+        let in_turn = topic.partitions.range(first..).chain(topic.partitions.range(..first));
+        let with_records = in_turn.filter(|(_, it)| it.has_records()).map(|(index, _)| *index);
+        let (mut has_sent, mut skipped) = (false, None);
+        for index in Vec::from_iter(with_records) {
+            let partition = &topic.partitions[&index];
+            let Some((leader, turn)) = self.turn_of(cx, topic, partition) else { continue };
+            let bytes = match turn {
+                Turn::New if partition.queued.is_empty() => continue,
+                Turn::New => partition.queued.iter().take(RANGES_MAX).map(|it| it.bytes).sum(),
+                Turn::Waiting(_) => partition.bytes_in_flight(),
+            };
+            if turn == Turn::New && may_grow(cx, topic, partition, bytes) {
+                skipped.get_or_insert(index);
+                continue;
+            }
+            let Some((reserved, _)) = self.reserve(cx, topic, &[(leader, index)], bytes) else {
+                self.leaders[leader].is_full = true;
+                skipped.get_or_insert(index);
+                continue;
+            };
+            let (batch, unpacked) = match turn {
+                Turn::Waiting(batch) => (batch, Vec::new()),
+                Turn::New => form_keyed(cx, topic, index, reserved.0),
+            };
+            has_sent |= self.send(cx, topic, (index, batch), &unpacked, reserved);
+        }
+        topic.next_partition = skipped.unwrap_or(first);
+        has_sent
+    }
+
+    /// Sends one batch without keys to the least loaded partition. Returns whether it did.
+    fn send_unkeyed(&mut self, cx: &mut Context, topic: &mut Topic) -> bool {
+        let queue = topic.queue(QueueClass::Plain);
+        let Some(queued_bytes) = cx.backlog.queued_bytes(&queue) else { return false };
+        let mut best: BTreeMap<usize, ((usize, u64), i32)> = BTreeMap::new();
+        for partition in topic.partitions.values() {
+            if let Some((leader, Turn::New)) = self.turn_of(cx, topic, partition) {
+                let candidate = ((partition.bytes_in_flight(), partition.used_at), partition.index);
+                best.entry(leader).and_modify(|it| *it = candidate.min(*it)).or_insert(candidate);
+            }
+        }
+        let places: Vec<(usize, i32)> =
+            best.into_iter().map(|(leader, it)| (leader, it.1)).collect();
+        let Some(mut offer) = (!places.is_empty()).then(|| cx.backlog.peek(&queue)).flatten()
+        else {
+            return false;
+        };
+        let mut bytes = offer.entry.body_bytes as usize;
+        let estimate =
+            bytes.max(if cx.backlog.peek_after(&offer).is_some() { queued_bytes } else { 0 });
+        let Some((reserved, index)) = self.reserve(cx, topic, &places, estimate) else {
+            return false;
+        };
+        let bytes_max = batch_bytes(cx, topic, reserved.0);
+        let (mut selection, first_ms) = (offer.selection.clone(), offer.entry.first_ms);
+        let mut records = offer.entry.record_count;
+        cx.backlog.advance(&offer);
+        while selection.ranges.len() < RANGES_MAX
+            && let Some(next) = cx.backlog.peek_after(&offer)
+            && bytes + next.entry.body_bytes as usize <= bytes_max
+            && records.saturating_add(next.entry.record_count) <= cx.settings.batch.records_max
+        {
+            (bytes, records) =
+                (bytes + next.entry.body_bytes as usize, records + next.entry.record_count);
+            selection.ranges.extend_from_slice(&next.selection.ranges);
+            cx.backlog.advance(&next);
+            offer = next;
+        }
+        cx.backlog.claim(&selection);
+        let batch = new_batch(cx, topic, selection, first_ms);
+        let batch = topic.partition(index).push(batch);
+        self.send(cx, topic, (index, batch), &[], reserved)
+    }
+
+    /// Reserves the lane of one of `places`, each a leader and a partition. Returns the lane, the
+    /// token and that partition.
+    fn reserve(
+        &self,
+        cx: &mut Context,
+        topic: &Topic,
+        places: &[(usize, i32)],
+        bytes: usize,
+    ) -> Option<((LaneId, u64), i32)> {
+        let bytes = HEADER_BYTES + bytes.min(cx.settings.batch.bytes as usize);
+        let offer = Offer { topic: &topic.name, partition: 0, bytes, batches_max: usize::MAX };
+        let (leaders, partitions): (Vec<_>, Vec<_>) =
+            places.iter().map(|(leader, index)| (self.leaders[*leader].endpoint, *index)).unzip();
+        let reservation = cx.reservation(bytes);
+        let (lane, place) =
+            cx.lanes.assign_leader(cx.now, reservation, &offer, &leaders, &partitions)?;
+        Some(((lane, reservation.token), partitions[place]))
+    }
+
+    /// Builds, numbers and sends a partition's batch on a reserved lane. Returns whether it did.
+    fn send(
+        &mut self,
+        cx: &mut Context,
+        topic: &mut Topic,
+        (index, batch): (i32, usize),
+        unpacked: &[Option<Arc<UnpackedFrame>>],
+        (lane, token): (LaneId, u64),
+    ) -> bool {
+        let (name, origin, state) =
+            (Arc::clone(&topic.name), topic.origin, self.idempotence(topic));
+        let partition = topic.partition(index);
+        let mut payload = build(cx, partition, batch, unpacked);
+        if payload.is_some()
+            && partition.batch(batch).sequence().is_none()
+            && let Idempotence::Enabled(producer) = state
+            && !partition.assign(batch, producer, origin, &mut cx.backlog)
+        {
+            payload = None;
+            partition.lane().is_none().then(|| self.producer.replace(Some(producer.id)));
+            cx.wake_by(cx.now.after(RETRY.shortest));
+        }
+        let Some(payload) = payload else {
+            cx.lanes.handle_returned(cx.now, lane, token);
+            return false;
+        };
+        partition.set_in_flight(batch, lane, token);
+        partition.used_at = token + u64::from(u16::MAX);
+        let batch = partition.batch(batch);
+        let offer = Offer { topic: &name, partition: index, bytes: 0, batches_max: usize::MAX };
+        let sequence = batch.sequence();
+        cx.transmit((lane, token), &mut batch.batch, payload, sequence, (offer, false));
+        topic.probe_at = topic.probe_at.map(|_| cx.now.after(DENIED_PAUSE));
+        self.in_flight.insert(token, (name, index));
+        cx.wake_by(cx.now.after(SILENCE_MAX));
+        true
+    }
+}
+
+/// Whether the queued `bytes` of a partition should wait for more, since small batches compress
+/// poorly. They wait for the next frames in the spool, or under load for the batch in flight.
+///
+/// With a full window, partitions therefore send in turn only until a frame is freed. A batch is
+/// then up to twice its partition's share of the window.
+fn may_grow(cx: &mut Context, topic: &Topic, partition: &Partition, bytes: usize) -> bool {
+    if bytes >= KEYED_BYTES || cx.payloads.window_bytes() >= WINDOW_BYTES_MAX {
+        return false;
+    }
+    if topic.has_unread {
+        cx.wake_by(cx.now);
+    }
+    topic.has_unread || topic.is_busy && partition.in_flight() > 0
+}
+
+/// Reads keyed frames of all topics in turn, until the window is full.
+fn fill_window(cx: &mut Context, topics: &mut [&mut Topic]) {
+    topics.iter_mut().for_each(|topic| topic.has_unread = false);
+    let accepts = |topic: &Topic| topic.partitions.values().any(|it| it.is_accepting);
+    let is_behind = |it: &Partition| it.is_accepting && it.behind.is_some();
+    let mut reading: Vec<(bool, &mut Topic)> = (topics.iter_mut())
+        .filter(|topic| {
+            cx.backlog.queued_bytes(&topic.queue(QueueClass::Keyed)).is_some() && accepts(topic)
+        })
+        .map(|topic| (topic.partitions.values().any(is_behind), &mut **topic))
+        .collect();
+    let mut read_bytes = 0;
+    while !reading.is_empty() && cx.payloads.window_bytes() < WINDOW_BYTES_MAX {
+        if read_bytes >= WINDOW_BYTES_MAX {
+            // Most of it was skipped. Responses are read before it continues.
+            return cx.wake_by(cx.now);
+        }
+        reading.retain_mut(|(may_be_behind, topic)| {
+            if cx.payloads.window_bytes() >= WINDOW_BYTES_MAX {
+                return true;
+            }
+            let bytes = topic.read_keyed(cx, *may_be_behind);
+            read_bytes += bytes.unwrap_or(0);
+            bytes.is_some()
+        });
+    }
+    reading.into_iter().for_each(|(_, topic)| topic.has_unread = true);
+}
+
+/// The compressed bytes up to which frames are combined into a batch for this lane.
+fn batch_bytes(cx: &Context, topic: &Topic, lane: LaneId) -> usize {
+    let partitions = topic.count.map_or(1, |count| count.get() as usize);
+    let round_trip = cx.lanes.fleet.round_trip(lane).unwrap_or_default();
+    let growth = round_trip.div_duration_f64(ROUND_TRIP_PER_PARTITION) as usize / partitions;
+    let wanted = growth.clamp(1, GROWTH_MAX) * cx.settings.batch.bytes as usize;
+    let proven = cx.lanes.fleet.proven_bytes(lane).max(UNPROVEN_BYTES_MAX);
+    wanted.min(proven).min(cx.bytes_max(&topic.name)).saturating_sub(HEADER_BYTES)
+}
+
+fn new_batch(cx: &Context, topic: &Topic, selection: Selection, first_ms: i64) -> Batch {
+    let times =
+        topic.time_rule.map_or(Times::Kept, |_| topic.times_for(first_ms, cx.lanes.wall_ms()));
+    Batch { encoding: Encoding { codec: None, times }, ..Batch::new(selection) }
+}
+
+/// Turns queued keyed records of a partition into a batch. Returns its index and its frames.
+fn form_keyed(cx: &Context, topic: &mut Topic, index: i32, lane: LaneId) -> (usize, Unpacked) {
+    let (bytes_max, queue) = (batch_bytes(cx, topic, lane), topic.queue(QueueClass::Keyed));
+    let queued = &mut topic.partition(index).queued;
+    let mut selection = Selection { spool: queued[0].spool, queue, ranges: Vec::new() };
+    let (mut bytes, mut records, mut unpacked) = (0, 0, Unpacked::new());
+    while let Some(piece) = queued.pop_front_if(|next| {
+        (bytes, records) = (bytes + next.bytes, records + (next.records.end - next.records.start));
+        selection.ranges.last().is_none_or(|last| {
+            (next.spool == selection.spool && next.records.start >= last.end)
+                && (bytes <= bytes_max && records <= cx.settings.batch.records_max.into())
+                && selection.ranges.len() < RANGES_MAX
+        })
+    }) {
+        selection.ranges.push(piece.records);
+        unpacked.push(piece.frame);
+    }
+    let first_ms = unpacked[0].as_ref().map_or(i64::MAX, |it| it.unpacked.header().base_timestamp);
+    let batch = new_batch(cx, topic, selection, first_ms);
+    (topic.partition(index).push(batch), unpacked)
+}
+
+/// Builds a partition's batch. One without numbers is first split until it fits its topic. Returns
+/// `None` if the partition must try again.
+fn build(
+    cx: &mut Context,
+    partition: &mut Partition,
+    index: usize,
+    mut unpacked: &[Option<Arc<UnpackedFrame>>],
+) -> Option<Payload> {
+    loop {
+        let pending = partition.batch(index);
+        let (has_numbers, batch) = (pending.sequence().is_some(), &mut pending.batch);
+        let selection = &batch.selection;
+        let built = cx.payloads.build(&mut cx.backlog, selection, batch.encoding, unpacked);
+        let is_single = selection.ranges.len() == 1;
+        let count = match built {
+            Ok(payload) => {
+                let fits = has_numbers || payload.bytes() <= cx.bytes_max(&selection.queue.topic);
+                let is_divisible = !fits && is_single && cx.is_divisible(selection);
+                match retry::halve(batch, is_divisible).filter(|_| !fits) {
+                    Some(count) => count,
+                    None => {
+                        // A retry must not depend on which codecs are refused by then.
+                        batch.encoding.codec =
+                            Header::decode(&payload.header()).ok().map(|it| it.codec);
+                        return Some(payload);
+                    }
+                }
+            }
+            Err(BuildError::Unavailable) => {
+                partition.retry_at = cx.now.after(RETRY.shortest);
+                return None;
+            }
+            Err(BuildError::Range(range)) if !has_numbers && !is_single => {
+                selection.count_in(range.max(1))
+            }
+            Err(BuildError::Range(_)) => {
+                if has_numbers {
+                    partition.unnumber(cx, index);
+                } else {
+                    let lost = partition.extract(index, |_| true);
+                    cx.settle(lost, None, Resolution::Dropped(DropReason::Unreadable));
+                }
+                cx.wake_by(cx.now);
+                return None;
+            }
+        };
+        partition.split(cx, index, count);
+        unpacked =
+            &unpacked[..unpacked.len().min(partition.batch(index).batch.selection.ranges.len())];
+    }
+}
+
+/// Responses.
+impl PartitionedRouter {
+    /// Connections have ended without a response to these attempts.
+    pub(super) fn handle_lost(&mut self, tokens: &[u64]) {
+        for token in tokens {
+            let Some((name, index)) = self.in_flight.remove(token) else { continue };
+            let partition = self.topic(&name).partition(index);
+            if let Some(batch) = partition.land(*token) {
+                partition.batch(batch).batch.losses += 1;
+                partition.handle_failure(batch, true, false);
+            }
+        }
+        self.checks_origins = true;
+        self.cluster.invalidate();
+    }
+
+    pub(super) fn handle_answer(
+        &mut self,
+        cx: &mut Context,
+        lane: LaneId,
+        token: u64,
+        answer: Answer,
+    ) {
+        let Some((name, index)) = self.in_flight.remove(&token) else { return };
+        let Some(topic) = self.topics.get_mut(&name) else { return };
+        let partition = topic.partition(index);
+        let Some(batch) = partition.land(token) else { return };
+        self.responded_at.insert(lane, cx.now);
+        let pending = partition.batch(batch);
+        cx.report_answer(lane, &pending.batch, &answer);
+        let is_in_doubt = pending.is_in_doubt();
+        let verdict = cx.judge(lane, &mut pending.batch, answer, is_in_doubt);
+        let (offset, resolution) = match verdict {
+            Verdict::Delivered(offset) => (offset, Resolution::Delivered),
+            Verdict::Unconfirmed => (None, Resolution::Unconfirmed),
+            failure => {
+                cx.lanes.handle_returned(cx.now, lane, token);
+                self.checks_origins = true;
+                return self.handle_failure(cx, lane, (&name, index, batch), failure);
+            }
+        };
+        cx.lanes.handle_acknowledged(cx.now, lane, token);
+        self.regressions +=
+            u64::from(partition.handle_stored(cx, (batch, lane), offset, resolution));
+        self.producer.handle_written(cx.now);
+        (topic.probe_at, topic.failure) = (None, None);
+    }
+
+    fn handle_failure(
+        &mut self,
+        cx: &mut Context,
+        lane: LaneId,
+        (name, index, batch): (&Arc<str>, i32, usize),
+        verdict: Verdict,
+    ) {
+        let Some(topic) = self.topics.get_mut(name) else { return };
+        let partition = topic.partition(index);
+        if let Verdict::Retry(pause, later) = verdict {
+            partition.handle_failure(batch, later.may_be_stored, later.until == Until::Asked);
+            return self.retry(cx, lane, (name, index), pause, &later);
+        }
+        partition.handle_failure(batch, false, false);
+        // Otherwise it is sent again alone, and gets the same response.
+        if !partition.was_alone(batch) || partition.deliver_if_passed(cx, batch) {
+            return;
+        }
+        match verdict {
+            Verdict::Rewrite(encoding) => {
+                let Batch { sent, encoding: refused, .. } = partition.batch(batch).batch;
+                partition.rewrite(cx, batch, encoding);
+                if let Times::All(time_ms) = encoding.times
+                    && refused.times != encoding.times
+                {
+                    let age_ms = cx.lanes.wall_ms().saturating_sub(sent.first_ms);
+                    topic.time_rule =
+                        Some(TimeRule { learned_at: cx.now, age_ms, omits: time_ms == NO_TIME });
+                }
+            }
+            Verdict::Split(count) => partition.split(cx, batch, count),
+            Verdict::Reject(reason, records) => {
+                let batch = partition.unnumber(cx, batch);
+                let rejected = partition.extract(batch, |record| records.contains_key(&record));
+                let reasons = records.into_values().collect();
+                cx.reject(
+                    rejected,
+                    reason,
+                    Rejection { partition: index, reasons, is_proven: true },
+                );
+            }
+            Verdict::Renumber(Misnumbered::OutOfOrder) => partition.handle_out_of_order(cx, batch),
+            Verdict::Renumber(cause) => {
+                let producer_id = partition.batch(batch).sequence().map(|it| it.producer_id);
+                partition.give_up_numbers(cx);
+                partition.retry_at = cx.now.after(RETRY.shortest);
+                match cause {
+                    Misnumbered::OutOfOrder | Misnumbered::Forgotten => {}
+                    Misnumbered::Producer => self.producer.replace(producer_id),
+                    Misnumbered::Forbidden => self.producer.handle_denied(cx.now),
+                    Misnumbered::Topic => {
+                        // The codecs were refused for the numbers, or will be refused again.
+                        partition.rewrite(cx, batch, Encoding::default());
+                        cx.payloads.refused_codecs.clear();
+                        topic.is_unnumbered = true;
+                    }
+                }
+            }
+            Verdict::Delivered(_) | Verdict::Unconfirmed | Verdict::Retry(..) => {}
+        }
+    }
+
+    /// A partition retries after `pause`, or at once if the response names a new leader.
+    fn retry(
+        &mut self,
+        cx: &mut Context,
+        lane: LaneId,
+        (name, index): (&Arc<str>, i32),
+        pause: Duration,
+        later: &Later,
+    ) {
+        let Some(topic) = self.topics.get_mut(name) else { return };
+        let keyed = topic.queue(QueueClass::Keyed);
+        if later.until == Until::Allowed {
+            topic.probe_at = Some(cx.now.after(pause));
+            set_failure(&mut topic.failure, cx.now, &later.words);
+        }
+        let partition = topic.partition(index);
+        set_failure(&mut partition.failure, cx.now, &later.words);
+        partition.retry_at = partition.retry_at.max(cx.now.after(pause));
+        match later.until {
+            Until::Soon | Until::Calm => {}
+            Until::Clear => self.cluster.invalidate(),
+            Until::Reconnected => cx.lanes.close(cx.now, lane, true),
+            Until::Allowed => {
+                self.cluster.invalidate();
+                // A denial can last for days, and should not keep spools open.
+                partition.is_settled().then(|| partition.release_all(cx, &keyed));
+            }
+            Until::Asked => {
+                self.cluster.invalidate();
+                let endpoint = cx.lanes.connection(lane).map(|it| it.target.endpoint);
+                partition.misdirections +=
+                    u32::from(partition.lane().is_none() && partition.leader == endpoint);
+                if partition.misdirections >= MISDIRECTIONS_MAX {
+                    // The leader epoch may be wrong too.
+                    partition.set_leader(endpoint, -1);
+                    partition.misdirections = 0;
+                    cx.lanes.fleet.drain(cx.now, lane);
+                }
+            }
+        }
+        if let Some(hint) = later.leader.as_ref().filter(|it| it.epoch > partition.leader_epoch) {
+            let leader = Some(broker_endpoint(hint.id));
+            if leader != partition.leader {
+                partition.retry_at = cx.now;
+            }
+            partition.set_leader(leader, hint.epoch);
+            hint.broker.iter().for_each(|broker| self.cluster.add_broker(broker));
+            self.connect(cx);
+        }
+    }
+
+    /// Forgets the timestamp rules that were learned before `oldest`.
+    pub(super) fn forget_time_rules(&mut self, oldest: Moment) {
+        for topic in self.topics.values_mut() {
+            topic.time_rule.take_if(|rule| rule.learned_at < oldest);
+        }
+    }
+}

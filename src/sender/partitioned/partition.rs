@@ -1,0 +1,548 @@
+//! One partition: its batches and its sequence numbers.
+//!
+//! The rules behind exactly-once delivery (I4):
+//!
+//! 1. A batch is saved with its numbers before it is sent. Within an epoch, a sequence number
+//!    belongs to one record for ever. When numbers are given up, the next batch starts a new epoch.
+//! 2. A broker that does not know the producer accepts any sequence, so a refused batch could be
+//!    overtaken. Batches are therefore pipelined only on one connection, shortly after it has
+//!    acknowledged recent records. Otherwise, and for every retry, one batch travels alone.
+//! 3. A batch is split, rewritten, renumbered or dropped only after it has failed alone.
+//! 4. A batch counts as delivered only if the broker says so or its responses prove it; see
+//!    [`Evidence`]. In any other case its records are sent again under new numbers.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::outputs::session::Producer;
+use crate::sender::backlog::{Backlog, Position, SpoolId};
+use crate::sender::batch::{Batch, Encoding, Selection};
+use crate::sender::context::Context;
+use crate::sender::payload::UnpackedFrame;
+use crate::sender::producer::{Idempotence, Sequence};
+use crate::spool::send_log::{EntryId, Evidence, SavedBatch};
+use crate::spool::{Origin, QueueClass, QueueKey, Resolution};
+
+/// How long an acknowledgement shows that the broker knows the producer.
+const KNOWN_FOR: Duration = Duration::from_secs(1);
+/// A broker expires a producer by the timestamp of its last record, so that must be this recent.
+const RECORD_AGE_MS_MAX: i64 = 10 * 60 * 1000;
+
+/// Consecutive keyed records of a frame that wait for a batch.
+pub(super) struct Piece {
+    pub(super) spool: SpoolId,
+    pub(super) records: Range<u64>,
+    /// Its share of the frame's compressed bytes.
+    pub(super) bytes: usize,
+    pub(super) frame: Option<Arc<UnpackedFrame>>,
+}
+
+/// The numbers of a batch, as they are in the send log.
+#[derive(Clone, Copy)]
+struct Numbers {
+    sequence: Sequence,
+    origin: Origin,
+    entry: Option<EntryId>,
+    offset_min: i64,
+    evidence: Evidence,
+}
+
+pub(super) struct PartitionBatch {
+    pub(super) batch: Batch,
+    numbers: Option<Numbers>,
+    /// The lane and the token of the attempt in flight.
+    flight: Option<(LaneId, u64)>,
+    /// If an attempt may have been appended: the end sequence of the smallest such attempt that
+    /// covers this batch. That is beyond its own end if it was split off a larger one.
+    doubt: Option<i32>,
+    /// The broker has answered OUT_OF_ORDER_SEQUENCE, and later batches must tell what that means.
+    is_out_of_order: bool,
+    /// The last response was that the broker is not the leader.
+    was_misdirected: bool,
+}
+
+impl PartitionBatch {
+    fn new(batch: Batch) -> Self {
+        Self {
+            batch,
+            numbers: None,
+            flight: None,
+            doubt: None,
+            is_out_of_order: false,
+            was_misdirected: false,
+        }
+    }
+
+    pub(super) fn sequence(&self) -> Option<Sequence> {
+        self.numbers.map(|numbers| numbers.sequence)
+    }
+
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.doubt.is_some()
+    }
+
+    fn end_sequence(&self) -> Option<i32> {
+        Some(self.sequence()?.next.saturating_add_unsigned(self.batch.selection.record_count()))
+    }
+
+    fn has_producer_of(&self, sequence: Sequence) -> bool {
+        self.sequence().is_some_and(|own| own.has_same_producer(sequence))
+    }
+
+    fn evidence(&self) -> Option<Evidence> {
+        self.numbers.filter(|_| self.is_in_doubt()).map(|numbers| numbers.evidence)
+    }
+
+    /// Writes the batch to the send log, if it has numbers.
+    fn save(&mut self, partition: i32, backlog: &mut Backlog) {
+        let Some(numbers) = &mut self.numbers else { return };
+        let Sequence { producer_id, epoch, next } = numbers.sequence;
+        let (rewrite, time_ms) = self.batch.encoding.to_stored();
+        let saved = SavedBatch {
+            records: self.batch.selection.ranges.clone(),
+            partition,
+            producer_id,
+            epoch,
+            base_sequence: next,
+            origin: numbers.origin,
+            rewrite,
+            time_ms,
+            offset_min: numbers.offset_min,
+            evidence: numbers.evidence,
+            outcome: None,
+        };
+        let reader = backlog.reader(self.batch.selection.spool);
+        numbers.entry = reader.map(|reader| reader.save_batch(numbers.entry, &saved));
+    }
+
+    fn erase(&self, entry: Option<EntryId>, backlog: &mut Backlog) {
+        if let Some((entry, reader)) = entry.zip(backlog.reader(self.batch.selection.spool)) {
+            reader.remove_batch(entry, false);
+        }
+    }
+}
+
+/// What a partition can send now.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Turn {
+    /// The batch with this index.
+    Waiting(usize),
+    New,
+}
+
+#[derive(Default)]
+pub(super) struct Partition {
+    pub(super) index: i32,
+    pub(super) leader: Option<EndpointId>,
+    pub(super) leader_epoch: i32,
+    /// Since when the topic is listed without it.
+    pub(super) absent_since: Option<Moment>,
+    /// In order. Those with numbers have consecutive sequences per producer.
+    batches: VecDeque<PartitionBatch>,
+    /// Keyed records that follow the batches, and whether more may be added at present.
+    pub(super) queued: VecDeque<Piece>,
+    pub(super) is_accepting: bool,
+    /// The first keyed record that was left in the spool because it was not accepting.
+    pub(super) behind: Option<Position>,
+    /// The numbers of the next batch, and whether their epoch has a gap.
+    next: Option<Sequence>,
+    has_gap: bool,
+    /// The lane and the time of the last acknowledgement, if it allows pipelining.
+    known: Option<(LaneId, Moment)>,
+    /// The offset after the highest acknowledged one.
+    next_offset: i64,
+    pub(super) retry_at: Moment,
+    /// Consecutive responses that the leader is another broker.
+    pub(super) misdirections: u32,
+    /// When it began to fail, and the latest reason.
+    pub(super) failure: Option<(Moment, String)>,
+    /// Orders the partitions by when they last got a batch.
+    pub(super) used_at: u64,
+}
+
+/// Sending.
+impl Partition {
+    pub(super) fn new(index: i32, used_at: u64) -> Self {
+        Self { index, leader_epoch: -1, used_at, ..Self::default() }
+    }
+
+    pub(super) fn set_leader(&mut self, leader: Option<EndpointId>, epoch: i32) {
+        if (leader, epoch) != (self.leader, self.leader_epoch) {
+            (self.leader, self.leader_epoch, self.known) = (leader, epoch, None);
+            self.misdirections = 0;
+        }
+    }
+
+    pub(super) fn has_records(&self) -> bool {
+        !self.batches.is_empty() || !self.queued.is_empty() || self.behind.is_some()
+    }
+
+    /// The lane of its batches in flight.
+    pub(super) fn lane(&self) -> Option<LaneId> {
+        self.batches.iter().find_map(|it| Some(it.flight?.0))
+    }
+
+    /// Whether a batch waits for another attempt.
+    pub(super) fn is_retrying(&self) -> bool {
+        self.batches
+            .iter()
+            .any(|it| it.flight.is_none() || it.batch.attempts > 1 && it.numbers.is_some())
+    }
+
+    pub(super) fn in_flight(&self) -> usize {
+        self.batches.iter().filter(|it| it.flight.is_some()).count()
+    }
+
+    pub(super) fn bytes_in_flight(&self) -> usize {
+        self.batches.iter().map(|it| it.batch.sent.bytes).sum()
+    }
+
+    pub(super) fn batch(&mut self, index: usize) -> &mut PartitionBatch {
+        &mut self.batches[index]
+    }
+
+    /// What may be sent on `lane` now, with at most `window` batches in flight.
+    pub(super) fn turn(
+        &self,
+        now: Moment,
+        lane: LaneId,
+        state: Idempotence,
+        window: usize,
+    ) -> Option<Turn> {
+        let index = self.batches.iter().position(|it| it.flight.is_none() && !it.is_out_of_order);
+        let turn = index.map_or(Turn::New, Turn::Waiting);
+        let has_numbers = index.is_some_and(|index| self.batches[index].numbers.is_some());
+        let earlier = index.unwrap_or(self.batches.len());
+        let may_send = match (self.lane(), state) {
+            (None, Idempotence::Pending) => has_numbers,
+            (None, _) => true,
+            _ if has_numbers || earlier >= window || self.in_flight() != earlier => false,
+            (Some(used), Idempotence::Disabled) => {
+                used == lane && self.batches.iter().all(|it| it.numbers.is_none())
+            }
+            (Some(used), Idempotence::Enabled(producer)) => {
+                let next = self.next.filter(|it| it.producer_id == producer.id && !self.has_gap);
+                let is_known =
+                    |(known, at): (LaneId, Moment)| known == lane && now.since(at) < KNOWN_FOR;
+                // Nothing follows a batch in doubt, or the broker could forget it.
+                let is_first_try = |it: &PartitionBatch| {
+                    next.is_some_and(|next| it.has_producer_of(next)) && !it.is_in_doubt()
+                };
+                used == lane
+                    && self.known.is_some_and(is_known)
+                    && self.batches.range(..earlier).all(is_first_try)
+            }
+            (Some(_), Idempotence::Pending) => false,
+        };
+        (may_send && now >= self.retry_at).then_some(turn)
+    }
+
+    /// Adds a batch after all others, and returns its index.
+    pub(super) fn push(&mut self, batch: Batch) -> usize {
+        self.batches.push_back(PartitionBatch::new(batch));
+        self.batches.len() - 1
+    }
+
+    /// Gives a batch the next numbers and saves it. Returns false if that has to wait: for the
+    /// batches in flight, or for a new producer ID if there are none.
+    pub(super) fn assign(
+        &mut self,
+        index: usize,
+        producer: Producer,
+        origin: Origin,
+        backlog: &mut Backlog,
+    ) -> bool {
+        let count = self.batches[index].batch.selection.record_count();
+        let sequence = match self.next.filter(|it| it.producer_id == producer.id) {
+            None => Some(Sequence::first(producer)),
+            Some(next) if !self.has_gap && next.after(count).is_some() => Some(next),
+            Some(next) => next.next_epoch().filter(|_| self.lane().is_none()),
+        };
+        let Some(sequence) = sequence else { return false };
+        if sequence.next == 0 {
+            self.known = None;
+        }
+        (self.next, self.has_gap) = (sequence.after(count), false);
+        let earlier = self.batches.range(..index).map(|it| it.batch.selection.record_count());
+        let offset_min = self.next_offset.saturating_add(earlier.map(i64::from).sum());
+        let evidence = Evidence::Whole;
+        self.batches[index].numbers =
+            Some(Numbers { sequence, origin, entry: None, offset_min, evidence });
+        self.batches[index].save(self.index, backlog);
+        true
+    }
+
+    pub(super) fn set_in_flight(&mut self, index: usize, lane: LaneId, token: u64) {
+        (self.batches[index].flight, self.batches[index].was_misdirected) =
+            (Some((lane, token)), false);
+    }
+
+    /// Adds a batch that an earlier process may have sent, in the order of its sequence.
+    pub(super) fn restore(&mut self, selection: Selection, entry: EntryId, saved: &SavedBatch) {
+        let SavedBatch { producer_id, epoch, base_sequence, origin, offset_min, evidence, .. } =
+            *saved;
+        let sequence = Sequence { producer_id, epoch, next: base_sequence };
+        let is_same = |it: &PartitionBatch| it.has_producer_of(sequence);
+        let is_earlier =
+            |it: &PartitionBatch| is_same(it) && it.end_sequence() <= Some(base_sequence);
+        let is_newer = |it: &PartitionBatch| {
+            it.batch.attempts == 0 && it.batch.selection.position() > selection.position()
+        };
+        let index = (self.batches.iter().rposition(is_earlier).map(|index| index + 1))
+            .or_else(|| self.batches.iter().position(is_same))
+            .or_else(|| self.batches.iter().position(is_newer).filter(|_| self.lane().is_none()));
+        let encoding = Encoding::from_stored(saved.rewrite, saved.time_ms);
+        let mut batch = PartitionBatch::new(Batch { encoding, ..Batch::new(selection) });
+        batch.numbers =
+            Some(Numbers { sequence, origin, entry: Some(entry), offset_min, evidence });
+        batch.doubt = batch.end_sequence();
+        self.batches.insert(index.unwrap_or(self.batches.len()), batch);
+    }
+
+    /// Whether a batch was numbered for another cluster, or for a topic that was deleted.
+    pub(super) fn has_foreign_numbers(&self, origin: Origin) -> bool {
+        self.batches.iter().filter_map(|it| it.numbers).any(|it| it.origin.differs_from(origin))
+    }
+
+    /// The topic is another one, whose brokers know none of our numbers or offsets.
+    pub(super) fn forget_log(&mut self) {
+        (self.has_gap, self.known, self.next_offset) = (true, None, 0);
+        self.set_leader(None, -1);
+    }
+}
+
+/// Responses.
+impl Partition {
+    /// Ends an attempt, and returns the index of its batch.
+    pub(super) fn land(&mut self, token: u64) -> Option<usize> {
+        let index = self.batches.iter().position(|it| it.flight.is_some_and(|it| it.1 == token))?;
+        self.batches[index].flight = None;
+        Some(index)
+    }
+
+    /// Whether a batch that has just landed was the next one in order, with none in flight.
+    pub(super) fn was_alone(&self, index: usize) -> bool {
+        self.lane().is_none() && self.batches.range(..index).all(|it| it.is_out_of_order)
+    }
+
+    /// The batch must be sent again. The attempt `may_be_stored`.
+    pub(super) fn handle_failure(
+        &mut self,
+        index: usize,
+        may_be_stored: bool,
+        is_misdirected: bool,
+    ) {
+        let batch = &mut self.batches[index];
+        batch.doubt = if may_be_stored { batch.end_sequence() } else { batch.doubt };
+        batch.was_misdirected = is_misdirected;
+        self.known = None;
+    }
+
+    /// The broker has the batch, from `offset` on. Returns true if that offset was acknowledged
+    /// before.
+    pub(super) fn handle_stored(
+        &mut self,
+        cx: &mut Context,
+        (index, lane): (usize, LaneId),
+        offset: Option<i64>,
+        resolution: Resolution,
+    ) -> bool {
+        let Some(stored) = self.batches.remove(index) else { return false };
+        let is_regression = stored.batch.attempts == 1
+            && !stored.is_in_doubt()
+            && offset.is_some_and(|offset| offset < self.next_offset);
+        if let Some(offset) = offset {
+            let end = offset.saturating_add(stored.batch.selection.record_count().into());
+            self.next_offset = if is_regression { end } else { end.max(self.next_offset) };
+        }
+        let is_own = self.next.is_some_and(|next| stored.has_producer_of(next));
+        let is_recent =
+            cx.lanes.wall_ms().saturating_sub(stored.batch.sent.max_ms) < RECORD_AGE_MS_MAX;
+        self.known = (is_own && is_recent).then_some((lane, cx.now));
+        (self.failure, self.misdirections) = (None, 0);
+        if let Some(numbers) = stored.numbers {
+            let is_contiguous = offset.is_none_or(|offset| offset >= numbers.offset_min);
+            self.pass(cx, index, numbers.sequence, is_contiguous);
+        }
+        cx.settle(stored.batch.selection, stored.numbers.and_then(|it| it.entry), resolution);
+        is_regression
+    }
+
+    /// A batch is stored that followed the first `count`. A broker that knows the producer appends
+    /// without gaps, so those of the same producer are stored too, unless the offsets leave no room
+    /// for them or the broker has just refused them as a follower.
+    fn pass(&mut self, cx: &mut Context, count: usize, stored: Sequence, is_contiguous: bool) {
+        let mut is_proven = is_contiguous;
+        for it in self.batches.range(..count).filter(|it| it.has_producer_of(stored)) {
+            is_proven &=
+                it.evidence().is_some_and(|it| it != Evidence::Overtaken) && !it.was_misdirected;
+        }
+        let mut proven = 0;
+        for earlier in self.batches.range_mut(..count).filter(|it| it.has_producer_of(stored)) {
+            // Saved, because a later process cannot ask about the batch that is the proof.
+            let evidence = if is_proven { Evidence::Passed } else { Evidence::Overtaken };
+            earlier.numbers.iter_mut().for_each(|numbers| numbers.evidence = evidence);
+            earlier.save(self.index, &mut cx.backlog);
+            earlier.is_out_of_order &= is_proven;
+            proven += usize::from(earlier.is_out_of_order);
+        }
+        self.deliver_first(cx, proven);
+    }
+
+    fn deliver_first(&mut self, cx: &mut Context, count: usize) {
+        for PartitionBatch { batch, numbers, .. } in self.batches.drain(..count) {
+            cx.settle(batch.selection, numbers.and_then(|it| it.entry), Resolution::Delivered);
+        }
+    }
+
+    /// Resolves OUT_OF_ORDER_SEQUENCE for a batch that was alone.
+    ///
+    /// A broker recognizes only exact repeats of a producer's last five batches, and after a
+    /// restart only of the last one. So a batch in doubt gets this error if a later or a larger one
+    /// is stored, and the following batches in doubt are sent to find out which.
+    pub(super) fn handle_out_of_order(&mut self, cx: &mut Context, index: usize) {
+        let batch = &self.batches[index];
+        let Some((sequence, doubt)) = batch.sequence().zip(batch.doubt) else {
+            return self.give_up_numbers(cx);
+        };
+        if batch.evidence() == Some(Evidence::Passed) {
+            return self.deliver_first(cx, index + 1);
+        }
+        let is_covered = |it: &&mut PartitionBatch| {
+            it.has_producer_of(sequence) && it.end_sequence() <= Some(doubt)
+        };
+        let covered = self.batches.range_mut(index..).take_while(is_covered);
+        let next = index + covered.map(|it| it.is_out_of_order = true).count();
+        let may_tell = |it: &PartitionBatch| it.has_producer_of(sequence) && it.is_in_doubt();
+        if !self.batches.get(next).is_some_and(may_tell) && !self.deliver_if_split(cx) {
+            self.give_up_numbers(cx);
+        }
+    }
+
+    /// Delivers the batches that are out of order if the last of them was split off a larger one.
+    ///
+    /// The broker would have appended the first one that it lacks. So its log extends into the last
+    /// one, and an attempt that covers the start of that batch covers all of it.
+    fn deliver_if_split(&mut self, cx: &mut Context) -> bool {
+        let count = self.batches.iter().take_while(|it| it.is_out_of_order).count();
+        let mut evidence = self.batches.range(..count).map(PartitionBatch::evidence);
+        let is_proven = evidence.next_back() == Some(Some(Evidence::Part))
+            && evidence.all(|it| it.is_some_and(|it| it != Evidence::Overtaken));
+        self.deliver_first(cx, if is_proven { count } else { 0 });
+        is_proven
+    }
+
+    /// Delivers a batch that the broker now refuses, if it is known to be stored.
+    pub(super) fn deliver_if_passed(&mut self, cx: &mut Context, index: usize) -> bool {
+        let is_passed = self.batches[index].evidence() == Some(Evidence::Passed);
+        self.deliver_first(cx, if is_passed { index + 1 } else { 0 });
+        is_passed
+    }
+
+    /// Takes the numbers from the first batch and all others of its producer, whose records will be
+    /// sent under new ones. Nothing may be in flight.
+    pub(super) fn give_up_numbers(&mut self, cx: &mut Context) {
+        let Some(sequence) = self.batches.iter().find_map(PartitionBatch::sequence) else { return };
+        self.has_gap |= self.next.is_some_and(|next| next.has_same_producer(sequence));
+        // Newest first, so that the saved batches are always the oldest.
+        for it in self.batches.iter_mut().rev().filter(|it| it.has_producer_of(sequence)) {
+            let entry = it.numbers.take().and_then(|numbers| numbers.entry);
+            it.erase(entry, &mut cx.backlog);
+            (it.doubt, it.is_out_of_order) = (None, false);
+        }
+    }
+
+    /// Prepares a batch that was alone for losing records or its sequence range. Returns its index,
+    /// which changes if earlier batches turn out to be stored.
+    pub(super) fn unnumber(&mut self, cx: &mut Context, index: usize) -> usize {
+        let count = self.batches.len();
+        if self.batches[index].numbers.is_some() {
+            self.deliver_if_split(cx);
+            self.give_up_numbers(cx);
+        }
+        index - (count - self.batches.len())
+    }
+
+    /// Splits a batch after `count` records. One that is in doubt keeps its sequences, so that the
+    /// response to its first part shows whether it is stored.
+    pub(super) fn split(&mut self, cx: &mut Context, mut index: usize, count: u32) {
+        if !self.batches[index].is_in_doubt() {
+            index = self.unnumber(cx, index);
+        }
+        let head = &mut self.batches[index];
+        let mut tail = PartitionBatch {
+            doubt: head.doubt,
+            ..PartitionBatch::new(head.batch.split_off(count))
+        };
+        if let Some(numbers) = &mut head.numbers {
+            let whole = numbers.entry.take();
+            if numbers.evidence == Evidence::Whole {
+                numbers.evidence = Evidence::Part;
+            }
+            let offset_min = numbers.offset_min.saturating_add(count.into());
+            tail.numbers = numbers.sequence.after(count).map(|sequence| Numbers {
+                sequence,
+                offset_min,
+                ..*numbers
+            });
+            head.save(self.index, &mut cx.backlog);
+            tail.save(self.index, &mut cx.backlog);
+            head.erase(whole, &mut cx.backlog);
+        }
+        self.batches.insert(index + 1, tail);
+    }
+
+    /// Changes the encoding of a batch. The broker still recognizes it by its sequence range.
+    pub(super) fn rewrite(&mut self, cx: &mut Context, index: usize, encoding: Encoding) {
+        self.batches[index].batch.encoding = encoding;
+        self.batches[index].save(self.index, &mut cx.backlog);
+    }
+
+    /// Takes records out of a batch without numbers.
+    pub(super) fn extract(&mut self, index: usize, matches: impl Fn(u64) -> bool) -> Selection {
+        let taken = self.batches[index].batch.selection.extract(matches);
+        self.batches.retain(|it| !it.batch.selection.ranges.is_empty());
+        taken
+    }
+
+    /// Whether its batches can return to the backlog without the risk of a duplicate.
+    pub(super) fn is_settled(&self) -> bool {
+        self.batches.iter().all(|it| it.flight.is_none() && !it.is_in_doubt())
+    }
+
+    /// Returns all records to the backlog. Nothing may be in flight.
+    pub(super) fn release_all(&mut self, cx: &mut Context, keyed: &QueueKey) {
+        while self.batches.iter().any(|it| it.numbers.is_some()) {
+            self.give_up_numbers(cx);
+        }
+        for PartitionBatch { batch, .. } in std::mem::take(&mut self.batches) {
+            match batch.selection.queue.class {
+                QueueClass::Keyed => self.leave_behind(&mut cx.backlog, &batch.selection),
+                QueueClass::Plain | QueueClass::Day(_) => cx.backlog.release(&batch.selection),
+            }
+        }
+        self.release_queued(&mut cx.backlog, keyed);
+    }
+
+    /// Returns the queued records to the backlog, which frees their share of the window.
+    pub(super) fn release_queued(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
+        for Piece { spool, records, .. } in std::mem::take(&mut self.queued) {
+            self.leave_behind(
+                backlog,
+                &Selection { spool, queue: keyed.clone(), ranges: vec![records] },
+            );
+        }
+    }
+
+    fn leave_behind(&mut self, backlog: &mut Backlog, selection: &Selection) {
+        backlog.unclaim(selection);
+        self.fall_behind(selection.position());
+    }
+
+    pub(super) fn fall_behind(&mut self, position: Position) {
+        self.behind = Some(self.behind.map_or(position, |behind| behind.min(position)));
+    }
+}

@@ -1,0 +1,341 @@
+//! One topic: its partitions, and the distribution of its keyed records to them.
+//!
+//! Keyed records are stored in frames of mixed keys. The topic reads them in order into a bounded
+//! window, where they wait for their partitions. A partition that accepts nothing is skipped and
+//! remembers its position. Once it accepts records again, a second reader catches up for it.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::batch::Times;
+use crate::common::ids::Moment;
+use crate::links::placement::{mark_of, place};
+use crate::outputs::session::{self, TopicState};
+use crate::sender::backlog::Offer;
+use crate::sender::context::Context;
+use crate::sender::hosts::broker_endpoint;
+use crate::sender::partitioned::partition::{Partition, Piece};
+use crate::sender::payload::UnpackedFrame;
+use crate::sender::retry::NO_TIME;
+use crate::spool::{DropReason, MIXED_KEYS, Origin, QueueClass, QueueKey, Resolution};
+
+/// How long a partition must be missing from the metadata to be gone. Until then the broker that
+/// answered may only be behind.
+const GONE_AFTER: Duration = Duration::from_secs(10);
+/// Frames that one partition queues whole, as earlier releases and relays store them.
+const WHOLE_FRAMES_MAX: usize = 1024;
+
+/// Timestamps that the topic has refused, so that later batches are rewritten at once.
+#[derive(Clone, Copy)]
+pub(super) struct TimeRule {
+    pub(super) learned_at: Moment,
+    /// The age of the youngest batch that was refused for its age.
+    pub(super) age_ms: i64,
+    /// Whether even the present time was refused.
+    pub(super) omits: bool,
+}
+
+pub(super) struct Topic {
+    pub(super) name: Arc<str>,
+    /// The ID in the metadata, and the one before it, which a lagging broker may still report.
+    id: Option<[u8; 16]>,
+    previous_id: Option<[u8; 16]>,
+    pub(super) origin: Origin,
+    /// Why the metadata says that it cannot be written, and since when.
+    pub(super) refusal: Option<(TopicState, Moment)>,
+    /// The partition count by which keys are placed.
+    pub(super) count: Option<NonZeroU32>,
+    /// Never removed: a partition that returns must not reuse its sequence numbers.
+    pub(super) partitions: BTreeMap<i32, Partition>,
+    /// Whether the backlog has records for it, and when it last had.
+    pub(super) has_records: bool,
+    pub(super) used_at: Moment,
+    /// While the broker denies writing, one batch is sent at this time.
+    pub(super) probe_at: Option<Moment>,
+    /// Since when nothing can be written, and why.
+    pub(super) failure: Option<(Moment, String)>,
+    /// Its message format has no sequence numbers.
+    pub(super) is_unnumbered: bool,
+    pub(super) time_rule: Option<TimeRule>,
+    /// The partition whose turn is next.
+    pub(super) next_partition: i32,
+    /// Whether the last keyed frame was a large one, so that more is likely to follow at once.
+    pub(super) is_busy: bool,
+    /// Whether the window was full before all its keyed frames were read.
+    pub(super) has_unread: bool,
+    /// Whether the last frame was read for partitions that are behind.
+    was_catching_up: bool,
+    /// Spreads the first batches of many processes over the partitions.
+    random: fastrand::Rng,
+}
+
+/// Metadata.
+impl Topic {
+    pub(super) fn new(name: Arc<str>, seed: u64) -> Self {
+        Self {
+            name,
+            id: None,
+            previous_id: None,
+            origin: Origin::default(),
+            refusal: None,
+            count: None,
+            partitions: BTreeMap::new(),
+            has_records: false,
+            used_at: Moment(0),
+            probe_at: None,
+            failure: None,
+            is_unnumbered: false,
+            time_rule: None,
+            next_partition: 0,
+            is_busy: false,
+            has_unread: false,
+            was_catching_up: false,
+            random: fastrand::Rng::with_seed(seed),
+        }
+    }
+
+    pub(super) fn queue(&self, class: QueueClass) -> QueueKey {
+        QueueKey { topic: Arc::clone(&self.name), class }
+    }
+
+    pub(super) fn partition(&mut self, index: i32) -> &mut Partition {
+        // Below every token, so that unused partitions go first.
+        self.partitions
+            .entry(index)
+            .or_insert_with(|| Partition::new(index, self.random.u16(..).into()))
+    }
+
+    pub(super) fn is_missing(&self) -> bool {
+        matches!(self.refusal, Some((TopicState::Missing(_), _)))
+    }
+
+    /// Forgets the partitions' leaders and logs, because the topic or its cluster is another one.
+    pub(super) fn forget(&mut self) {
+        (self.id, self.count, self.probe_at) = (None, None, None);
+        (self.is_unnumbered, self.time_rule) = (false, None);
+        self.partitions.values_mut().for_each(Partition::forget_log);
+    }
+
+    /// Applies the metadata of the cluster with this ID. Returns true if the topic was recreated.
+    pub(super) fn update(
+        &mut self,
+        cx: &mut Context,
+        cluster: Option<&str>,
+        new: &session::Topic,
+    ) -> bool {
+        let is_recreated = self.id.zip(new.id).is_some_and(|(known, new)| known != new);
+        if is_recreated && self.previous_id.take_if(|id| Some(*id) == new.id).is_some() {
+            return false;
+        }
+        if is_recreated {
+            self.previous_id = self.id;
+            self.forget();
+        }
+        self.id = new.id.or(self.id);
+        self.origin = Origin::new(cluster, self.id.as_ref());
+        self.refusal = match (&new.state, self.refusal.take()) {
+            (TopicState::Open | TopicState::Made, _) => None,
+            (state, Some((before, since))) if *state == before => Some((before, since)),
+            (state, _) => Some((state.clone(), cx.now)),
+        };
+        let Some(count) = NonZeroU32::new(new.partitions.len() as u32) else {
+            self.partitions.values_mut().for_each(|it| it.set_leader(None, it.leader_epoch));
+            return is_recreated;
+        };
+        for listed in new.partitions.iter().filter(|it| it.index.cast_unsigned() < count.get()) {
+            // Without a topic ID, a lower epoch may also mean that the topic was recreated.
+            let has_id = self.id.is_some();
+            let partition = self.partition(listed.index);
+            partition.absent_since = None;
+            if !(has_id && (0..partition.leader_epoch).contains(&listed.leader_epoch)) {
+                partition.set_leader(listed.leader.map(broker_endpoint), listed.leader_epoch);
+            }
+        }
+        if new.state == TopicState::Open {
+            self.update_count(cx, count);
+        }
+        is_recreated
+    }
+
+    /// Keys keep their partitions until the missing ones are gone for certain.
+    fn update_count(&mut self, cx: &mut Context, count: NonZeroU32) {
+        let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
+        let mut is_certain = true;
+        for (_, partition) in self.partitions.range_mut(count.get().cast_signed()..) {
+            partition.set_leader(None, -1);
+            let since = *partition.absent_since.get_or_insert(cx.now);
+            let is_gone = cx.now.since(since) >= GONE_AFTER && partition.lane().is_none();
+            if is_gone && partition.has_records() {
+                partition.release_all(cx, &keyed);
+                is_changed = true;
+            }
+            is_certain &= is_gone;
+        }
+        if self.count != Some(count) && (is_certain || self.count < Some(count)) {
+            (self.count, is_changed) = (Some(count), true);
+            cx.placement.publish(&self.name, count.get());
+        }
+        if is_changed {
+            self.redistribute(cx);
+        }
+    }
+
+    /// Reads the keyed records that are in no batch again, since their partitions may have changed.
+    fn redistribute(&mut self, cx: &mut Context) {
+        let keyed = self.queue(QueueClass::Keyed);
+        for partition in self.partitions.values_mut() {
+            partition.release_queued(&mut cx.backlog, &keyed);
+            partition.behind = None;
+        }
+        cx.backlog.rewind(&keyed);
+    }
+
+    /// Returns the batches that were numbered for another cluster or an earlier topic of this name.
+    pub(super) fn release_foreign(&mut self, cx: &mut Context) {
+        let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
+        for partition in self.partitions.values_mut() {
+            if partition.has_foreign_numbers(self.origin) && partition.lane().is_none() {
+                partition.release_all(cx, &keyed);
+                is_changed = true;
+            }
+        }
+        if is_changed {
+            self.redistribute(cx);
+        }
+    }
+
+    /// How to rewrite the timestamps of a batch whose first record has this one.
+    pub(super) fn times_for(&self, first_ms: i64, now_ms: i64) -> Times {
+        match self.time_rule {
+            Some(rule) if rule.omits => Times::All(NO_TIME),
+            Some(rule) if now_ms.saturating_sub(first_ms) >= rule.age_ms => Times::All(now_ms),
+            Some(_) | None => Times::Kept,
+        }
+    }
+}
+
+/// Keyed records.
+impl Topic {
+    /// Reads one keyed frame for the partitions that accept records. Returns its size, or `None` if
+    /// there is nothing to read.
+    pub(super) fn read_keyed(&mut self, cx: &mut Context, may_be_behind: bool) -> Option<usize> {
+        let (keyed, count) = (self.queue(QueueClass::Keyed), self.count?);
+        let first_catches_up = !self.was_catching_up;
+        for is_catching_up in [first_catches_up, !first_catches_up] {
+            let offer = match is_catching_up {
+                true => may_be_behind.then(|| self.peek_behind(cx, &keyed)).flatten(),
+                false => cx.backlog.peek(&keyed),
+            };
+            let Some(offer) = offer else { continue };
+            self.was_catching_up = is_catching_up;
+            self.is_busy = u64::from(offer.entry.body_bytes) >= cx.settings.batch.bytes / 2;
+            return self.distribute(cx, &offer, count, is_catching_up);
+        }
+        None
+    }
+
+    /// The oldest frame that an accepting partition has left in the spool.
+    fn peek_behind(&mut self, cx: &mut Context, keyed: &QueueKey) -> Option<Offer> {
+        let accepting = self.partitions.values().filter(|it| it.is_accepting);
+        let offer =
+            cx.backlog.peek_passed(keyed, accepting.filter_map(|it| it.behind).min()?).ok()?;
+        if offer.is_none() {
+            self.partitions
+                .values_mut()
+                .filter(|it| it.is_accepting)
+                .for_each(|it| it.behind = None);
+        }
+        offer
+    }
+
+    fn distribute(
+        &mut self,
+        cx: &mut Context,
+        offer: &Offer,
+        count: NonZeroU32,
+        is_catching_up: bool,
+    ) -> Option<usize> {
+        let Offer { entry, selection, .. } = offer;
+        let (spool, end) = (selection.spool, (selection.spool, entry.records().end));
+        let frame = cx.backlog.load(selection, &selection.ranges[0]).ok()?;
+        let mark = frame.as_ref().map(|frame| frame.partition());
+        let mixed = frame.filter(|_| mark == Some(MIXED_KEYS));
+        let unpacked =
+            mixed.and_then(|it| cx.payloads.unpack_for_window(spool, &it, size_of::<Piece>()));
+        let runs = match (&unpacked, mark) {
+            (Some(frame), _) => runs_by_key(frame, &selection.ranges, count),
+            (None, Some(mark)) if mark != MIXED_KEYS => {
+                let partition = self.place_whole(mark, count, cx.now);
+                if self.partition(partition).queued.len() >= WHOLE_FRAMES_MAX {
+                    return None;
+                }
+                selection.ranges.iter().map(|records| (partition, records.clone())).collect()
+            }
+            (None, _) => {
+                cx.backlog.claim(selection);
+                cx.settle(selection.clone(), None, Resolution::Dropped(DropReason::Unreadable));
+                Vec::new()
+            }
+        };
+        let mut taken = selection.with(Vec::with_capacity(runs.len()));
+        for (index, records) in runs {
+            let partition = self.partition(index);
+            let is_its_turn =
+                partition.behind.map_or(!is_catching_up, |it| is_catching_up && it < end);
+            if partition.is_accepting && is_its_turn {
+                let share = (records.end - records.start) * u64::from(entry.body_bytes);
+                let bytes = (share / u64::from(entry.record_count)) as usize;
+                taken.ranges.push(records.clone());
+                partition.queued.push_back(Piece {
+                    spool,
+                    records,
+                    bytes,
+                    frame: unpacked.clone(),
+                });
+            } else if !is_catching_up {
+                partition.fall_behind((spool, records.start));
+            }
+        }
+        cx.backlog.claim(&taken);
+        if is_catching_up {
+            let served = self.partitions.values_mut().filter(|it| it.is_accepting);
+            served.for_each(|it| it.behind = it.behind.map(|behind| behind.max(end)));
+        } else {
+            cx.backlog.advance(offer);
+        }
+        Some(entry.bytes as usize)
+    }
+
+    /// The partition of a frame that is marked with one, or with the hash of its only key. If that
+    /// partition is gone, the remainder is the keys' own if the new count divides the old one.
+    fn place_whole(&mut self, mark: i32, count: NonZeroU32, now: Moment) -> i32 {
+        let index = place(mark, count);
+        let is_gone =
+            |it: &Partition| it.absent_since.is_some_and(|at| now.since(at) >= GONE_AFTER);
+        let is_gone = index.cast_unsigned() >= count.get() && is_gone(self.partition(index));
+        if is_gone { (index.cast_unsigned() % count).cast_signed() } else { index }
+    }
+}
+
+/// Divides `ranges` of a frame into runs of records that have the same partition.
+fn runs_by_key(
+    frame: &UnpackedFrame,
+    ranges: &[Range<u64>],
+    count: NonZeroU32,
+) -> Vec<(i32, Range<u64>)> {
+    let mut runs: Vec<(i32, Range<u64>)> = Vec::new();
+    for records in ranges {
+        for (record, index) in records.clone().zip(frame.indices(records)) {
+            let key = frame.unpacked.key(index).unwrap_or_default();
+            let partition = place(mark_of(key), count);
+            match runs.last_mut() {
+                Some((last, run)) if (*last, run.end) == (partition, record) => run.end += 1,
+                Some(_) | None => runs.push((partition, record..record + 1)),
+            }
+        }
+    }
+    runs
+}

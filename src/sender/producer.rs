@@ -1,0 +1,133 @@
+//! The producer ID and its sequence numbers.
+
+use std::time::Duration;
+
+use crate::common::ids::Moment;
+use crate::config::Settings;
+use crate::outputs::session::{Acks, Producer};
+use crate::sender::connection::Connection;
+use crate::sender::lanes::Lanes;
+
+/// The pause between requests for a producer ID.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a refusal. The permission may have been granted by then.
+const DENIED_PAUSE: Duration = Duration::from_secs(300);
+
+/// A producer ID and epoch, and the sequence number of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sequence {
+    /// The producer ID.
+    pub producer_id: i64,
+    /// The epoch.
+    pub epoch: i16,
+    /// The sequence number.
+    pub next: i32,
+}
+
+impl Sequence {
+    /// The fields of a batch that is not numbered.
+    pub(super) const NONE: Self = Self { producer_id: -1, epoch: -1, next: -1 };
+
+    pub(super) fn first(producer: Producer) -> Self {
+        Self { producer_id: producer.id, epoch: producer.epoch, next: 0 }
+    }
+
+    /// The sequence after so many records; `None` if it would wrap.
+    pub fn after(self, records: u32) -> Option<Self> {
+        Some(Self { next: self.next.checked_add_unsigned(records)?, ..self })
+    }
+
+    /// The start of the next epoch; `None` if that needs a new producer ID.
+    pub fn next_epoch(self) -> Option<Self> {
+        Some(Self { epoch: self.epoch.checked_add(1)?, next: 0, ..self })
+    }
+
+    pub(super) fn has_same_producer(self, other: Self) -> bool {
+        (self.producer_id, self.epoch) == (other.producer_id, other.epoch)
+    }
+}
+
+/// Whether new batches are numbered, and under which ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Idempotence {
+    /// They wait for a producer ID.
+    Pending,
+    Enabled(Producer),
+    /// It is turned off, denied, or unknown to the protocol.
+    Disabled,
+}
+
+/// Obtains a producer ID. If that is denied, it asks again from time to time.
+#[derive(Debug)]
+pub(super) struct ProducerIdManager {
+    pub(super) state: Idempotence,
+    /// When to send the next request, if at all.
+    request_at: Option<Moment>,
+    /// Whether a batch was accepted since the ID was denied.
+    has_written: bool,
+}
+
+impl ProducerIdManager {
+    pub(super) fn new(settings: &Settings) -> Self {
+        let is_enabled = settings.target.scheme.is_numbered
+            && settings.session.idempotence
+            && settings.session.acks == Acks::All;
+        let state = if is_enabled { Idempotence::Pending } else { Idempotence::Disabled };
+        Self { state, request_at: is_enabled.then_some(Moment(0)), has_written: false }
+    }
+
+    /// Gets a new ID, unless the `unusable` one was already replaced.
+    pub(super) fn replace(&mut self, unusable: Option<i64>) {
+        if matches!(self.state, Idempotence::Enabled(it) if unusable.is_none_or(|id| id == it.id)) {
+            (self.state, self.request_at) = (Idempotence::Pending, Some(Moment(0)));
+        }
+    }
+
+    pub(super) fn handle_granted(&mut self, producer: Producer) {
+        if !matches!(self.state, Idempotence::Enabled(_)) {
+            *self = Self {
+                state: Idempotence::Enabled(producer),
+                request_at: None,
+                has_written: false,
+            };
+        }
+    }
+
+    /// The server has denied a producer ID, or a batch that has one.
+    pub(super) fn handle_denied(&mut self, now: Moment) {
+        (self.state, self.request_at) = (Idempotence::Disabled, Some(now.after(DENIED_PAUSE)));
+    }
+
+    /// A batch was accepted. The first one after a denial usually means that permissions changed.
+    pub(super) fn handle_written(&mut self, now: Moment) {
+        if self.state == Idempotence::Disabled
+            && self.request_at.is_some()
+            && !std::mem::replace(&mut self.has_written, true)
+        {
+            self.request_at = Some(now);
+        }
+    }
+
+    /// Sends a request on a connection that `may_ask`, if one is due. Returns when the next one is.
+    pub(super) fn poll(
+        &mut self,
+        now: Moment,
+        lanes: &mut Lanes,
+        may_ask: impl Fn(&Connection) -> bool,
+    ) -> Option<Moment> {
+        let at = self.request_at.filter(|_| lanes.connections().any(&may_ask))?;
+        if at > now {
+            return Some(at);
+        }
+        let pause = if self.state == Idempotence::Pending { PAUSE } else { DENIED_PAUSE };
+        self.request_at = Some(now.after(pause));
+        let is_sent = lanes.in_turn().any(|lane| {
+            lanes.connection(lane).is_some_and(&may_ask)
+                && lanes.cluster(lane).is_some_and(|cluster| cluster.ask_producer(now))
+        });
+        if !is_sent && lanes.note_lack_of_producers() {
+            self.state = Idempotence::Disabled;
+        }
+        self.request_at
+    }
+}

@@ -1,0 +1,134 @@
+//! Keeps room in a spool that nears its quota: compacts first, and evicts only live data that is
+//! still too much.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::batch::Unpacked;
+use crate::batch::merge::Merger;
+use crate::common::ids::Moment;
+use crate::sender::backlog::{Backlog, OWN, SpoolId};
+use crate::sender::batch::Selection;
+use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame};
+
+/// A segment counts as idle if nothing in it was resolved for this long, or while a segment's worth
+/// of bytes was delivered.
+const IDLE_AFTER: Duration = Duration::from_millis(250);
+
+/// Compacts idle segments while the quota is more than half used, so that delivered records never
+/// cause an eviction or a refusal.
+#[derive(Default)]
+pub(super) struct Compactor {
+    next_at: Moment,
+    /// The delivered bytes at which it looks again before that time.
+    next_bytes: u64,
+}
+
+impl Compactor {
+    /// Compacts at most one range of segments. Returns when to call it again.
+    pub(super) fn run(
+        &mut self,
+        now: Moment,
+        backlog: &mut Backlog,
+        delivered_bytes: u64,
+    ) -> Option<Moment> {
+        let own = &backlog.own().reader;
+        let (is_crowded, segment_bytes) = (own.is_crowded(), own.segment_bytes());
+        if is_crowded && (now >= self.next_at || delivered_bytes >= self.next_bytes) {
+            self.next_bytes = delivered_bytes + segment_bytes;
+            self.next_at = if compact_any(backlog, false) { now } else { now.after(IDLE_AFTER) };
+        }
+        (is_crowded && backlog.queues().next().is_some()).then_some(self.next_at)
+    }
+}
+
+/// Compacts all that can be in one spool.
+pub(super) fn compact_all(reader: &mut Reader) {
+    while reader.compact(true, None, thin) {}
+}
+
+fn compact_any(backlog: &mut Backlog, is_urgent: bool) -> bool {
+    let mut spools = spools_in_quota(backlog).into_iter();
+    spools.any(|id| backlog.reader(id).is_some_and(|reader| reader.compact(is_urgent, None, thin)))
+}
+
+/// The spools whose files take room from ours, oldest first. Those of other runs do not while the
+/// disk refuses new files, or if they are on another file system.
+fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
+    let mut spools = backlog.open_spools();
+    let is_memory_mode = backlog.own().reader.is_memory_mode();
+    spools.retain(|id| *id == OWN || !is_memory_mode && backlog.is_beside_own(*id));
+    spools
+}
+
+/// Frees space for a commit that was refused under `spool.full=drop_oldest`. The batcher asks again
+/// until it has room.
+///
+/// The queues that are at least half as large as the largest lose their oldest segment. Records
+/// that a router has claimed are kept, and compaction moves them out of the way.
+pub(super) fn make_space(backlog: &mut Backlog) {
+    if compact_any(backlog, true) {
+        return;
+    }
+    let mut sizes: BTreeMap<QueueKey, u64> = BTreeMap::new();
+    backlog.queues().for_each(|(key, it)| *sizes.entry(key.clone()).or_default() += it.bytes);
+    let largest = sizes.values().copied().max().unwrap_or(0);
+    let mut segments = Vec::new();
+    for id in spools_in_quota(backlog) {
+        let Some(reader) = backlog.reader(id) else { continue };
+        if id != OWN && !reader.is_indexed() {
+            // Its records are older than ours, and will be indexed in a moment.
+            return;
+        }
+        segments.extend(reader.sealed_segments().into_iter().map(|it| (id, it.0, it.1)));
+    }
+    let can_compact = backlog.own().reader.is_settled();
+    for (index, (id, segment, records)) in segments.iter().enumerate().filter(|_| can_compact) {
+        let large = sizes.iter().filter(|(_, bytes)| 2 * **bytes >= largest);
+        let bytes: u64 = large.map(|(key, _)| backlog.evict(*id, key, records.clone())).sum();
+        let Some(reader) = backlog.reader(*id).filter(|_| bytes > 0) else { continue };
+        let is_first = index == 0 || segments[index - 1].0 != *id;
+        let is_empty = reader.sealed_segments().first().is_none_or(|it| it.0 != *segment);
+        if reader.compact(true, Some(*segment), thin) || is_first && is_empty {
+            return;
+        }
+        if bytes >= reader.segment_bytes() / 8 {
+            // The disk has no room for a copy.
+            break;
+        }
+    }
+    if let Some((id, segment, records)) = segments.into_iter().next() {
+        drop_segment(backlog, id, segment, records);
+    }
+}
+
+/// Drops everything in the oldest segment, including what is in flight, and releases it.
+fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Range<u64>) {
+    if !backlog.reader(spool).is_some_and(|reader| reader.would_release(segment)) {
+        return;
+    }
+    let keys = backlog.keys();
+    for key in &keys {
+        backlog.evict(spool, key, records.clone());
+    }
+    for queue in keys {
+        let claimed = Selection { spool, queue, ranges: vec![records.clone()] };
+        backlog.resolve(&claimed, Resolution::Dropped(DropReason::InDoubt), true);
+    }
+    backlog.reader(spool).into_iter().for_each(Reader::release);
+}
+
+/// Rebuilds a frame of mixed keys with only its `unresolved` records, if that makes it smaller.
+fn thin(frame: &Frame, unresolved: &[Range<u64>]) -> Option<ThinnedFrame> {
+    let unpacked = frame.is_intact().then(|| Unpacked::new(&frame.header(), frame.body()))?.ok()?;
+    let index = |record: u64| (record - frame.first_record()) as u32;
+    let kept: Vec<_> = unresolved.iter().map(|it| index(it.start)..index(it.end)).collect();
+    let mut merger = Merger::default();
+    let is_whole = unpacked.record_count() == frame.record_count();
+    let merged = (is_whole && merger.push_sparse(&unpacked, &kept)).then_some(&mut merger)?;
+    let merged = merged.seal(unpacked.header().codec)?;
+    let records = unresolved.first()?.start..unresolved.last()?.end;
+    let is_smaller = merged.body.len() < frame.body().len();
+    is_smaller.then_some(ThinnedFrame { records, header: merged.sealed.header, body: merged.body })
+}

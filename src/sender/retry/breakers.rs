@@ -1,0 +1,377 @@
+//! A circuit breaker per server and queue, and the evidence that a server accepts records.
+//!
+//! A paused queue sends that server one probe at a time, with exponential backoff, until a
+//! request succeeds. Attempts are numbered, because only a success that was sent after a failure
+//! shows that the server was working then.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use crate::common::ids::Moment;
+use crate::config::Settings;
+use crate::sender::backoff::Limits;
+use crate::sender::fleet::Target;
+use crate::spool::QueueKey;
+
+/// Consecutive failures that do not pause a queue if a record may have caused them, and the first
+/// pause after those. Finding a bad record takes several failures in a row.
+const SUSPECT_FAILURES_FREE: u32 = 2;
+const SUSPECT_BACKOFF_MIN: Duration = Duration::from_millis(10);
+
+/// The longest `Retry-After` that is honoured.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
+
+/// Unused breakers are forgotten after this time, which bounds their number.
+const IDLE_MAX: Duration = Duration::from_secs(600);
+/// Failures after which a sample may be far ahead of the oldest records.
+const NEAR_SAMPLES_MAX: u32 = 4;
+
+/// A server is in use if it has accepted a batch within this time.
+const IN_USE_FOR: Duration = Duration::from_secs(30);
+
+/// Successes that outweigh one failure that a plain retry cured, and the most that can be owed.
+const TRANSIENT_PENALTY: u32 = 8;
+const TRANSIENT_PENALTY_MAX: u32 = 64;
+
+/// After an unretriable rejection, a request may carry one more batch for every so many that were
+/// accepted since. That bounds the share of valid records that the next rejection drops.
+const ACCEPTED_PER_EXTRA_BATCH: usize = 16;
+
+/// One transmission of a batch.
+#[derive(Clone, Copy)]
+pub(crate) struct Attempt {
+    pub(crate) server: Target,
+    number: u64,
+}
+
+/// How a failure affects its queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Setback {
+    /// It pauses at once, since the server has refused the request for its own reasons.
+    Unavailable,
+    /// It pauses at once, but the cause may be the index of this batch's records.
+    ItemsUnavailable,
+    /// It pauses after a few in a row.
+    Suspect,
+    /// It pauses at once. A rejected probe cannot be retried, so probes carry one record.
+    Unretriable,
+}
+
+#[derive(Default)]
+struct Breaker {
+    /// Consecutive failures. Requests that were in flight together count once.
+    failures: u32,
+    /// The newest attempt at the time of the last counted failure.
+    failed_after: u64,
+    /// The newest attempt that succeeded.
+    accepted: u64,
+    accepted_at: Option<Moment>,
+    /// When the next probe is due, if the queue is paused.
+    probe_at: Option<Moment>,
+    /// The token of the probe in flight.
+    probe: Option<u64>,
+    is_unretriable: bool,
+    /// Whether the last failure says nothing about its batch.
+    is_unavailable: bool,
+    /// Records that the server has rejected by name since it last stored one.
+    rejected: usize,
+    used_at: Moment,
+}
+
+/// The progress of a queue since it last lost a request to an unretriable rejection.
+struct SlowStart {
+    /// The newest attempt at that time.
+    rejected_after: u64,
+    accepted_batches: usize,
+}
+
+/// A probe that may be sent now.
+pub(crate) struct Probe {
+    pub(crate) queue: QueueKey,
+    pub(crate) server: Target,
+    /// Probes switch between the oldest and the newest batch, as either may be the cause.
+    pub(crate) takes_newest: bool,
+    /// Whether it carries one record, which is dropped if the server rejects it.
+    pub(crate) is_sample: bool,
+    /// One bad record is the likeliest cause, so a store with a time window should not yet get a
+    /// much newer one.
+    pub(crate) stays_near: bool,
+}
+
+pub(crate) struct Breakers {
+    breakers: BTreeMap<QueueKey, BTreeMap<Target, Breaker>>,
+    /// Forgotten with the queue's last breaker.
+    slow_starts: BTreeMap<QueueKey, SlowStart>,
+    /// When each server's `Retry-After` ends.
+    throttled: BTreeMap<Target, Moment>,
+    /// False only if no breaker is paused.
+    may_be_paused: bool,
+    attempts: u64,
+    /// Successes to go until failures no longer look random.
+    transient_penalty: u32,
+    /// Whether the latest outcome was a failure.
+    pub(crate) is_failing: bool,
+    swept_at: Moment,
+    backoff: Limits,
+    /// Whether a probe that succeeds should not have overtaken the backlog.
+    is_ordered: bool,
+    random: Rng,
+}
+
+impl Breakers {
+    pub(crate) fn new(settings: &Settings, is_ordered: bool, seed: u64) -> Self {
+        Self {
+            breakers: BTreeMap::new(),
+            slow_starts: BTreeMap::new(),
+            throttled: BTreeMap::new(),
+            may_be_paused: false,
+            attempts: 0,
+            transient_penalty: 0,
+            is_failing: false,
+            swept_at: Moment(0),
+            backoff: Limits {
+                shortest: settings.fleet.backoff_min,
+                longest: settings.fleet.backoff_max,
+            },
+            is_ordered,
+            random: Rng::with_seed(seed),
+        }
+    }
+
+    pub(crate) fn start_attempt(&mut self, server: Target) -> Attempt {
+        self.attempts += 1;
+        Attempt { server, number: self.attempts }
+    }
+
+    /// The number of the newest attempt.
+    pub(super) fn attempts(&self) -> u64 {
+        self.attempts
+    }
+
+    /// The number of the queue's newest attempt that the server has accepted, or 0.
+    pub(super) fn accepted(&self, queue: &QueueKey, server: Target) -> u64 {
+        self.get(queue, server).map_or(0, |breaker| breaker.accepted)
+    }
+
+    pub(super) fn failures(&self, queue: &QueueKey, server: Target) -> u32 {
+        self.get(queue, server).map_or(0, |breaker| breaker.failures)
+    }
+
+    pub(crate) fn is_paused(&self, queue: &QueueKey, server: Target) -> bool {
+        self.may_be_paused && self.get(queue, server).is_some_and(|it| it.probe_at.is_some())
+    }
+
+    /// Whether the queue is paused on some server and on all `connected` ones.
+    pub(crate) fn is_blocked(
+        &self,
+        queue: &QueueKey,
+        mut connected: impl Iterator<Item = Target>,
+    ) -> bool {
+        let is_paused = |breaker: &Breaker| breaker.probe_at.is_some();
+        self.may_be_paused
+            && self.breakers.get(queue).is_some_and(|all| all.values().any(is_paused))
+            && connected.all(|server| self.is_paused(queue, server))
+    }
+
+    pub(crate) fn is_throttled(&self, server: Target) -> bool {
+        self.throttled.contains_key(&server)
+    }
+
+    /// Whether a queue that is not paused has delivered to the server recently.
+    pub(crate) fn is_in_use(&self, now: Moment, server: Target) -> bool {
+        self.breakers.values().filter_map(|all| all.get(&server)).any(|breaker| {
+            breaker.probe_at.is_none()
+                && breaker.accepted_at.is_some_and(|at| now.since(at) < IN_USE_FOR)
+        })
+    }
+
+    /// Whether the queue has delivered to a server on which it is not paused.
+    pub(super) fn is_flowing(&self, queue: &QueueKey) -> bool {
+        let mut all = self.breakers.get(queue).into_iter().flat_map(BTreeMap::values);
+        all.any(|breaker| breaker.probe_at.is_none() && breaker.accepted > 0)
+    }
+
+    /// Limits the queue's requests to one batch. They grow again as batches are accepted.
+    pub(super) fn enter_slow_start(&mut self, queue: &QueueKey) {
+        let start = SlowStart { rejected_after: self.attempts, accepted_batches: 0 };
+        self.slow_starts.insert(queue.clone(), start);
+    }
+
+    /// The most batches in a request that has one of this queue, if there is a limit.
+    pub(crate) fn batches_max(&self, queue: &QueueKey) -> Option<usize> {
+        self.slow_starts.get(queue).map(|it| 1 + it.accepted_batches / ACCEPTED_PER_EXTRA_BATCH)
+    }
+
+    /// Counts rejected records. Returns how many there were since the server last stored one.
+    pub(super) fn record_rejected(
+        &mut self,
+        now: Moment,
+        queue: &QueueKey,
+        server: Target,
+        records: usize,
+    ) -> usize {
+        let breaker = self.touch(now, queue, server);
+        breaker.rejected = breaker.rejected.saturating_add(records);
+        breaker.rejected
+    }
+
+    /// Whether failures have recently gone away on retry, so that they prove little about a record.
+    pub(super) fn is_erratic(&self) -> bool {
+        self.transient_penalty > 0
+    }
+
+    /// Records that were under suspicion have been accepted unchanged.
+    pub(super) fn record_transient(&mut self) {
+        self.transient_penalty =
+            TRANSIENT_PENALTY_MAX.min(self.transient_penalty + TRANSIENT_PENALTY);
+    }
+
+    pub(super) fn record_success(&mut self, now: Moment, queue: &QueueKey, attempt: Attempt) {
+        self.is_failing = false;
+        self.transient_penalty = self.transient_penalty.saturating_sub(1);
+        if let Some(start) = self.slow_starts.get_mut(queue)
+            && attempt.number > start.rejected_after
+        {
+            start.accepted_batches = start.accepted_batches.saturating_add(1);
+        }
+        let breaker = self.touch(now, queue, attempt.server);
+        breaker.accepted = breaker.accepted.max(attempt.number);
+        breaker.accepted_at = Some(now);
+        breaker.rejected = 0;
+        if !breaker.is_unretriable || attempt.number > breaker.failed_after {
+            (breaker.failures, breaker.probe_at, breaker.probe) = (0, None, None);
+            breaker.is_unretriable = false;
+        }
+    }
+
+    pub(super) fn record_failure(
+        &mut self,
+        now: Moment,
+        queue: &QueueKey,
+        attempt: Attempt,
+        setback: Setback,
+    ) {
+        let breaker = self.touch(now, queue, attempt.server);
+        let is_first_refusal = setback == Setback::Unretriable && !breaker.is_unretriable;
+        breaker.is_unretriable |= is_first_refusal;
+        if breaker.failures > 0 && attempt.number <= breaker.failed_after && !is_first_refusal {
+            return;
+        }
+        let failures = breaker.failures.saturating_add(1);
+        let pause = match setback {
+            Setback::Suspect if breaker.probe_at.is_none() && failures <= SUSPECT_FAILURES_FREE => {
+                None
+            }
+            // The newest batch is probed at once after the oldest has failed, so that an outage is
+            // unlikely to end between the two.
+            Setback::Suspect if self.is_ordered && failures.is_multiple_of(2) => {
+                Some(Duration::ZERO)
+            }
+            Setback::Suspect => {
+                let limits = Limits { shortest: SUSPECT_BACKOFF_MIN, ..self.backoff };
+                let earlier = failures.saturating_sub(SUSPECT_FAILURES_FREE + 1);
+                Some(limits.half_jitter(earlier, &mut self.random))
+            }
+            Setback::Unretriable if failures == 1 => Some(Duration::ZERO),
+            Setback::Unretriable | Setback::Unavailable | Setback::ItemsUnavailable => {
+                Some(self.backoff(failures))
+            }
+        };
+        self.may_be_paused |= pause.is_some();
+        let attempts = self.attempts;
+        let breaker = self.touch(now, queue, attempt.server);
+        (breaker.failures, breaker.failed_after) = (failures, attempts);
+        breaker.is_unavailable = setback == Setback::Unavailable;
+        breaker.probe_at = pause.map(|pause| now.after(pause));
+    }
+
+    /// Sends the server nothing for `delay`. Returns the time that this adds to its pause.
+    pub(super) fn throttle(&mut self, now: Moment, server: Target, delay: Duration) -> Duration {
+        let until = self.throttled.entry(server).or_insert(now);
+        let added = now.after(delay.min(RETRY_AFTER_MAX)).since(*until);
+        *until = until.after(added);
+        added
+    }
+
+    /// Delays the next probe of a paused queue. Returns the delay that applies.
+    pub(super) fn delay_probe(
+        &mut self,
+        now: Moment,
+        queue: &QueueKey,
+        server: Target,
+        delay: Duration,
+    ) -> Duration {
+        let (breaker, delay) = (self.touch(now, queue, server), delay.min(RETRY_AFTER_MAX));
+        breaker.probe_at = breaker.probe_at.map(|at| at.max(now.after(delay)));
+        delay
+    }
+
+    /// The delay after so many consecutive failures.
+    pub(super) fn backoff(&mut self, failures: u32) -> Duration {
+        self.backoff.half_jitter(failures.saturating_sub(1), &mut self.random)
+    }
+
+    /// Expires old state, and returns the probes that are due.
+    pub(crate) fn poll_probes(
+        &mut self,
+        now: Moment,
+        is_in_flight: impl Fn(u64) -> bool,
+    ) -> Vec<Probe> {
+        self.throttled.retain(|_, until| *until > now);
+        if now.since(self.swept_at) >= IDLE_MAX {
+            self.swept_at = now;
+            self.breakers.retain(|_, all| {
+                all.retain(|_, breaker| now.since(breaker.used_at) < IDLE_MAX);
+                !all.is_empty()
+            });
+            self.slow_starts.retain(|queue, _| self.breakers.contains_key(queue));
+        }
+        let mut due = Vec::new();
+        if !std::mem::take(&mut self.may_be_paused) {
+            return due;
+        }
+        for (queue, all) in &mut self.breakers {
+            for (server, breaker) in all {
+                let Some(at) = breaker.probe_at else { continue };
+                self.may_be_paused = true;
+                breaker.probe.take_if(|token| !is_in_flight(*token));
+                if at <= now && breaker.probe.is_none() && !self.throttled.contains_key(server) {
+                    let (server, is_sample) = (*server, breaker.is_unretriable);
+                    // Bad records come in runs, and the oldest batch follows the rejected one.
+                    let takes_newest = match is_sample {
+                        true => breaker.failures % 3 != 0,
+                        false if self.is_ordered && breaker.is_unavailable => false,
+                        false => breaker.failures % 2 == 0,
+                    };
+                    let stays_near = is_sample && breaker.failures < NEAR_SAMPLES_MAX;
+                    let queue = queue.clone();
+                    due.push(Probe { queue, server, takes_newest, is_sample, stays_near });
+                }
+            }
+        }
+        due
+    }
+
+    pub(crate) fn record_probe(&mut self, now: Moment, probe: &Probe, token: u64) {
+        self.touch(now, &probe.queue, probe.server).probe = Some(token);
+    }
+
+    /// The first time later than `after` at which a pause ends.
+    pub(crate) fn poll_timeout(&self, after: Moment) -> Option<Moment> {
+        let breakers = self.breakers.values().take_while(|_| self.may_be_paused);
+        let probes = breakers.flat_map(BTreeMap::values).filter_map(|breaker| breaker.probe_at);
+        probes.chain(self.throttled.values().copied()).filter(|at| *at > after).min()
+    }
+
+    fn get(&self, queue: &QueueKey, server: Target) -> Option<&Breaker> {
+        self.breakers.get(queue)?.get(&server)
+    }
+
+    fn touch(&mut self, now: Moment, queue: &QueueKey, server: Target) -> &mut Breaker {
+        let breaker = self.breakers.entry(queue.clone()).or_default().entry(server).or_default();
+        breaker.used_at = now;
+        breaker
+    }
+}

@@ -1,0 +1,253 @@
+//! The retry policy. A protocol classifies a response as an [`Answer`], and the functions here
+//! decide what follows, without I/O.
+//!
+//! A record is dropped only if the server names it, forbids a retry, or fails it alone while
+//! accepting others. This file covers batches with sequence numbers, which are stored whole or not
+//! at all. [`unnumbered`] covers the others.
+
+pub(super) mod breakers;
+pub(super) mod triage;
+pub(super) mod unnumbered;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::batch::{Codec, Times};
+use crate::outputs::session::{Answer, Fault, Later, Misnumbered, Never, Scope, Until};
+use crate::sender::backoff::{Limits, RETRY};
+use crate::sender::batch::{Batch, Encoding};
+use crate::spool::DropReason;
+
+/// The pause while only a change of the server's configuration can help.
+pub(super) const DENIED_PAUSE: Duration = Duration::from_secs(5);
+const THROTTLED: Limits = Limits { shortest: Duration::from_secs(1), longest: PAUSE_MAX };
+const UNKNOWN_ERROR: Limits = Limits { shortest: RETRY.shortest, longest: PAUSE_MAX };
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// Unknown errors that prove a batch at fault. They take over two minutes, after which Java's
+/// producer gives up too (`delivery.timeout.ms`).
+const SUSPICIONS_MAX: u32 = 20;
+/// Kafka's timestamp of a record that has none.
+pub(super) const NO_TIME: i64 = -1;
+/// A rewritten timestamp that is older than this may have been refused for its age.
+const REWRITTEN_AGE_MAX_MS: i64 = 1_000;
+/// Attempts after which it is not renewed again, since each may take longer than that.
+const REWRITES_MAX: u32 = 8;
+
+/// What the policy needs to know beside the batch and the response.
+pub(super) struct Facts {
+    /// Whether the batch may be split inside its frames.
+    pub(super) is_divisible: bool,
+    /// Whether an earlier attempt may have been stored.
+    pub(super) is_in_doubt: bool,
+    /// The batches that the server has accepted so far.
+    pub(super) accepted: u64,
+    pub(super) wall_ms: i64,
+}
+
+/// What follows from a response to a numbered batch.
+#[derive(Debug)]
+pub(super) enum Verdict {
+    /// It is stored, from this offset on if the server says so.
+    Delivered(Option<i64>),
+    /// It was written, and no response will come.
+    Unconfirmed,
+    /// Send the same bytes again after a pause.
+    Retry(Duration, Later),
+    /// Send the same records in another encoding.
+    Rewrite(Encoding),
+    /// Send so many records first, and then the others.
+    Split(u32),
+    /// Drop these records, given by number with the server's reason, and send the others.
+    Reject(DropReason, BTreeMap<u64, String>),
+    /// The server does not accept its sequence numbers.
+    Renumber(Misnumbered),
+}
+
+pub(super) fn is_too_large(answer: &Answer) -> bool {
+    matches!(answer, Answer::Never(Never { fault: Fault::Size, .. }))
+}
+
+/// Decides about a numbered batch. Changes only its retry state.
+pub(super) fn decide(batch: &mut Batch, answer: Answer, facts: &Facts) -> Verdict {
+    match answer {
+        Answer::Delivered(offset) => Verdict::Delivered(offset),
+        Answer::Written => Verdict::Unconfirmed,
+        Answer::Renumber(cause) => Verdict::Renumber(cause),
+        Answer::Later(later) => after_error(batch, later, facts),
+        Answer::Never(never) => after_rejection(batch, never, facts),
+        Answer::Itemized(_) | Answer::Partial { .. } | Answer::Regroup(_) => retry(String::new()),
+    }
+}
+
+/// Retries a batch that was not stored.
+fn retry(words: String) -> Verdict {
+    let later = Later { may_be_stored: false, ..Later::new(Until::Soon, Scope::Topic, words) };
+    Verdict::Retry(RETRY.shortest, later)
+}
+
+fn after_error(batch: &mut Batch, later: Later, facts: &Facts) -> Verdict {
+    let state = &mut batch.retry;
+    let pause = match later.until {
+        Until::Soon | Until::Asked | Until::Reconnected => state.backoff.next_ceiling(RETRY),
+        Until::Allowed => DENIED_PAUSE,
+        Until::Calm => state.backoff.next_ceiling(THROTTLED),
+        Until::Clear => {
+            // A server in trouble accepts nothing, so the error counts against the batch only if
+            // others were accepted since the last one.
+            state.suspicions += u32::from(state.accepted.is_some_and(|it| facts.accepted > it));
+            state.accepted = state.accepted.max(Some(facts.accepted));
+            if state.suspicions >= SUSPICIONS_MAX {
+                return bisect(batch, false, DropReason::Rejected, &later.words);
+            }
+            state.backoff.next_ceiling(UNKNOWN_ERROR)
+        }
+    };
+    Verdict::Retry(pause, later)
+}
+
+fn after_rejection(batch: &mut Batch, never: Never, facts: &Facts) -> Verdict {
+    let rewritten = match never.fault {
+        Fault::Size => {
+            return bisect(batch, facts.is_divisible, DropReason::TooLarge, &never.words);
+        }
+        // The retry verifies the stored bytes, so a second error is not caused by our disk.
+        Fault::Checksum if !std::mem::replace(&mut batch.retry.was_corrupt, true) => {
+            return retry(never.words);
+        }
+        Fault::Times => {
+            next_times(batch, facts.wall_ms).map(|times| Encoding { times, ..batch.encoding })
+        }
+        Fault::Codec => next_codec(batch).map(|it| Encoding { codec: Some(it), ..batch.encoding }),
+        Fault::Checksum | Fault::Records | Fault::Unretriable => None,
+    };
+    if let Some(encoding) = rewritten {
+        return Verdict::Rewrite(encoding);
+    }
+    let records: Vec<u64> = batch.selection.records().collect();
+    let numbered = |(index, words): (u32, String)| Some((*records.get(index as usize)?, words));
+    let named: BTreeMap<u64, String> = never.records.into_iter().filter_map(numbered).collect();
+    match named.keys().next().filter(|_| facts.is_divisible) {
+        // The response to the valid records before it shows whether the whole batch is stored.
+        Some(first) if facts.is_in_doubt && *first != records[0] => {
+            Verdict::Split(records.partition_point(|record| record < first) as u32)
+        }
+        Some(_) => Verdict::Reject(DropReason::Rejected, named),
+        None => bisect(batch, facts.is_divisible, DropReason::Rejected, &never.words),
+    }
+}
+
+/// Halves a batch, or drops it if it cannot be split.
+fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, words: &str) -> Verdict {
+    halve(batch, is_divisible).map_or_else(
+        || {
+            Verdict::Reject(
+                reason,
+                batch.selection.records().map(|it| (it, words.into())).collect(),
+            )
+        },
+        Verdict::Split,
+    )
+}
+
+/// The records in the first half of a batch. Frames are split last, and only if `is_divisible`.
+pub(super) fn halve(batch: &Batch, is_divisible: bool) -> Option<u32> {
+    match (batch.selection.ranges.len(), batch.selection.record_count()) {
+        (ranges @ 2.., _) => Some(batch.selection.count_in(ranges / 2)),
+        (_, records @ 2..) if is_divisible => Some(records.div_ceil(2)),
+        _ => None,
+    }
+}
+
+/// Falls back to gzip, which every service accepts that accepts any codec, and then to none.
+fn next_codec(batch: &Batch) -> Option<Codec> {
+    match batch.sent.codec? {
+        Codec::Snappy | Codec::Lz4 | Codec::Zstd => Some(Codec::Gzip),
+        Codec::Gzip => Some(Codec::None),
+        Codec::None => None,
+    }
+}
+
+/// Sets future timestamps to now, then all of them. If our clock is wrong, they are omitted.
+fn next_times(batch: &Batch, now_ms: i64) -> Option<Times> {
+    match batch.encoding.times {
+        Times::Kept if batch.sent.max_ms > now_ms => Some(Times::AtMost(now_ms)),
+        Times::All(NO_TIME) => None,
+        Times::All(time_ms)
+            if now_ms - time_ms <= REWRITTEN_AGE_MAX_MS || batch.attempts > REWRITES_MAX =>
+        {
+            Some(Times::All(NO_TIME))
+        }
+        Times::Kept | Times::AtMost(_) | Times::All(_) => Some(Times::All(now_ms)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sender::backlog::OWN;
+    use crate::sender::batch::Selection;
+    use crate::spool::{QueueClass, QueueKey};
+
+    const FACTS: Facts = Facts { is_divisible: true, is_in_doubt: false, accepted: 0, wall_ms: 0 };
+
+    /// A batch of the records from 10 on, in frames of these sizes.
+    fn batch(frames: &[u64]) -> Batch {
+        let next = |end: &mut u64, size| Some(std::mem::replace(end, *end + size)..*end);
+        let queue = QueueKey { topic: "lines".into(), class: QueueClass::Plain };
+        Batch::new(Selection { spool: OWN, queue, ranges: frames.iter().scan(10, next).collect() })
+    }
+
+    fn rejection(fault: Fault, named: &[u32]) -> Answer {
+        let records = named.iter().map(|index| (*index, "named".to_owned())).collect();
+        Answer::Never(Never { fault, records, words: "batch".to_owned() })
+    }
+
+    fn rejected(verdict: Verdict) -> (DropReason, Vec<u64>) {
+        let Verdict::Reject(reason, records) = verdict else { panic!("{verdict:?}") };
+        (reason, records.into_keys().collect())
+    }
+
+    #[test]
+    fn a_large_batch_is_split_between_frames_first_and_only_one_record_is_dropped() {
+        let verdict = |frames| decide(&mut batch(frames), rejection(Fault::Size, &[]), &FACTS);
+        assert!(matches!(verdict(&[1, 9]), Verdict::Split(1)));
+        assert!(matches!(verdict(&[9]), Verdict::Split(5)));
+        assert_eq!(rejected(verdict(&[1])), (DropReason::TooLarge, vec![10]));
+    }
+
+    #[test]
+    fn named_records_are_dropped_unless_the_batch_may_be_stored() {
+        let answer = || rejection(Fault::Records, &[2, 4, 99]);
+        let verdict = decide(&mut batch(&[3, 3]), answer(), &FACTS);
+        assert_eq!(rejected(verdict), (DropReason::Rejected, vec![12, 14]));
+        let in_doubt = Facts { is_in_doubt: true, ..FACTS };
+        assert!(matches!(decide(&mut batch(&[3, 3]), answer(), &in_doubt), Verdict::Split(2)));
+    }
+
+    #[test]
+    fn retries_back_off_to_one_second() {
+        let mut batch = batch(&[1]);
+        let pauses = [(); 6].map(|()| {
+            let later = Later::new(Until::Soon, Scope::Topic, String::new());
+            match decide(&mut batch, Answer::Later(later), &FACTS) {
+                Verdict::Retry(pause, _) => pause.as_millis(),
+                other => panic!("{other:?}"),
+            }
+        });
+        assert_eq!(pauses, [100, 200, 400, 800, 1_000, 1_000]);
+    }
+
+    #[test]
+    fn unknown_errors_drop_a_batch_only_while_the_server_accepts_others() {
+        for (others, is_dropped) in [(0, false), (1, true)] {
+            let mut batch = batch(&[1]);
+            let mut verdicts = (0..100).map(|attempt| {
+                let later = Later::new(Until::Clear, Scope::Topic, String::new());
+                let facts = Facts { accepted: attempt * others, ..FACTS };
+                decide(&mut batch, Answer::Later(later), &facts)
+            });
+            let dropped_at = verdicts.position(|verdict| matches!(verdict, Verdict::Reject(..)));
+            assert_eq!(dropped_at, is_dropped.then_some(SUSPICIONS_MAX as usize));
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! The search for invalid records in a batch without sequence numbers.
+//!
+//! The selection narrows after each failure and widens after each success. A record that fails
+//! alone becomes a suspect, and waits until the others are resolved.
+
+/// The factor by which the selection grows after a success.
+const GROWTH: usize = 4;
+
+/// The evidence against one record.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Suspicion {
+    /// How often it has failed alone.
+    pub(super) failures: u16,
+    /// How many of those failures came after the server had accepted other records.
+    pub(super) strikes: u8,
+    /// Successful attempts with a higher number count against it.
+    pub(super) since: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Record {
+    number: u64,
+    is_resolved: bool,
+    flattens: bool,
+    suspicion: Suspicion,
+}
+
+pub(super) struct Triage {
+    records: Vec<Record>,
+    /// If false, all records are sent and judged together.
+    pub(super) is_divisible: bool,
+    /// The records of the current attempt, in ascending order.
+    pub(super) selected: Vec<u32>,
+    /// Where the next selection starts, and its largest size.
+    cursor: usize,
+    width: usize,
+    /// Records from the cursor on that have failed together.
+    failed_span: usize,
+    /// The newest attempt at the time of the last failure.
+    failed_after: Option<u64>,
+}
+
+impl Triage {
+    /// All `records` are selected.
+    pub(super) fn new(records: impl Iterator<Item = u64>, is_divisible: bool) -> Self {
+        let records: Vec<Record> =
+            records.map(|number| Record { number, ..Record::default() }).collect();
+        Self {
+            selected: (0..records.len() as u32).collect(),
+            records,
+            is_divisible,
+            cursor: 0,
+            width: usize::MAX,
+            failed_span: 0,
+            failed_after: None,
+        }
+    }
+
+    /// The numbers of the selected records.
+    pub(super) fn selected_records(&self) -> Vec<u64> {
+        self.selected.iter().map(|index| self.records[*index as usize].number).collect()
+    }
+
+    /// Selects the records of the next attempt, or only the newest of them as a sample.
+    pub(super) fn select(&mut self, is_sample: bool) {
+        let rank = |record: &Record| (record.suspicion.failures, !record.flattens);
+        let order = (self.cursor..self.records.len()).chain(0..self.cursor);
+        let open = order.filter(|index| !self.records[*index].is_resolved);
+        let first = open.clone().map(|index| rank(&self.records[index])).min();
+        let width = match first {
+            _ if !self.is_divisible => usize::MAX,
+            Some((0, _)) => self.width,
+            _suspects => 1,
+        };
+        let equal = open.filter(|it| !self.is_divisible || Some(rank(&self.records[*it])) == first);
+        self.selected = equal.take(width).map(|index| index as u32).collect();
+        self.selected.sort_unstable();
+        if is_sample && self.is_divisible {
+            self.selected = Vec::from_iter(self.selected.pop());
+        }
+    }
+
+    /// Whether the selected records are sent with their attributes in one string field.
+    pub(super) fn flattens(&self) -> bool {
+        self.records[self.selected[0] as usize].flattens
+    }
+
+    pub(super) fn flatten(&mut self, index: u32) {
+        self.records[index as usize].flattens = true;
+    }
+
+    /// Takes a record out of the search, and returns its number.
+    pub(super) fn resolve(&mut self, index: u32) -> u64 {
+        self.records[index as usize].is_resolved = true;
+        self.records[index as usize].number
+    }
+
+    /// Limits selections to one of `parts` equal parts of this one. False if it cannot be divided.
+    pub(super) fn narrow(&mut self, parts: usize) -> bool {
+        (self.width, self.failed_span) = (self.selected.len().div_ceil(parts), 0);
+        self.is_divisible && self.selected.len() > 1
+    }
+
+    /// The server has processed the selection. Returns true if that disproves a suspicion.
+    pub(super) fn record_success(&mut self) -> bool {
+        let was_suspect = self.suspicion().failures > 0;
+        if was_suspect {
+            self.records.iter_mut().for_each(|record| record.suspicion = Suspicion::default());
+        }
+        let clears_span = (1..=self.selected.len()).contains(&self.failed_span);
+        self.failed_span = self.failed_span.saturating_sub(self.selected.len());
+        self.width = match self.failed_span {
+            0 => self.width.saturating_mul(GROWTH),
+            span => self.width.min(span),
+        };
+        was_suspect || clears_span
+    }
+
+    /// The selection has failed when `attempts` was the newest attempt. Returns true if it was a
+    /// suspect already; otherwise it is divided into `parts`, or becomes one.
+    pub(super) fn record_failure(&mut self, parts: usize, attempts: u64) -> bool {
+        let previous = self.failed_after.replace(attempts);
+        let is_repeated = self.width == 1 && self.failed_span == 0;
+        if self.narrow(parts) {
+            self.failed_span = self.selected.len();
+            return false;
+        }
+        let failures = self.suspicion().failures;
+        self.suspicion().failures = failures.saturating_add(1);
+        if failures == 0 {
+            // No sibling follows the last record, so those since the previous failure count.
+            let is_last = self.open().all(|record| record.suspicion.failures > 0);
+            self.suspicion().since = previous.filter(|_| is_last).unwrap_or(attempts);
+        }
+        if failures == 0 && is_repeated {
+            // Bad records come in runs: try the end, then sample evenly in golden-ratio steps.
+            let (count, cursor) = (self.records.len(), self.cursor);
+            self.cursor =
+                if cursor == 0 { count - 1 } else { (cursor + count * 618 / 1000) % count };
+        }
+        failures > 0
+    }
+
+    /// The evidence against the selected record.
+    pub(super) fn suspicion(&mut self) -> &mut Suspicion {
+        &mut self.records[self.selected[0] as usize].suspicion
+    }
+
+    /// Whether every suspect has been retried as often as the selected one.
+    pub(super) fn ends_round(&mut self) -> bool {
+        let failures = self.suspicion().failures;
+        !self.is_divisible || self.open().all(|record| record.suspicion.failures >= failures)
+    }
+
+    fn open(&self) -> impl Iterator<Item = &Record> {
+        self.records.iter().filter(|record| !record.is_resolved)
+    }
+}

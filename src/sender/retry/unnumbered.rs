@@ -1,0 +1,389 @@
+//! The retry policy for batches without sequence numbers, whose records can end one by one.
+//!
+//! A failure pauses one queue on one server. If that server has accepted other batches of the queue
+//! since, only the failed batch backs off. Acknowledged records are not sent again.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::common::ids::Moment;
+use crate::outputs::session::{
+    Answer, Fault, ItemError, ItemFault, Later, Never, RetryAfter, Scope, Until,
+};
+use crate::sender::batch::Selection;
+use crate::sender::retry::breakers::{Attempt, Breakers, Setback};
+use crate::sender::retry::triage::Triage;
+use crate::spool::{DropReason, QueueKey};
+
+/// Consecutive invalid requests that a relay passes back to its producers, which bisect them.
+/// Beyond that the configuration is the likely cause, and the relay keeps the batch.
+const RETURNED_FAILURES_MAX: u32 = 16;
+/// Documents that an index may reject in a row, even flattened, before its mapping is taken to fit
+/// none.
+const REJECTED_IN_A_ROW_MAX: usize = 1_000;
+/// Unknown per-record errors, in an index that accepts other records, that prove a record at fault.
+const ITEM_STRIKES_MAX: u32 = 10;
+
+/// How to look for a record that may have caused a failure.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Search {
+    /// Retries before anything is divided.
+    plain_retries: u32,
+    /// Parts that a failed request is divided into.
+    parts: usize,
+    /// Lone failures, after the server has accepted other records, that prove a record at fault.
+    strikes: u8,
+}
+
+/// The server calls the request invalid. Some servers store its valid records anyway, and with many
+/// parts few of those are sent more than twice.
+const INVALID: Search = Search { plain_retries: 0, parts: 8, strikes: 2 };
+/// A server error or a lost connection, which usually has nothing to do with the records.
+const ERROR: Search = Search { plain_retries: 1, parts: 4, strikes: 8 };
+
+/// What the policy remembers of one batch.
+#[derive(Default)]
+pub(crate) struct History {
+    /// Whether the latest attempt probes a paused queue.
+    pub(crate) is_probe: bool,
+    /// Whether the server has accepted that attempt, which may have carried only some records.
+    pub(crate) was_accepted: bool,
+    /// The most batches in its request, lowered to find the cause of a rejected request.
+    pub(crate) batches_max: Option<usize>,
+    triage: Option<Triage>,
+    failures: u32,
+    /// Failures under suspicion in a request of its own.
+    lone_failures: u32,
+    /// See [`ITEM_STRIKES_MAX`].
+    item_strikes: u32,
+    /// The newest attempt of any batch at the time of its first failure.
+    first_failed_after: Option<u64>,
+}
+
+impl History {
+    pub(crate) fn is_triaged(&self) -> bool {
+        self.triage.is_some()
+    }
+
+    /// Starts to track the records one by one. The first selection is one of so many `parts`.
+    pub(crate) fn triage(&mut self, records: &Selection, is_divisible: bool, parts: usize) {
+        let mut triage = Triage::new(records.records(), is_divisible);
+        if parts > 1 {
+            triage.narrow(parts);
+        }
+        self.triage = Some(triage);
+    }
+
+    /// The records of the next attempt, and whether to flatten them; `None` for the whole batch.
+    pub(crate) fn select(&mut self, is_sample: bool) -> Option<(Vec<u64>, bool)> {
+        let triage = self.triage.as_mut()?;
+        triage.select(is_sample);
+        Some((triage.selected_records(), triage.flattens()))
+    }
+}
+
+/// What follows from the outcome of an attempt. Records that it does not mention are sent again.
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// Whether the server has processed the request, and whether all of the batch is delivered.
+    pub(crate) is_acknowledged: bool,
+    pub(crate) is_complete: bool,
+    /// In ascending order.
+    pub(crate) delivered: Vec<u64>,
+    /// Records with the server's reasons, and those that stand in for ones that it has not named.
+    pub(crate) rejected: BTreeMap<u64, String>,
+    pub(crate) unnamed: Vec<u64>,
+    /// Why they are dropped, and whether they are proven to be at fault.
+    pub(crate) rejection: Option<(DropReason, bool)>,
+    /// The backoff of this batch alone.
+    pub(crate) pause: Duration,
+    /// The time that the server's `Retry-After` adds to the pause.
+    pub(crate) throttled: Duration,
+    pub(crate) is_overloaded: bool,
+    /// The batch goes into a smaller request, or is itself too large.
+    pub(crate) is_regrouped: bool,
+    pub(crate) is_too_large: bool,
+}
+
+/// The evaluation of one attempt.
+pub(crate) struct Evaluation<'a> {
+    pub(crate) now: Moment,
+    pub(crate) wall_ms: i64,
+    pub(crate) breakers: &'a mut Breakers,
+    pub(crate) selection: &'a Selection,
+    pub(crate) history: &'a mut History,
+    pub(crate) attempt: Attempt,
+    /// The batches that share the outcome.
+    pub(crate) batches: usize,
+    pub(crate) is_divisible: bool,
+    pub(crate) is_returned: bool,
+    pub(crate) progress: Progress,
+}
+
+impl<'a> Evaluation<'a> {
+    pub(crate) fn of_answer(mut self, answer: Answer) -> Progress {
+        match answer {
+            Answer::Delivered(_) | Answer::Written if self.history.triage.is_none() => {
+                self.accept();
+                self.progress.is_complete = true;
+            }
+            Answer::Delivered(_) | Answer::Written => self.itemize(&[]),
+            Answer::Itemized(errors) => self.itemize(&errors),
+            Answer::Partial { rejected, .. } => {
+                self.itemize(&[]);
+                let delivered = self.progress.delivered.len().saturating_sub(rejected as usize);
+                self.progress.unnamed = self.progress.delivered.split_off(delivered);
+            }
+            Answer::Later(later) if later.until == Until::Clear => {
+                self.search(ERROR, &later.words);
+                self.honour_retry_after(&later);
+            }
+            Answer::Later(later) => self.back_off_after(&later),
+            Answer::Never(never) => self.handle_rejection(&never),
+            Answer::Regroup(batches_max) => self.regroup(batches_max),
+            Answer::Renumber(_) => {}
+        }
+        self.progress
+    }
+
+    /// The connection has ended without a response.
+    pub(crate) fn of_loss(mut self, words: &str) -> Progress {
+        self.search(ERROR, words);
+        self.progress
+    }
+
+    /// Updates the breakers for a numbered batch, whose records [`decide`](super::decide) judges.
+    pub(crate) fn of_numbered(mut self, answer: &Answer) -> Progress {
+        match answer {
+            Answer::Later(later) => self.back_off_after(later),
+            _ => self.breakers.record_success(self.now, self.queue(), self.attempt),
+        }
+        self.progress
+    }
+
+    fn queue(&self) -> &'a QueueKey {
+        &self.selection.queue
+    }
+
+    fn triage(&mut self) -> &mut Triage {
+        let new = || Triage::new(self.selection.records(), self.is_divisible);
+        self.history.triage.get_or_insert_with(new)
+    }
+
+    fn is_paused(&self) -> bool {
+        self.breakers.is_paused(self.queue(), self.attempt.server)
+    }
+
+    fn record_failure(&mut self, setback: Setback) {
+        self.breakers.record_failure(self.now, self.queue(), self.attempt, setback);
+    }
+
+    /// Whether the server has accepted a batch of the queue that was sent after this one failed.
+    fn others_succeed(&mut self) -> bool {
+        let since = *self.history.first_failed_after.get_or_insert(self.breakers.attempts());
+        self.breakers.accepted(self.queue(), self.attempt.server) > since
+    }
+
+    /// The server has processed the request.
+    fn accept(&mut self) {
+        (self.progress.is_acknowledged, self.history.was_accepted) = (true, true);
+        self.breakers.record_success(self.now, self.queue(), self.attempt);
+        let was_transient = match &mut self.history.triage {
+            Some(triage) => triage.record_success(),
+            None => self.history.lone_failures > 0,
+        };
+        if was_transient {
+            self.breakers.record_transient();
+        }
+    }
+
+    /// Counts a failure against the queue, or returns a backoff for this batch alone.
+    fn back_off(&mut self, setback: Setback) -> Duration {
+        self.history.failures += 1;
+        self.breakers.is_failing = true;
+        let others_succeed = self.others_succeed();
+        if self.history.is_probe || !others_succeed {
+            self.record_failure(setback);
+        }
+        if others_succeed {
+            self.breakers.backoff(self.history.failures - 1)
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    fn back_off_after(&mut self, later: &Later) {
+        self.progress.is_overloaded = later.until == Until::Calm;
+        self.progress.pause = self.back_off(Setback::Unavailable);
+        self.honour_retry_after(later);
+    }
+
+    fn honour_retry_after(&mut self, later: &Later) {
+        let delay = match later.retry_after {
+            None => return,
+            Some(RetryAfter::Delay(delay)) => delay,
+            Some(RetryAfter::UnixTime(time)) => {
+                time.saturating_sub(Duration::from_millis(self.wall_ms.unsigned_abs()))
+            }
+        };
+        let (queue, server) = (self.queue(), self.attempt.server);
+        // A queue that stays over its own limit must not keep the whole server paused.
+        let is_repeated = self.breakers.failures(queue, server) > 1 && self.is_paused();
+        self.progress.throttled = match later.scope == Scope::Topic && is_repeated {
+            true => self.breakers.delay_probe(self.now, queue, server, delay),
+            false => self.breakers.throttle(self.now, server, delay),
+        };
+    }
+
+    fn limit_requests(&mut self, batches_max: usize) {
+        self.history.batches_max = self.history.batches_max.into_iter().chain([batches_max]).min();
+    }
+
+    fn regroup(&mut self, batches_max: usize) {
+        self.limit_requests(batches_max);
+        self.progress.is_regrouped = true;
+    }
+
+    /// Drops the records of the attempt.
+    fn reject_selected(&mut self, words: &str, reason: DropReason, is_proven: bool) {
+        for index in self.triage().selected.clone() {
+            let record = self.triage().resolve(index);
+            self.progress.rejected.insert(record, words.to_owned());
+        }
+        self.progress.rejection = Some((reason, is_proven));
+    }
+
+    fn handle_rejection(&mut self, never: &Never) {
+        let failures = self.breakers.failures(self.queue(), self.attempt.server);
+        let (is_probe, words) = (self.history.is_probe, &never.words);
+        match never.fault {
+            Fault::Checksum => self.reject_selected(words, DropReason::Rejected, true),
+            Fault::Unretriable => {
+                self.record_failure(Setback::Unretriable);
+                if is_probe && self.breakers.is_flowing(self.queue()) {
+                    // The fault is this server's, and another one takes the record.
+                    return;
+                }
+                self.breakers.enter_slow_start(self.queue());
+                if !self.is_returned || failures < RETURNED_FAILURES_MAX {
+                    self.reject_selected(words, DropReason::Rejected, failures == 0);
+                }
+            }
+            Fault::Size if self.batches > 1 => self.regroup(self.batches / 2),
+            // A server that calls every single record too large is misconfigured.
+            Fault::Size if !is_probe => {
+                self.progress.is_too_large = self.triage().narrow(2);
+                if !self.progress.is_too_large {
+                    self.record_failure(Setback::Suspect);
+                    self.reject_selected(words, DropReason::TooLarge, true);
+                }
+            }
+            fault if self.is_returned && self.batches == 1 && failures < RETURNED_FAILURES_MAX => {
+                let reason =
+                    if fault == Fault::Size { DropReason::TooLarge } else { DropReason::Rejected };
+                self.record_failure(Setback::Suspect);
+                self.reject_selected(words, reason, true);
+            }
+            _invalid => self.search(INVALID, words),
+        }
+    }
+
+    /// Takes one step from a failed request to the record at fault, if there is one.
+    fn search(&mut self, search: Search, words: &str) {
+        if self.history.failures >= search.plain_retries {
+            self.limit_requests(self.batches.div_ceil(search.parts));
+        }
+        self.history.lone_failures += u32::from(self.batches == 1);
+        let divides = self.batches == 1 && self.history.lone_failures > search.plain_retries;
+        let attempts = self.breakers.attempts();
+        if divides && self.triage().record_failure(search.parts, attempts) {
+            return self.judge_suspect(search, words);
+        }
+        // The next attempt is smaller, so the batch itself need not wait.
+        self.back_off(Setback::Suspect);
+    }
+
+    /// A record has failed alone again. Drops it, or lets it back off.
+    fn judge_suspect(&mut self, search: Search, words: &str) {
+        self.breakers.is_failing = true;
+        let is_paused = self.is_paused();
+        if is_paused {
+            self.record_failure(Setback::Suspect);
+        }
+        let accepted = self.breakers.accepted(self.queue(), self.attempt.server);
+        let is_erratic = self.breakers.is_erratic();
+        let (ends_round, suspicion) = (self.triage().ends_round(), self.triage().suspicion());
+        if is_paused || accepted <= suspicion.since || is_erratic && search == ERROR {
+            let failures = suspicion.failures;
+            self.progress.pause = self.breakers.backoff(failures.into());
+            return;
+        }
+        suspicion.strikes += 1;
+        if is_erratic {
+            // A stray success during an outage proves little.
+            suspicion.since = accepted;
+        }
+        let (strikes, search) = (suspicion.strikes, if is_erratic { ERROR } else { search });
+        if strikes >= search.strikes {
+            self.reject_selected(words, DropReason::Rejected, true);
+        } else if search == ERROR && ends_round {
+            self.progress.pause = self.breakers.backoff(strikes.into());
+        }
+    }
+
+    /// Applies per-record results. Records without an error are stored.
+    fn itemize(&mut self, errors: &[ItemError]) {
+        let (flattens, selected) = (self.triage().flattens(), self.triage().selected.clone());
+        if errors.len() < selected.len() {
+            self.accept();
+            self.history.first_failed_after = Some(0);
+        }
+        let others_succeed = self.others_succeed() && !self.is_paused();
+        let (now, server) = (self.now, self.attempt.server);
+        let fits_none = flattens
+            && !others_succeed
+            && self.breakers.record_rejected(now, self.queue(), server, errors.len())
+                > REJECTED_IN_A_ROW_MAX;
+        let fault_of = |error: &ItemError| match error.fault {
+            ItemFault::Mapping if fits_none => ItemFault::Unknown,
+            ItemFault::FieldLimit if flattens => ItemFault::Unknown,
+            ItemFault::FieldLimit => ItemFault::Mapping,
+            fault => fault,
+        };
+        let worst = errors.iter().max_by_key(|error| fault_of(error));
+        let is_strike = others_succeed && worst.map(fault_of) == Some(ItemFault::Unknown);
+        self.history.item_strikes += u32::from(is_strike);
+        let is_proven = is_strike && self.history.item_strikes >= ITEM_STRIKES_MAX;
+        let (mut kept, mut errors) = (0, errors.iter().peekable());
+        for (position, index) in (0..).zip(selected.iter().copied()) {
+            let own = errors.next_if(|error| error.index == position);
+            let triage = self.triage();
+            match (if triage.is_divisible { own } else { worst }).map(|it| (fault_of(it), it)) {
+                None => {
+                    let record = triage.resolve(index);
+                    self.progress.delivered.push(record);
+                }
+                Some((ItemFault::Mapping, _)) if !flattens => triage.flatten(index),
+                Some((fault, error))
+                    if fault == ItemFault::Mapping || fault == ItemFault::Unknown && is_proven =>
+                {
+                    let record = triage.resolve(index);
+                    self.progress.rejected.insert(record, error.words.clone());
+                }
+                Some(_) => kept += 1,
+            }
+        }
+        self.progress.rejection = Some((DropReason::Rejected, true));
+        let has_progressed = kept < selected.len();
+        if has_progressed {
+            (self.history.failures, self.progress.is_acknowledged) = (1, true);
+        }
+        let Some(worst) = worst.map(fault_of).filter(|_| kept > 0) else { return };
+        self.progress.is_overloaded = worst == ItemFault::Overloaded;
+        self.progress.pause = match worst {
+            _ if has_progressed => self.breakers.backoff(1),
+            ItemFault::Unknown => self.back_off(Setback::Suspect),
+            _ => self.back_off(Setback::ItemsUnavailable),
+        };
+    }
+}

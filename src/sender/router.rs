@@ -1,0 +1,119 @@
+//! The two ways of assigning batches to connections.
+
+use crate::common::ids::{LaneId, Moment};
+use crate::config::Settings;
+use crate::outputs::session::{Event, Routing};
+use crate::sender::balanced::BalancedRouter;
+use crate::sender::context::Context;
+use crate::sender::partitioned::PartitionedRouter;
+use crate::stats::blocked::BlockedQueue;
+
+/// Pulls records from the backlog, owns them as batches, and returns them as settlements.
+pub(super) enum Router {
+    Balanced(Box<BalancedRouter>),
+    Partitioned(Box<PartitionedRouter>),
+}
+
+impl Router {
+    pub(super) fn new(settings: &Settings, seed: u64) -> Self {
+        match settings.target.scheme.routing {
+            Routing::AnyLane => Self::Balanced(Box::new(BalancedRouter::new(settings, !seed))),
+            Routing::Partitions => {
+                Self::Partitioned(Box::new(PartitionedRouter::new(settings, seed)))
+            }
+        }
+    }
+
+    /// Sends the requests that must precede batches.
+    pub(super) fn maintain(&mut self, cx: &mut Context) {
+        match self {
+            Self::Balanced(router) => {
+                let next = router.producer.poll(cx.now, &mut cx.lanes, |it| it.is_open);
+                next.into_iter().for_each(|at| cx.wake_by(at));
+            }
+            Self::Partitioned(router) => router.maintain(cx),
+        }
+    }
+
+    pub(super) fn dispatch(&mut self, cx: &mut Context) {
+        match self {
+            Self::Balanced(router) => router.dispatch(cx),
+            Self::Partitioned(router) => router.dispatch(cx),
+        }
+    }
+
+    pub(super) fn handle_event(&mut self, cx: &mut Context, lane: LaneId, event: Event) {
+        match (event, self) {
+            (Event::Alive, _) => cx.lanes.handle_progress(cx.now, lane),
+            (Event::Expiring, _) => cx.lanes.renew(cx.now, lane),
+            (Event::Ready, Self::Balanced(_)) => cx.lanes.open(cx.now, lane),
+            // If the session refuses, the lane is closed at its deadline.
+            (Event::Ready, Self::Partitioned(router)) => _ = router.request_metadata(cx, lane),
+            (Event::Described(_), Self::Balanced(_)) => {}
+            (Event::Described(cluster), Self::Partitioned(router)) => {
+                router.handle_metadata(cx, lane, &cluster)
+            }
+            (Event::Answered { token, answer, throttle }, router) => {
+                cx.throttled_ms += throttle.as_millis() as u64;
+                match router {
+                    Self::Balanced(router) => router.handle_answer(cx, token, answer),
+                    Self::Partitioned(router) => router.handle_answer(cx, lane, token, answer),
+                }
+            }
+            (Event::Producer(answer), router) => {
+                let producer = match router {
+                    Self::Balanced(router) => &mut router.producer,
+                    Self::Partitioned(router) => &mut router.producer,
+                };
+                match answer {
+                    Ok(granted) => producer.handle_granted(granted),
+                    Err(words) => {
+                        cx.lanes.note_failure(lane, format!("no producer id: {words}"));
+                        producer.handle_denied(cx.now);
+                    }
+                }
+            }
+        }
+    }
+
+    /// All events that were read from a lane are handled.
+    pub(super) fn finish_events(&mut self, cx: &mut Context, lane: LaneId) {
+        if let Self::Balanced(router) = self {
+            router.finish_exchange(cx, lane);
+        }
+    }
+
+    /// Connections have ended without a response to these attempts.
+    pub(super) fn handle_lost(&mut self, cx: &mut Context, tokens: &[u64]) {
+        match self {
+            Self::Balanced(router) => router.handle_lost(cx, tokens),
+            Self::Partitioned(router) => router.handle_lost(tokens),
+        }
+    }
+
+    /// Forgets what was learned from rejections before `oldest`.
+    pub(super) fn forget_rules(&mut self, oldest: Moment) {
+        if let Self::Partitioned(router) = self {
+            router.forget_time_rules(oldest);
+        }
+    }
+
+    pub(super) fn blocked(&self, cx: &Context) -> Vec<BlockedQueue> {
+        match self {
+            Self::Balanced(router) => router.blocked(cx),
+            Self::Partitioned(router) => router.blocked(cx),
+        }
+    }
+
+    /// Gives up the claims on records that are in no batch yet.
+    pub(super) fn release_unsent(&mut self, cx: &mut Context) {
+        if let Self::Partitioned(router) = self {
+            router.release_queued(cx);
+        }
+    }
+
+    /// Acknowledgements at offsets that were acknowledged before.
+    pub(super) fn regressions(&self) -> u64 {
+        if let Self::Partitioned(router) = self { router.regressions } else { 0 }
+    }
+}

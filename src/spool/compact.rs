@@ -1,0 +1,227 @@
+//! Compaction: replaces consecutive sealed segments by one file with their unresolved frames.
+//!
+//! The copy is written under a temporary name, synced, and renamed over the first segment. Its
+//! header names the last segment that it replaces, so recovery removes any that a crash has left.
+//! Its [`Summary`] accounts for the omitted records. Record order and the ledger do not change.
+
+use std::collections::VecDeque;
+use std::io;
+use std::ops::Range;
+
+use crate::common::checksum;
+use crate::spool::disk::DiskFile;
+use crate::spool::format::{
+    self, Address, COMMITTED, Compacted, DATA_START, FRAME_BINDINGS, FRAME_TOPIC, FrameHeader,
+    SegmentHeader, array_at, u32_at, u64_at,
+};
+use crate::spool::frame::Frame;
+use crate::spool::ledger::{self, Ledger, SLOT_BYTES, Tally};
+use crate::spool::lost::LostRanges;
+use crate::spool::outcomes::Outcomes;
+use crate::spool::scan::Source;
+use crate::spool::segment::SegmentBytes;
+use crate::spool::track::{Mark, Tracked};
+use crate::spool::{BATCH_HEADER_BYTES, Batch};
+
+/// The header page and the summary of an empty copy, rounded up.
+const OVERHEAD_BYTES: u64 = 8 << 10;
+/// Segments' worth of files in one compaction, which bounds the time that it holds up the sender.
+const SEGMENTS_MAX: u64 = 8;
+const RANGE_BYTES: usize = 16;
+
+/// The next segments to compact, as indices into `tracked`: those that are at least half resolved,
+/// and small neighbours, which keeps the number of files low.
+///
+/// A segment that is still being delivered will soon be released instead, so it is left alone
+/// unless space `is_urgent`. The `evicted` segment is compacted however much of it is left.
+pub(super) fn choose(
+    tracked: &VecDeque<Tracked>,
+    segment_bytes: u64,
+    is_urgent: bool,
+    evicted: Option<u64>,
+) -> Option<Range<usize>> {
+    let is_candidate = |it: &Tracked| {
+        let is_sparse = 2 * it.live_bytes() <= it.file_bytes() && (is_urgent || !it.is_changing);
+        it.end.is_some()
+            && (is_sparse || it.file_bytes() <= segment_bytes / 4 || evicted == Some(it.number))
+    };
+    (0..tracked.len()).find_map(|start| {
+        let (mut end, mut live, mut kept, mut files, mut is_evicted) = (start, 0, 0, 0, false);
+        for next in tracked.range(start..).take_while(|it| is_candidate(it)) {
+            let is_full = live + next.live_bytes() > segment_bytes / 2
+                || files >= SEGMENTS_MAX * segment_bytes;
+            if end > start && is_full {
+                break;
+            }
+            (end, live, files) = (end + 1, live + next.live_bytes(), files + next.file_bytes());
+            kept += next.unresolved.batches * RANGE_BYTES as u64;
+            is_evicted |= evicted == Some(next.number);
+        }
+        let gain = files.saturating_sub(live + kept + OVERHEAD_BYTES);
+        (gain >= segment_bytes / 4 || is_evicted && gain > 0).then_some(start..end)
+    })
+}
+
+/// The account of the records that a compacted segment omits.
+#[derive(Debug, Default)]
+pub(super) struct Summary {
+    /// The first record of the replaced segments, and the position after their last one.
+    pub(super) first_record: u64,
+    pub(super) end: Mark,
+    pub(super) tally: Tally,
+    pub(super) lost: LostRanges,
+    /// The records of the frames that were copied, in order. One that is missing is damaged.
+    pub(super) kept: Vec<Range<u64>>,
+}
+
+impl Summary {
+    /// A checksum, a ledger slot whose generation is the first record, and the kept ranges.
+    fn encode(&self, address: &Address) -> Vec<u8> {
+        let account = Ledger {
+            instance: address.instance,
+            released_through: address.segment,
+            next_group: self.end.group,
+            records: self.end.record,
+            batches: self.end.batches,
+            tally: self.tally,
+            lost: self.lost.clone(),
+            account_unknown: false,
+        };
+        let mut bytes = ledger::encode(self.first_record, &account).to_vec();
+        bytes.extend(self.kept.iter().flat_map(|it| [it.start, it.end]).flat_map(u64::to_le_bytes));
+        [&checksum::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
+    }
+
+    /// The summary of a segment that is loaded whole, if it is compacted and the summary is valid.
+    /// Both the header and the committed length locate it, so one of them may be corrupt.
+    pub(super) fn read(bytes: &SegmentBytes) -> Option<Self> {
+        let by_header = bytes.segment.compacted().map(|it| it.summary_offset as usize);
+        let starts = [by_header, bytes.segment.committed().map(|it| DATA_START + it)];
+        let is_inside = |start: &usize| (DATA_START..=bytes.bytes_len()).contains(start);
+        starts.into_iter().flatten().filter(is_inside).find_map(|start| {
+            Self::decode(bytes.bytes(start..bytes.bytes_len()), &bytes.segment.address)
+        })
+    }
+
+    fn decode(bytes: &[u8], address: &Address) -> Option<Self> {
+        let (slot, ranges) = bytes.get(4..)?.split_at_checked(SLOT_BYTES)?;
+        let (first_record, account) = ledger::decode(&array_at(slot, 0))?;
+        let ranges = ranges.chunks_exact(RANGE_BYTES);
+        let kept: Vec<Range<u64>> = ranges.map(|it| u64_at(it, 0)..u64_at(it, 8)).collect();
+        let bounds = kept.iter().flat_map(|it| [it.start, it.end]);
+        let is_valid = u32_at(bytes, 0) == checksum::crc32c(&bytes[4..])
+            && (account.instance, account.released_through) == (address.instance, address.segment)
+            && [first_record].into_iter().chain(bounds).chain([account.records]).is_sorted();
+        let Ledger { next_group: group, records: record, batches, tally, lost, .. } = account;
+        let counts = [tally.delivered, tally.unconfirmed, tally.damaged].into_iter();
+        let kept_counts = is_valid.then(|| kept.iter().map(|it| it.end - it.start))?;
+        let count = counts.chain(tally.dropped).chain(kept_counts).try_fold(0, u64::checked_add)?;
+        let end = Mark { group, record, batches };
+        (count == record - first_record).then_some(Self { first_record, end, tally, lost, kept })
+    }
+}
+
+/// A frame of mixed keys without the contents of its resolved records.
+pub(crate) struct ThinnedFrame {
+    /// From its first unresolved record to its last.
+    pub(crate) records: Range<u64>,
+    pub(crate) header: [u8; BATCH_HEADER_BYTES],
+    pub(crate) body: Vec<u8>,
+}
+
+/// A compacted segment that is being written.
+pub(super) struct CompactedFile {
+    file: Box<dyn DiskFile>,
+    address: Address,
+    end: usize,
+    summary: Summary,
+}
+
+impl CompactedFile {
+    /// `first_record` is the first one of the segments that it replaces.
+    pub(super) fn new(file: Box<dyn DiskFile>, address: Address, first_record: u64) -> Self {
+        let summary = Summary { first_record, ..Summary::default() };
+        Self { file, address, end: DATA_START, summary }
+    }
+
+    /// Appends a frame with its binding and outcomes, or `thinned` in its place.
+    pub(super) fn push(
+        &mut self,
+        frame: &Frame,
+        mut outcomes: Option<Outcomes>,
+        thinned: Option<ThinnedFrame>,
+    ) -> io::Result<()> {
+        let header = frame.header();
+        let mut batch = Batch {
+            topic: frame.topic(),
+            partition: frame.partition(),
+            severity_max: frame.severity_max(),
+            batch_number: frame.batch_number(),
+            first_record: frame.first_record(),
+            record_count: frame.record_count(),
+            max_timestamp: frame.max_timestamp(),
+            header: &header,
+            body: frame.body(),
+            body_crc: frame.body_crc(),
+        };
+        let mut records = frame.records();
+        if let Some((thinned, outcomes)) = thinned.as_ref().zip(outcomes.as_mut()) {
+            records = thinned.records.clone();
+            self.summary.tally.add(&outcomes.tally());
+            *outcomes = outcomes.slice(&records);
+            self.summary.tally.subtract(&outcomes.tally());
+            batch.first_record = records.start;
+            batch.record_count = (records.end - records.start) as u32;
+            (batch.header, batch.body) = (&thinned.header, &thinned.body);
+            batch.body_crc = checksum::crc32c(batch.body);
+        }
+        let frame_header = FrameHeader::of(&batch).ok_or(io::ErrorKind::InvalidData)?;
+        let mut bytes = frame_header.encode(&self.address, self.end, &batch).to_vec();
+        bytes.resize(FRAME_TOPIC, 0);
+        bytes.extend([batch.topic.as_bytes(), batch.header, batch.body].concat());
+        bytes.resize(frame_header.frame_bytes as usize, 0);
+        if let Some(binding) = frame.binding() {
+            let words = format::encode_binding(&self.address, self.end, 1, &binding);
+            put_words(&mut bytes[FRAME_BINDINGS[0]..], &words);
+        }
+        let table = bytes.len() - format::table_bytes(batch.partition, batch.record_count);
+        if let Some(outcomes) = outcomes.filter(|_| table < bytes.len()) {
+            put_words(&mut bytes[table..], &outcomes.table_words(&records).1);
+        }
+        self.file.write_all_at(&bytes, self.end as u64)?;
+        self.end += bytes.len();
+        self.summary.kept.push(records);
+        Ok(())
+    }
+
+    /// Completes the file. It is synced whatever `spool.sync` says, because the rename replaces
+    /// data that may already be on the disk.
+    pub(super) fn finish<'a>(
+        mut self,
+        replaced: impl Iterator<Item = &'a Tracked>,
+    ) -> io::Result<()> {
+        let mut last_segment = self.address.segment;
+        for tracked in replaced {
+            self.summary.tally.add(&tracked.tally);
+            self.summary.lost.extend(&tracked.lost);
+            (self.summary.end, last_segment) = (tracked.end.unwrap_or_default(), tracked.last);
+        }
+        let summary = self.summary.encode(&self.address);
+        self.file.write_all_at(&summary, self.end as u64)?;
+        let header = SegmentHeader {
+            address: self.address,
+            segment_bytes: (self.end + summary.len()) as u64,
+            compacted: Some(Compacted { last_segment, summary_offset: self.end as u64 }),
+        };
+        let mut page = header.encode().to_vec();
+        page.resize(DATA_START, 0);
+        put_words(&mut page[COMMITTED..], &[format::committed_word(self.end - DATA_START)]);
+        self.file.write_all_at(&page, 0)?;
+        self.file.sync()
+    }
+}
+
+fn put_words(bytes: &mut [u8], words: &[u64]) {
+    let slots = bytes.as_chunks_mut().0.iter_mut();
+    slots.zip(words).for_each(|(slot, word)| *slot = word.to_le_bytes());
+}

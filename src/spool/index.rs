@@ -1,0 +1,280 @@
+//! The unresolved frames of a spool, by queue.
+//!
+//! A queue is a list of runs, each with up to [`RUN_FRAMES_MAX`] frames of one segment. The entries
+//! of a long backlog are unloaded and read again from the segment when needed, so memory grows per
+//! run and not per frame.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::spool::format::{MIXED_KEYS, array_at};
+use crate::spool::frame::Frame;
+use crate::spool::track::Amount;
+
+const RUN_FRAMES_MAX: u64 = 256;
+/// Entries in memory, of about 56 bytes each, beyond which runs are unloaded.
+const LOADED_MAX: usize = 1 << 14;
+const MILLIS_PER_DAY: i64 = 86_400_000;
+/// Where a Kafka batch header has the timestamp of its first record.
+const BASE_TIMESTAMP: usize = 27;
+
+/// How frames are assigned to queues. Each queue is something that a destination can block.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::enum_variant_names, reason = "they are read with the type's name")]
+pub(crate) enum Queueing {
+    #[default]
+    ByTopic,
+    /// For daily indices.
+    ByDay,
+    /// For Kafka, where records without keys may avoid an unavailable partition.
+    ByKey,
+}
+
+/// Which of a topic's frames a queue holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum QueueClass {
+    /// Those that no other class applies to.
+    Plain,
+    Keyed,
+    /// Days since 1970.
+    Day(i64),
+}
+
+/// The name of a queue.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct QueueKey {
+    pub(crate) topic: Arc<str>,
+    pub(crate) class: QueueClass,
+}
+
+impl Queueing {
+    pub(super) fn key_of(self, frame: &Frame) -> QueueKey {
+        let class = match self {
+            Self::ByDay => QueueClass::Day(frame.max_timestamp() / MILLIS_PER_DAY),
+            Self::ByKey if frame.partition() != -1 => QueueClass::Keyed,
+            Self::ByKey | Self::ByTopic => QueueClass::Plain,
+        };
+        QueueKey { topic: frame.topic().into(), class }
+    }
+}
+
+/// An unresolved frame. It is valid until the next compaction.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Entry {
+    pub(crate) first_record: u64,
+    pub(crate) record_count: u32,
+    /// Bytes in the spool, and bytes of the compressed records among them.
+    pub(crate) bytes: u32,
+    pub(crate) body_bytes: u32,
+    pub(crate) batch_number: u64,
+    /// The timestamp of the first record, and the latest one, in milliseconds since 1970.
+    pub(crate) first_ms: i64,
+    pub(crate) max_ms: i64,
+    pub(super) segment: u64,
+    pub(super) offset: u32,
+    pub(super) has_table: bool,
+    /// Whether some of its records are resolved.
+    pub(super) is_partial: bool,
+}
+
+impl Entry {
+    pub(super) fn of(frame: &Frame, segment: u64, is_partial: bool) -> Self {
+        Self {
+            first_record: frame.first_record(),
+            record_count: frame.record_count(),
+            bytes: frame.bytes() as u32,
+            body_bytes: frame.body().len() as u32,
+            batch_number: frame.batch_number(),
+            first_ms: i64::from_be_bytes(array_at(&frame.header(), BASE_TIMESTAMP)),
+            max_ms: frame.max_timestamp(),
+            segment,
+            offset: frame.offset() as u32,
+            has_table: frame.partition() == MIXED_KEYS,
+            is_partial,
+        }
+    }
+
+    pub(crate) fn records(&self) -> Range<u64> {
+        self.first_record..self.first_record + u64::from(self.record_count)
+    }
+
+    /// Where the frame is in its segment.
+    pub(super) fn extent(&self) -> Range<usize> {
+        self.offset as usize..self.offset as usize + self.bytes as usize
+    }
+
+    pub(super) fn amount(&self) -> Amount {
+        Amount { batches: 1, records: self.record_count.into(), bytes: self.bytes.into() }
+    }
+}
+
+/// Frames of one queue in one segment. Other frames may lie between them.
+#[derive(Clone, Debug)]
+pub(super) struct Run {
+    pub(super) first: Entry,
+    pub(super) last: Entry,
+    pub(super) amount: Amount,
+    /// The first records of the queue's resolved frames after `first`. State words cannot replace
+    /// this list: an unreadable one would put its frame in the place of an unresolved one.
+    pub(super) resolved: Vec<u64>,
+    /// Empty while the run is unloaded.
+    entries: VecDeque<Entry>,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// By a record number between the previous run's records and its own first one.
+    runs: BTreeMap<u64, Run>,
+    bytes: u64,
+}
+
+impl Queue {
+    /// The first run that ends after `record`.
+    fn run_from(&mut self, record: u64) -> Option<(u64, &mut Run)> {
+        let at_or_before = self.runs.range(..=record).next_back();
+        let covering = at_or_before.filter(|(_, run)| run.last.records().end > record);
+        let start = covering.map_or(record.saturating_add(1), |(start, _)| *start);
+        self.runs.range_mut(start..).next().map(|(start, run)| (*start, run))
+    }
+}
+
+/// All queues that have a frame.
+#[derive(Debug, Default)]
+pub(super) struct Index {
+    queues: BTreeMap<QueueKey, Queue>,
+    loaded: usize,
+}
+
+impl Index {
+    /// Adds a frame that follows all others of its queue and segment.
+    pub(super) fn insert(&mut self, key: QueueKey, entry: Entry) {
+        let queue = self.queues.entry(key).or_default();
+        queue.bytes += u64::from(entry.bytes);
+        if let Some((_, run)) = queue.runs.range_mut(..entry.first_record).next_back() {
+            let is_loaded = !run.entries.is_empty();
+            if run.first.segment == entry.segment && run.amount.batches < RUN_FRAMES_MAX {
+                run.last = entry;
+                run.amount.add(&entry.amount());
+                run.entries.extend(is_loaded.then_some(entry));
+                self.loaded += usize::from(is_loaded);
+                return;
+            }
+            if self.loaded >= LOADED_MAX {
+                self.loaded -= std::mem::take(&mut run.entries).len();
+            }
+        }
+        let (amount, entries) = (entry.amount(), [entry].into());
+        let run = Run { first: entry, last: entry, amount, resolved: Vec::new(), entries };
+        queue.runs.insert(entry.first_record, run);
+        self.loaded += 1;
+    }
+
+    /// Notes a frame that is already resolved, in the place of [`Index::insert`].
+    pub(super) fn skip(&mut self, key: &QueueKey, entry: &Entry) {
+        let queue = self.queues.get_mut(key);
+        if let Some((_, run)) =
+            queue.and_then(|it| it.runs.range_mut(..entry.first_record).next_back())
+            && run.first.segment == entry.segment
+        {
+            run.resolved.push(entry.first_record);
+        }
+    }
+
+    /// The first frame that ends after `record`. `Err` is a run that must be loaded first.
+    pub(super) fn find(
+        &mut self,
+        key: &QueueKey,
+        record: u64,
+    ) -> Result<Option<&mut Entry>, Box<Run>> {
+        let Some((_, run)) = self.queues.get_mut(key).and_then(|queue| queue.run_from(record))
+        else {
+            return Ok(None);
+        };
+        if run.entries.is_empty() {
+            return Err(Box::new(run.clone()));
+        }
+        let index = run.entries.partition_point(|entry| entry.records().end <= record);
+        Ok(run.entries.get_mut(index))
+    }
+
+    /// Replaces an unloaded run by the frames that were found in its place.
+    pub(super) fn load(&mut self, key: &QueueKey, run: &Run, entries: Vec<Entry>) {
+        if self.loaded >= 2 * LOADED_MAX {
+            let runs = self.queues.values_mut().flat_map(|queue| queue.runs.values_mut());
+            runs.for_each(|run| run.entries = VecDeque::new());
+            self.loaded = 0;
+        }
+        let Some(queue) = self.queues.get_mut(key) else { return };
+        let Some((start, _)) = queue.run_from(run.first.first_record) else { return };
+        queue.runs.remove(&start);
+        queue.bytes -= run.amount.bytes;
+        if let Some((first, last)) = entries.first().copied().zip(entries.last().copied()) {
+            let mut amount = Amount::default();
+            entries.iter().for_each(|entry| amount.add(&entry.amount()));
+            queue.bytes += amount.bytes;
+            self.loaded += entries.len();
+            let (resolved, entries) = (run.resolved.clone(), entries.into());
+            queue.runs.insert(start, Run { first, last, amount, resolved, entries });
+        } else if queue.runs.is_empty() {
+            self.queues.remove(key);
+        }
+    }
+
+    /// Removes a frame that [`Index::find`] has just returned.
+    pub(super) fn remove(&mut self, key: &QueueKey, entry: &Entry) {
+        let Some(queue) = self.queues.get_mut(key) else { return };
+        let Some((start, run)) = queue.run_from(entry.first_record) else { return };
+        let index = run.entries.partition_point(|it| it.first_record < entry.first_record);
+        run.entries.remove(index);
+        run.resolved.extend((index > 0).then_some(entry.first_record));
+        run.amount.subtract(&entry.amount());
+        match run.entries.front().zip(run.entries.back()) {
+            Some((first, last)) => (run.first, run.last) = (*first, *last),
+            None => drop(queue.runs.remove(&start)),
+        }
+        self.loaded -= 1;
+        queue.bytes -= u64::from(entry.bytes);
+        if queue.runs.is_empty() {
+            self.queues.remove(key);
+        }
+    }
+
+    /// Removes the frames of whole segments, which hold `records`.
+    pub(super) fn remove_segments(&mut self, records: &Range<u64>) {
+        self.queues.retain(|_, queue| {
+            for (_, run) in queue.runs.extract_if(records.clone(), |_, _| true) {
+                queue.bytes -= run.amount.bytes;
+                self.loaded -= run.entries.len();
+            }
+            !queue.runs.is_empty()
+        });
+    }
+
+    /// A summary of each queue.
+    pub(super) fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
+        self.queues.iter().filter_map(|(key, queue)| Some((key, QueueInfo::of(queue)?)))
+    }
+
+    /// The summary of one queue.
+    pub(super) fn queue(&self, key: &QueueKey) -> Option<QueueInfo> {
+        QueueInfo::of(self.queues.get(key)?)
+    }
+}
+
+/// A summary of a queue.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct QueueInfo {
+    pub(crate) oldest: Entry,
+    pub(crate) newest: Entry,
+    /// Spool bytes of all frames.
+    pub(crate) bytes: u64,
+}
+
+impl QueueInfo {
+    fn of(queue: &Queue) -> Option<Self> {
+        let ((_, first), (_, last)) =
+            queue.runs.first_key_value().zip(queue.runs.last_key_value())?;
+        Some(Self { oldest: first.first, newest: last.last, bytes: queue.bytes })
+    }
+}

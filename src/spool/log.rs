@@ -1,0 +1,604 @@
+//! The segments of a spool as the reader holds them: their files, their bytes and the ledger.
+//!
+//! Invariants:
+//!
+//! * Segments are released in order, and the ledger counts a segment before its file is reused.
+//! * Freeing a segment in memory does not depend on the disk.
+
+use std::collections::VecDeque;
+use std::io;
+use std::io::ErrorKind::{NotFound, UnexpectedEof};
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::common::loss::{Cause, Loss};
+use crate::spool::contents::{MAPPINGS_MAX, Scan};
+use crate::spool::disk::{Directory, insist, is_shortage};
+use crate::spool::doubt::Doubt;
+use crate::spool::format::Address;
+use crate::spool::home::move_home;
+use crate::spool::ledger::{LEDGER_FILE, Ledger, LedgerFile};
+use crate::spool::quarantine::Quarantine;
+use crate::spool::scan::{Source, Trust};
+use crate::spool::segment::{Segment, SegmentBytes, segment_name};
+use crate::spool::send_log::{EntryId, SavedBatch, SendLog};
+use crate::spool::shared::Shared;
+use crate::spool::track::{Content, Mark, Tracked};
+use crate::spool::{Damage, Options, SpoolError, StoreKind};
+use crate::sys::faults::{Canary, Point, crash_point, is_broken};
+
+/// Damage reports that wait to be taken. Further damage is only counted.
+const DAMAGES_MAX: usize = 1024;
+/// Consecutive failed reads of a segment after which its frames count as damaged.
+const READS_MAX: u32 = 20;
+
+/// A segment cannot be read at present. Try again later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Unavailable;
+
+/// The files of a spool, and what has gone wrong with them.
+#[derive(Debug)]
+pub(super) struct Log {
+    pub(super) directory: Directory,
+    pub(super) segment_bytes: u64,
+    pub(super) shared: Arc<Shared>,
+    /// `None` until the disk accepts the file.
+    ledger_file: Option<LedgerFile>,
+    /// The ledger of a previous directory, until nothing there is needed.
+    left_ledger: Option<LedgerFile>,
+    pub(super) ledger: Ledger,
+    pub(super) send_log: SendLog,
+    quarantine: Quarantine,
+    /// Segments that are not released, in order. Sealed and indexed ones come first.
+    pub(super) tracked: VecDeque<Tracked>,
+    /// The bytes that were last read from a file that is not mapped.
+    loaded: Option<SegmentBytes>,
+    /// The first lost record whose loss is in no file.
+    pub(super) first_lost: Option<u64>,
+    pub(super) doubt: Doubt,
+    pub(super) damages: VecDeque<Damage>,
+    pub(super) error: Option<SpoolError>,
+    /// The number of disk failures after which every segment is in a file again.
+    troubles_settled: u64,
+}
+
+impl Log {
+    /// `tracked` are the segments that a dead owner left.
+    pub(super) fn new(
+        directory: Directory,
+        options: &Options,
+        shared: Shared,
+        (ledger_file, ledger): (Option<LedgerFile>, Ledger),
+        quarantine: Quarantine,
+        tracked: VecDeque<Tracked>,
+    ) -> Self {
+        Self {
+            directory,
+            segment_bytes: options.segment_bytes,
+            shared: Arc::new(shared),
+            ledger_file,
+            left_ledger: None,
+            ledger,
+            send_log: SendLog::default(),
+            quarantine,
+            tracked,
+            loaded: None,
+            first_lost: None,
+            doubt: Doubt::default(),
+            damages: VecDeque::new(),
+            error: None,
+            troubles_settled: 0,
+        }
+    }
+
+    pub(super) fn address(&self, at: usize) -> Address {
+        Address { instance: self.ledger.instance, segment: self.tracked[at].number }
+    }
+
+    /// Keeps an error for [`Reader::take_error`](super::Reader::take_error).
+    pub(super) fn note(&mut self, action: &'static str, outcome: io::Result<()>) {
+        if let Err(source) = outcome {
+            self.error = Some(SpoolError::io(action, &self.directory.path)(source));
+        }
+    }
+
+    pub(super) fn note_lost(&mut self, record: u64) {
+        self.first_lost = Some(self.first_lost.unwrap_or(record).min(record));
+    }
+
+    pub(super) fn report(&mut self, segment: u64, bytes: Range<usize>, records: Range<u64>) {
+        if !records.is_empty() {
+            self.note_lost(records.start);
+        }
+        if self.damages.len() < DAMAGES_MAX {
+            let bytes = bytes.start as u64..bytes.end as u64;
+            self.damages.push_back(Damage { segment, bytes, records });
+        }
+    }
+
+    /// The number of segments that are sealed and indexed.
+    pub(super) fn sealed(&self) -> usize {
+        self.tracked.partition_point(|tracked| tracked.end.is_some())
+    }
+
+    /// The index of a segment in `tracked`.
+    pub(super) fn locate(&self, segment: u64) -> usize {
+        self.tracked.partition_point(|tracked| tracked.number < segment)
+    }
+
+    pub(super) fn records_of(&self, segments: Range<usize>) -> Range<u64> {
+        let before = |at: usize| at.checked_sub(1).and_then(|at| self.tracked[at].end);
+        let record = |at: usize| before(at).map_or(self.ledger.records, |mark| mark.record);
+        record(segments.start)..record(segments.end)
+    }
+
+    /// Notes damaged records. `is_deferred` leaves their report to the release of the segment.
+    pub(super) fn lose(&mut self, at: usize, records: Range<u64>, is_deferred: bool) {
+        let (instance, cause) = (self.ledger.instance, Cause::Damaged);
+        self.tracked[at].lost.add(Loss { instance, records: records.clone(), cause });
+        if !is_deferred {
+            self.report(self.tracked[at].number, 0..0, records);
+        }
+    }
+
+    /// Notes indexed records that have become corrupt, or that the disk did not return.
+    pub(super) fn lose_all(
+        &mut self,
+        at: usize,
+        all: impl Iterator<Item = Range<u64>>,
+        is_unread: bool,
+    ) {
+        for records in all.filter(|records| !records.is_empty()) {
+            if is_unread && self.tracked[at].is_own {
+                self.doubt.note_unread(self.tracked[at].number);
+            }
+            let is_deferred = is_unread && self.doubt.take(&records);
+            self.lose(at, records, is_deferred);
+        }
+    }
+}
+
+/// Reading.
+impl Log {
+    /// Takes over the segments that the writer has started. Returns how much of the stream of
+    /// committed bytes is published.
+    pub(super) fn receive(&mut self) -> u64 {
+        // Loaded first: every segment up to this position has arrived.
+        let published = self.shared.published();
+        while let Some(segment) = self.shared.next_arrival() {
+            let tracked = Tracked::new(segment.address.segment, Content::Open(segment));
+            self.tracked.push_back(Tracked { is_own: true, ..tracked });
+        }
+        published
+    }
+
+    /// The segment, which is opened if necessary. Fails if its file was cut off before `end`.
+    pub(super) fn open(&mut self, at: usize, end: usize) -> io::Result<Arc<Segment>> {
+        if let Content::Closed { path, .. } = &self.tracked[at].content {
+            let segment =
+                insist(|| Segment::open(&self.directory, path.clone(), self.address(at)))?;
+            // The file may have changed since recovery counted it.
+            self.shared.count_removed(self.tracked[at].file_bytes());
+            self.shared.count_created(segment.bytes_len());
+            self.tracked[at].content = Content::Open(Arc::new(segment));
+        }
+        let segment = self.tracked[at].segment().filter(|it| end <= it.view.len());
+        segment.cloned().ok_or_else(|| UnexpectedEof.into())
+    }
+
+    /// Verifies a recovered file, which stays closed. `None` if it is unreadable and was set aside.
+    pub(super) fn scan_file(&mut self, at: usize) -> Result<Option<Scan>, Unavailable> {
+        let Content::Closed { path, file_bytes, .. } = &self.tracked[at].content else {
+            return Ok(None);
+        };
+        let source = match insist(|| Scan::of_file(&self.directory, path, self.address(at))) {
+            Ok(scan) => return Ok(Some(scan)),
+            Err(source) => source,
+        };
+        let is_transient = is_shortage(&source);
+        self.error = Some(SpoolError::io("open", path)(source));
+        if is_transient {
+            return Err(Unavailable);
+        }
+        self.shared.count_removed(*file_bytes);
+        // Best effort: the file may be gone.
+        let _ = self.quarantine.take(path);
+        self.tracked[at].content = Content::Gone;
+        Ok(None)
+    }
+
+    /// Lists a part of a segment. `trust` applies only to intact segments that this process wrote.
+    pub(super) fn scan(
+        &mut self,
+        at: usize,
+        range: &Range<usize>,
+        trust: Trust,
+    ) -> io::Result<Scan> {
+        let segment = self.open(at, range.end)?;
+        let is_own = self.tracked[at].is_own;
+        let trust = if is_own && !segment.is_dead() { trust } else { Trust::Nothing };
+        let scan = Scan::of(self.read(&segment, range)?, [range.clone()], trust);
+        let tracked = &mut self.tracked[at];
+        if !segment.is_dead() {
+            return Ok(scan);
+        }
+        if let Some(path) = segment.path().filter(|_| !is_own && tracked.mappings < MAPPINGS_MAX) {
+            tracked.mappings += 1;
+            let (path, file_bytes) = (path.clone(), segment.bytes_len());
+            tracked.content = Content::Closed { path, file_bytes, committed_bytes: 0 };
+        } else if trust == Trust::Nothing {
+            return Ok(scan);
+        }
+        self.scan(at, range, Trust::Nothing)
+    }
+
+    /// [`Log::scan`] for bytes that are already indexed. `None` if they are lost for good.
+    pub(super) fn rescan(
+        &mut self,
+        at: usize,
+        range: &Range<usize>,
+        trust: Trust,
+    ) -> Result<Option<Scan>, Unavailable> {
+        let scan = self.scan(at, range, trust);
+        let failed_reads = &mut self.tracked[at].failed_reads;
+        match scan {
+            Ok(scan) => {
+                *failed_reads = 0;
+                self.keep_corrupt(&scan.bytes, scan.corrupt.clone());
+                Ok(Some(scan))
+            }
+            Err(source) => {
+                *failed_reads = failed_reads.saturating_add(u32::from(!is_shortage(&source)));
+                let is_lost = matches!(source.kind(), NotFound | UnexpectedEof)
+                    || *failed_reads >= READS_MAX && !is_shortage(&source);
+                self.note("read a segment in", Err(source));
+                if is_lost { Ok(None) } else { Err(Unavailable) }
+            }
+        }
+    }
+
+    /// Reports corrupt bytes, and copies them to the quarantine.
+    pub(super) fn keep_corrupt(
+        &mut self,
+        bytes: &SegmentBytes,
+        ranges: impl IntoIterator<Item = Range<usize>>,
+    ) {
+        let number = bytes.segment.address.segment;
+        for range in ranges {
+            let kept = self.quarantine.keep(number, range.start, bytes.bytes(range.clone()));
+            self.note("keep damaged bytes of", kept);
+            self.report(number, range, 0..0);
+        }
+    }
+
+    /// At least the bytes of `range`.
+    fn read(&mut self, segment: &Arc<Segment>, range: &Range<usize>) -> io::Result<SegmentBytes> {
+        let shows = |it: &&SegmentBytes| Arc::ptr_eq(&it.segment, segment) && it.shows(range);
+        if let Some(bytes) = self.loaded.as_ref().filter(shows) {
+            return Ok(bytes.clone());
+        }
+        let bytes = match self.shared.take_newest(segment.address.segment, range) {
+            Some(newest) => SegmentBytes::copied(Arc::clone(segment), newest),
+            None => insist(|| segment.load(range.clone()))?,
+        };
+        self.loaded = bytes.is_copy().then(|| bytes.clone());
+        Ok(bytes)
+    }
+}
+
+/// The send log.
+impl Log {
+    /// Returns the saved batches. Without them, their records are sent again under new numbers.
+    pub(super) fn read_send_log(&mut self, next_record: u64) -> Vec<(EntryId, SavedBatch)> {
+        let Some(file) = self.ledger_file.as_ref().map(LedgerFile::file) else { return Vec::new() };
+        let mut saved = Vec::new();
+        let read = insist(|| SendLog::read(file)).and_then(|read| {
+            (self.send_log, saved) = read;
+            // After a power loss, the numbers of missing records are given to other ones, which
+            // must not inherit an outcome.
+            let is_stale = |it: &SavedBatch| it.records.iter().any(|it| it.end > next_record);
+            let stale: Vec<_> = saved.extract_if(.., |(_, batch)| is_stale(batch)).collect();
+            stale.iter().try_for_each(|(id, _)| self.send_log.remove(Some(file), *id, false))?;
+            if stale.is_empty() { Ok(()) } else { file.sync() }
+        });
+        self.note("recover the send log in", read);
+        saved
+    }
+
+    pub(super) fn set_created_ms(&mut self, created_ms: i64) {
+        self.send_log.created_ms = Some(created_ms);
+        let stored = self.ledger_file.as_ref().map(|it| self.send_log.write_all(it.file()));
+        self.note("store the ledger in", stored.unwrap_or(Ok(())));
+    }
+
+    pub(super) fn save_batch(&mut self, id: Option<EntryId>, batch: &SavedBatch) -> EntryId {
+        let id = id.unwrap_or_else(|| self.send_log.allocate(batch));
+        let file = self.ledger_file.as_ref().filter(|_| !is_broken(Canary::BindBeforeSend));
+        let stored = self.send_log.store(file.map(LedgerFile::file), id, batch);
+        self.note("save a batch's sequence number in", stored);
+        crash_point(Point::Bound);
+        id
+    }
+
+    pub(super) fn remove_batch(&mut self, id: EntryId, is_delivered: bool) {
+        let file = self.ledger_file.as_ref().map(LedgerFile::file);
+        let stored = self.send_log.remove(file, id, is_delivered);
+        self.note("save a batch's outcome in", stored);
+    }
+}
+
+/// Releasing segments.
+impl Log {
+    /// Accounts for all segments as released, for a spool that is drained and will be removed.
+    pub(super) fn release_all(&mut self, end: Mark) -> Result<(), SpoolError> {
+        if self.tracked.is_empty() {
+            return Ok(());
+        }
+        let ledger = self.ledger_after(self.tracked.len(), end);
+        self.store_ledger(&ledger)
+            .map_err(SpoolError::io("store the ledger in", &self.directory.path))?;
+        self.ledger = ledger;
+        self.tracked.clear();
+        Ok(())
+    }
+
+    /// Whether a segment is freed once it and all before it are resolved. That is not so if the
+    /// disk refuses the ledger, unless the segment is in memory.
+    pub(super) fn would_release(&mut self, segment: u64) -> bool {
+        self.release();
+        let is_memory =
+            self.tracked.get(self.locate(segment)).is_some_and(Tracked::is_memory_alone);
+        is_memory || !self.tracked.front().is_some_and(Tracked::is_releasable)
+    }
+
+    /// Releases resolved segments, oldest first.
+    pub(super) fn release(&mut self) {
+        let is_done = |it: &Tracked| it.end.is_some() && it.unresolved.batches == 0;
+        let loaded = self.loaded.as_ref().map(|it| self.locate(it.segment.address.segment));
+        if loaded.is_some_and(|at| self.tracked.get(at).is_none_or(is_done)) {
+            self.loaded = None;
+        }
+        self.free_memory();
+        while let Some(oldest) = self.tracked.front()
+            && let Some(end) = oldest.end
+            && oldest.is_releasable()
+        {
+            let ledger = self.ledger_after(1, end);
+            if let Err(source) = self.store_ledger(&ledger) {
+                return self.note("store the ledger in", Err(source));
+            }
+            crash_point(Point::LedgerStored);
+            self.ledger = ledger;
+            while let Some((segment, records)) = self.doubt.next_lost(self.ledger.released_through)
+            {
+                self.report(segment, 0..0, records);
+            }
+            if let Some(Tracked { content, .. }) = self.tracked.pop_front() {
+                self.recycle(content, true);
+            }
+        }
+    }
+
+    /// Stores the ledger, in a new file if there is none.
+    ///
+    /// If the whole directory was moved or removed, the open file is still used: delivered
+    /// segments must be released, and no other process will look for them.
+    pub(super) fn store_ledger(&mut self, ledger: &Ledger) -> io::Result<()> {
+        let Directory { disk, path, .. } = &self.directory;
+        let is_homeless = || matches!(disk.exists(path), Ok(false));
+        match &mut self.ledger_file {
+            Some(file) if self.directory.has(LEDGER_FILE) || is_homeless() => file.store(ledger),
+            Some(_) | None => {
+                let file = self.ledger_file.insert(LedgerFile::create(&self.directory, ledger)?);
+                let stored = self.send_log.write_all(file.file());
+                self.note("save a batch's sequence number in", stored);
+                Ok(())
+            }
+        }
+    }
+
+    /// The ledger once the first `segments` are released, the last of which ends at `end`.
+    fn ledger_after(&self, segments: usize, end: Mark) -> Ledger {
+        let mut ledger = Ledger {
+            next_group: end.group,
+            records: end.record,
+            batches: end.batches,
+            account_unknown: false,
+            ..self.ledger.clone()
+        };
+        for tracked in self.tracked.iter().take(segments) {
+            ledger.released_through = tracked.last;
+            ledger.lost.extend(&tracked.lost);
+            if !is_broken(Canary::Counter) {
+                ledger.tally.add(&tracked.tally);
+            }
+        }
+        ledger
+    }
+
+    /// Frees resolved segments in memory out of order, since a disk that refuses the ledger must
+    /// not stop them. Their accounts wait, and adjacent ones are merged.
+    fn free_memory(&mut self) {
+        let mut at = 0;
+        while at < self.tracked.len() && self.tracked[at].end.is_some() {
+            let tracked = &mut self.tracked[at];
+            if tracked.is_releasable() && tracked.is_memory_alone() {
+                let content = std::mem::replace(&mut tracked.content, Content::Gone);
+                self.recycle(content, true);
+            }
+            let is_gone = |it: &Tracked| matches!(it.content, Content::Gone) && it.is_releasable();
+            let are_adjacent = at > 0 && self.tracked.range(at - 1..=at).all(is_gone);
+            if are_adjacent && let Some(earlier) = self.tracked.remove(at - 1) {
+                let later = &mut self.tracked[at - 1];
+                later.tally.add(&earlier.tally);
+                later.lost.extend(&earlier.lost);
+            } else {
+                at += 1;
+            }
+        }
+    }
+
+    /// Puts the compacted file `copy` in the place of `segments`, and frees their files. Returns
+    /// its contents, which are not indexed yet.
+    pub(super) fn replace(&mut self, segments: Range<usize>, copy: &Path) -> io::Result<Scan> {
+        let (at, address) = (segments.start, self.address(segments.start));
+        // The copy is read as recovery would read it, before it replaces anything.
+        let mut scan = Scan::of_file(&self.directory, copy, address)?;
+        if scan.summary.is_none() || !scan.corrupt.is_empty() {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        crash_point(Point::CompactionWritten);
+        let path = self.directory.path.join(segment_name(address.segment));
+        self.directory.disk.rename(copy, &path)?;
+        crash_point(Point::CompactionRenamed);
+        scan.bytes.rename(path);
+        let synced = self.directory.disk.sync_directory(&self.directory.path);
+        self.loaded = None;
+        let last = self.tracked[segments.end - 1].last;
+        for (index, old) in Vec::from_iter(self.tracked.drain(segments)).into_iter().enumerate() {
+            if index == 0 {
+                self.shared.count_removed(old.file_bytes());
+            } else if synced.is_ok() || !self.directory.is_durable {
+                // Kept for reuse, it would exceed the quota together with the copy.
+                self.recycle(old.content, false);
+            }
+        }
+        self.note("sync", synced);
+        let segment = Arc::clone(&scan.bytes.segment);
+        self.shared.count_created(segment.bytes_len());
+        let tracked = Tracked::new(address.segment, Content::Open(segment));
+        self.tracked.insert(at, Tracked { last, ..tracked });
+        Ok(scan)
+    }
+
+    /// Offers the file of a segment that is no longer needed to the writer, or removes it.
+    fn recycle(&mut self, content: Content, may_reuse: bool) {
+        let disk = Arc::clone(&self.directory.disk);
+        let (removed, bytes) = match content {
+            Content::Gone => return,
+            Content::Closed { path, file_bytes, .. } => (disk.clear(&path), file_bytes),
+            Content::Open(segment) => {
+                let (bytes, path) = (segment.bytes_len(), segment.path().cloned());
+                if segment.is_memory_alone() {
+                    self.shared.condition().count_memory_ended(bytes);
+                }
+                let free = Arc::into_inner(segment).and_then(|segment| segment.into_free().ok());
+                let removed = match free {
+                    Some(free) if may_reuse && bytes == self.segment_bytes && free.is_usable() => {
+                        let Err(refused) = self.shared.offer_free(free) else { return };
+                        refused.remove(&*disk)
+                    }
+                    Some(free) => free.remove(&*disk),
+                    // It was compacted while a connection is still writing one of its frames.
+                    None => path.map_or(Ok(()), |path| disk.clear(&path)),
+                };
+                (removed, bytes)
+            }
+        };
+        match removed {
+            Ok(()) => self.shared.count_removed(bytes),
+            // It stays counted, and recovery removes it.
+            Err(source) => self.note("remove a segment in", Err(source)),
+        }
+    }
+}
+
+/// Moving segments out of memory, or away from a disk that has failed.
+impl Log {
+    /// Whether every segment is in a working file.
+    pub(super) fn is_settled(&self) -> bool {
+        let condition = self.shared.condition();
+        !condition.is_memory_mode() && condition.memory_entries() == self.troubles_settled
+    }
+
+    /// The spool's files were removed or moved away. Their contents are written to new ones.
+    pub(super) fn find_lost_names(&mut self) {
+        self.receive();
+        let Directory { disk, path, .. } = &self.directory;
+        self.tracked.iter().filter_map(Tracked::segment).for_each(|s| s.find_lost_name(&**disk));
+        let why = format!("{} was removed or moved away", path.display());
+        self.shared.condition().enter_memory_mode(&why);
+    }
+
+    /// Continues in `dir` because the old directory is no longer accessible. Once its segments are
+    /// copied, its ledger marks them as released.
+    pub(super) fn move_to(&mut self, dir: &Path, why: &str) {
+        self.receive();
+        self.tracked.iter().filter_map(Tracked::segment).for_each(|s| s.lose_file());
+        self.left_ledger = self.ledger_file.take().or(self.left_ledger.take());
+        self.directory.path = dir.to_owned();
+        self.quarantine.move_to(dir);
+        self.shared.set_home(dir);
+        self.shared.condition().enter_memory_mode(&why);
+    }
+
+    /// Copies the oldest sealed segment that needs a new file, once the disk accepts files again.
+    pub(super) fn rehome(&mut self) {
+        let condition = Arc::clone(self.shared.condition());
+        let troubles = condition.memory_entries();
+        let is_settled = troubles == self.troubles_settled;
+        if is_settled || condition.is_memory_mode() || !self.directory.is_there() {
+            return;
+        }
+        if !self.directory.has(LEDGER_FILE) {
+            // The writer takes its absence as a sign that the files were removed.
+            let stored = self.store_ledger(&self.ledger.clone());
+            self.note("store the ledger in", stored);
+        }
+        if !self.tracked.iter().any(wants_home) && condition.memory_bytes() == 0 {
+            self.troubles_settled = troubles;
+            let released_through =
+                self.tracked.back().map_or(self.ledger.released_through, |t| t.last);
+            if let Some(mut left) = self.left_ledger.take() {
+                // If this fails, the old segments are sent again.
+                let _ = left.store(&Ledger { released_through, ..self.ledger.clone() });
+            }
+            return;
+        }
+        // The newest one may still be written to.
+        let sealed = self.tracked.len().saturating_sub(1);
+        if let Some(at) = self.tracked.iter().take(sealed).position(wants_home) {
+            self.relocate(at);
+        }
+    }
+
+    /// Copies every segment that needs a new file. The writer must be gone.
+    pub(super) fn relocate_all(&mut self) {
+        self.receive();
+        self.release();
+        for at in 0..self.tracked.len() {
+            if wants_home(&self.tracked[at]) {
+                self.relocate(at);
+            }
+        }
+    }
+
+    /// Copies a segment to a new file. While frame handles refer to it, it stays in use, and the
+    /// copy gets the same writes.
+    fn relocate(&mut self, at: usize) {
+        self.loaded = None;
+        let Content::Open(segment) = &mut self.tracked[at].content else { return };
+        let (was_memory, bytes) = (segment.is_memory_alone(), segment.bytes_len());
+        let moved = if Arc::strong_count(segment) == 1 {
+            move_home(segment, &self.directory).map(|moved| *segment = Arc::new(moved))
+        } else {
+            let unmapped = Directory { store: StoreKind::File, ..self.directory.clone() };
+            move_home(segment, &unmapped).map(|copy| segment.set_copy(copy))
+        };
+        let condition = self.shared.condition();
+        match &moved {
+            Ok(()) => {
+                condition.count_rehomed();
+                condition.count_memory_ended(if was_memory { bytes } else { 0 });
+            }
+            // The writer probes the disk, and leaves memory mode when another try is worthwhile.
+            Err(source) => condition.enter_memory_mode(source),
+        }
+        self.note("copy a segment in", moved);
+    }
+}
+
+fn wants_home(tracked: &Tracked) -> bool {
+    tracked.segment().is_some_and(|segment| segment.wants_home()) && !tracked.is_releasable()
+}

@@ -1,0 +1,171 @@
+//! The outcome of each record of a frame that is resolved in parts.
+//!
+//! A frame of mixed keys stores all of them in its outcome table. Other frames store an
+//! approximation in their binding, which errs towards sending a record again.
+
+use std::ops::Range;
+
+use crate::spool::format::{
+    OUTCOMES_PER_WORD, STATE_DELIVERED, STATE_DROPPED, STATE_STORED, STATE_UNCONFIRMED,
+    outcome_states, outcome_word,
+};
+use crate::spool::ledger::Tally;
+use crate::spool::{DropReason, Part};
+
+/// In [`Part::rewrite`]: the records after the part are delivered, and [`Part::time_ms`] has one
+/// bit for each 64th of the part, set unless all its records are delivered.
+const SPARSE: u16 = 1 << 7;
+/// A rejected record that a binding counts without naming it. Never stored.
+const REJECTED_UNNAMED: u8 = u8::MAX;
+
+/// A frame state for each record.
+#[derive(Clone, Debug)]
+pub(crate) struct Outcomes {
+    first_record: u64,
+    states: Vec<u8>,
+    unresolved: u64,
+}
+
+impl Outcomes {
+    /// All `records` are unresolved.
+    pub(super) fn new(records: Range<u64>) -> Self {
+        Self::of(records.start, vec![STATE_STORED; (records.end - records.start) as usize])
+    }
+
+    fn of(first_record: u64, states: Vec<u8>) -> Self {
+        let unresolved = states.iter().filter(|state| **state == STATE_STORED).count() as u64;
+        Self { first_record, states, unresolved }
+    }
+
+    /// Decodes an outcome table.
+    pub(crate) fn from_table(records: Range<u64>, table: &[u8]) -> Self {
+        let words = table.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word));
+        let firsts = records.clone().step_by(OUTCOMES_PER_WORD);
+        let mut states: Vec<u8> =
+            firsts.zip(words).flat_map(|(first, word)| outcome_states(first, word)).collect();
+        states.resize((records.end - records.start) as usize, STATE_STORED);
+        Self::of(records.start, states)
+    }
+
+    /// Decodes the progress in a binding.
+    pub(crate) fn from_part(records: Range<u64>, part: Part) -> Self {
+        let count = (records.end - records.start) as u32;
+        let first = part.first.min(count.saturating_sub(1));
+        let is_sparse = part.rewrite & SPARSE != 0 && part.count > 0;
+        let is_unresolved = |offset: u32| {
+            let bit = || offset / part.count.div_ceil(i64::BITS);
+            !is_sparse || offset == 0 || offset < part.count && part.time_ms >> bit() & 1 == 1
+        };
+        let states = (0..count).map(|index| match index.checked_sub(first) {
+            None if index < part.rejected => REJECTED_UNNAMED,
+            Some(offset) if is_unresolved(offset) => STATE_STORED,
+            None | Some(_) => STATE_DELIVERED,
+        });
+        Self::of(records.start, states.collect())
+    }
+
+    /// The index of the first table word that covers `records`, and the words that do.
+    pub(super) fn table_words(&self, records: &Range<u64>) -> (usize, Vec<u64>) {
+        let Range { start, end } = self.indices(records);
+        let words = start / OUTCOMES_PER_WORD..end.div_ceil(OUTCOMES_PER_WORD);
+        let encode = |word: usize| {
+            let first = word * OUTCOMES_PER_WORD;
+            let states = &self.states[first..self.states.len().min(first + OUTCOMES_PER_WORD)];
+            outcome_word(self.first_record + first as u64, states)
+        };
+        (words.start, words.map(encode).collect())
+    }
+
+    /// The progress to store in a binding, and the frame state for the records that follow it.
+    pub(super) fn to_part(&self) -> (Part, u8) {
+        // A part can only count delivered and rejected records, and needs a record to start at.
+        let last = self.states.last();
+        let tail = self.states.iter().rposition(|it| Some(it) != last).map_or(0, |at| at + 1);
+        let is_uncounted = |state: &u8| matches!(*state, STATE_STORED | STATE_UNCONFIRMED);
+        let first = self.states.iter().position(is_uncounted).unwrap_or(tail);
+        let (resolved, rest) = self.states.split_at(first);
+        let worst = rest.iter().copied().max().filter(|_| self.unresolved == 0);
+        let state = worst.unwrap_or(STATE_STORED);
+        let rejected = resolved.iter().filter(|state| **state >= STATE_DROPPED).count() as u32;
+        let count = if first == 0 { 0 } else { rest.len() as u32 };
+        let part = Part { first: first as u32, count, rejected, ..Part::default() };
+        let is_open = |state: &u8| *state != STATE_DELIVERED;
+        let Some(last) = rest.iter().rposition(is_open).filter(|_| !rest.iter().all(is_open))
+        else {
+            return (part, state);
+        };
+        let count = last as u32 + 1;
+        let slices = rest[..=last].chunks(count.div_ceil(i64::BITS) as usize).rev();
+        let time_ms = slices.fold(0, |bits: i64, it| bits << 1 | i64::from(it.iter().any(is_open)));
+        (Part { count, rewrite: SPARSE, time_ms, ..part }, state)
+    }
+
+    /// The numbers of all records.
+    pub(crate) fn records(&self) -> Range<u64> {
+        self.first_record..self.first_record + self.states.len() as u64
+    }
+
+    /// The number of unresolved records.
+    pub(crate) fn unresolved_count(&self) -> u64 {
+        self.unresolved
+    }
+
+    /// Whether every record is resolved with `state`.
+    pub(super) fn are_all(&self, state: u8) -> bool {
+        self.unresolved == 0 && self.states.iter().all(|it| *it == state)
+    }
+
+    /// The unresolved records among `records`.
+    pub(crate) fn unresolved(&self, records: &Range<u64>) -> impl Iterator<Item = Range<u64>> {
+        self.runs(records).filter(|(_, state)| *state == STATE_STORED).map(|(records, _)| records)
+    }
+
+    /// Gives `state` to the unresolved records among `records`, and returns those.
+    pub(super) fn resolve(&mut self, records: &Range<u64>, state: u8) -> Vec<Range<u64>> {
+        let resolved: Vec<Range<u64>> = self.unresolved(records).collect();
+        for records in &resolved {
+            let indices = self.indices(records);
+            self.unresolved -= indices.len() as u64;
+            self.states[indices].fill(state);
+        }
+        resolved
+    }
+
+    /// The outcomes of a part of the records.
+    pub(super) fn slice(&self, records: &Range<u64>) -> Self {
+        Self::of(records.start, self.states[self.indices(records)].to_vec())
+    }
+
+    /// Counts the resolved records.
+    pub(super) fn tally(&self) -> Tally {
+        let mut tally = Tally::default();
+        for (records, state) in self.runs(&self.records()).filter(|it| it.1 != STATE_STORED) {
+            let state = if state == REJECTED_UNNAMED { STATE_DROPPED } else { state };
+            tally.count(state, records.end - records.start);
+        }
+        tally
+    }
+
+    /// The dropped records whose numbers are known.
+    pub(super) fn dropped(&self) -> impl Iterator<Item = (Range<u64>, DropReason)> {
+        self.runs(&self.records()).filter_map(|(records, state)| {
+            Some((records, *DropReason::ALL.get(usize::from(state.checked_sub(STATE_DROPPED)?))?))
+        })
+    }
+
+    fn indices(&self, records: &Range<u64>) -> Range<usize> {
+        let index = |record: u64| record.saturating_sub(self.first_record) as usize;
+        index(records.start).min(self.states.len())..index(records.end).min(self.states.len())
+    }
+
+    /// Consecutive records with equal states.
+    fn runs(&self, records: &Range<u64>) -> impl Iterator<Item = (Range<u64>, u8)> + use<'_> {
+        let indices = self.indices(records);
+        let mut next = self.first_record + indices.start as u64;
+        self.states[indices].chunk_by(|one, other| one == other).map(move |run| {
+            let start = next;
+            next += run.len() as u64;
+            (start..next, run[0])
+        })
+    }
+}

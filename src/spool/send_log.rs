@@ -1,0 +1,280 @@
+//! The send log: the records and sequence numbers of every unacknowledged Kafka batch (I4).
+//!
+//! A Kafka batch takes records from many frames, and a frame of mixed keys feeds many batches, so
+//! neither fits a frame's binding. The log is a table of checksummed entries after the ledger, in
+//! the same file. A batch is saved with one write before it is sent, and marked with another before
+//! its records are resolved. Recovery repeats that resolution, so a crash cannot divide a batch.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+
+use crate::common::checksum;
+use crate::spool::disk::DiskFile;
+use crate::spool::format::{
+    self, ALIGNMENT, COUNT_MAX, STATE_DELIVERED, STATE_STORED, array_at, u32_at, u64_at,
+};
+use crate::spool::ledger::LEDGER_BYTES;
+use crate::spool::{Binding, DropReason, Origin, Resolution};
+
+const HEADER_MAGIC: [u8; 4] = *b"LDS1";
+const ENTRY_MAGIC: [u8; 4] = *b"LDB1";
+/// The state word of an entry, which its checksum does not cover.
+const STATE: usize = 8;
+/// Length of the header, and of an entry before its ranges.
+const HEAD_BYTES: usize = 64;
+const RANGE_BYTES: usize = 12;
+const FIRST_ENTRY: usize = LEDGER_BYTES + HEAD_BYTES;
+/// A batch that does not fit is sent without being saved.
+const FILE_BYTES_MAX: usize = 32 << 20;
+/// The outcomes that an entry can hold.
+const OUTCOMES: [Resolution; 2] = [Resolution::Delivered, Resolution::Dropped(DropReason::InDoubt)];
+/// In the `rewrite` field of an earlier release's binding: see [`Evidence::Passed`].
+const PASSED: u16 = 1 << 6;
+
+/// What OUT_OF_ORDER_SEQUENCE proves about a batch that may have been appended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    /// Nothing by itself. The broker would recognize the batch if it were its producer's last.
+    #[default]
+    Whole = 0,
+    /// That it is stored: it is part of a batch that the broker recognizes only as a whole.
+    Part = 1,
+    /// That it is stored: a later batch was appended after it.
+    Passed = 2,
+    /// Nothing: a later batch was appended, possibly by a broker that had forgotten the producer.
+    Overtaken = 3,
+}
+
+/// A batch that may have been sent.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SavedBatch {
+    /// Its records, in order. No range spans two frames.
+    pub(crate) records: Vec<Range<u64>>,
+    pub(crate) partition: i32,
+    pub(crate) producer_id: i64,
+    pub(crate) epoch: i16,
+    pub(crate) base_sequence: i32,
+    pub(crate) origin: Origin,
+    /// The codec and the timestamps, as in [`Part`](super::Part).
+    pub(crate) rewrite: u16,
+    pub(crate) time_ms: i64,
+    /// The lowest offset that it can get if all earlier batches of its producer are stored.
+    pub(crate) offset_min: i64,
+    pub(crate) evidence: Evidence,
+    /// Set if a crash interrupted the resolution of its records.
+    pub(crate) outcome: Option<Resolution>,
+}
+
+impl SavedBatch {
+    fn encode(&self) -> Vec<u8> {
+        let state = format::state_word(self.outcome.map_or(STATE_STORED, Resolution::state));
+        let mut bytes = [&ENTRY_MAGIC[..], &[0; 4], &state.to_le_bytes()].concat();
+        bytes.extend(self.producer_id.to_le_bytes());
+        bytes.extend(self.epoch.to_le_bytes());
+        bytes.extend(self.rewrite.to_le_bytes());
+        let count = self.records.len() as u32;
+        let (sequence, partition) = (self.base_sequence as u32, self.partition as u32);
+        bytes.extend([sequence, partition, self.origin.word()].map(u32::to_le_bytes).concat());
+        bytes.extend([self.time_ms, self.offset_min].map(i64::to_le_bytes).concat());
+        bytes.extend([count, self.evidence as u32].map(u32::to_le_bytes).concat());
+        for records in &self.records {
+            bytes.extend(records.start.to_le_bytes());
+            bytes.extend(((records.end - records.start) as u32).to_le_bytes());
+        }
+        sign(bytes)
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let count = u32_at(bytes.get(..HEAD_BYTES)?, 56) as usize;
+        let bytes = bytes.get(..HEAD_BYTES + count * RANGE_BYTES)?;
+        if !is_signed(bytes, ENTRY_MAGIC) || count == 0 {
+            return None;
+        }
+        let range = |it: &[u8]| {
+            let (first, count) = (u64_at(it, 0), u64::from(u32_at(it, 8)));
+            (first < COUNT_MAX && count > 0).then(|| first..first + count)
+        };
+        let evidence = [Evidence::Whole, Evidence::Part, Evidence::Passed, Evidence::Overtaken];
+        let state = format::state_number(u64_at(bytes, STATE));
+        Some(Self {
+            records: bytes[HEAD_BYTES..].chunks(RANGE_BYTES).map(range).collect::<Option<_>>()?,
+            producer_id: u64_at(bytes, 16).cast_signed(),
+            epoch: i16::from_le_bytes(array_at(bytes, 24)),
+            rewrite: u16::from_le_bytes(array_at(bytes, 26)),
+            base_sequence: u32_at(bytes, 28).cast_signed(),
+            partition: u32_at(bytes, 32).cast_signed(),
+            origin: Origin::from_word(u32_at(bytes, 36)),
+            time_ms: u64_at(bytes, 40).cast_signed(),
+            offset_min: u64_at(bytes, 48).cast_signed(),
+            evidence: *evidence.get(u32_at(bytes, 60) as usize)?,
+            outcome: OUTCOMES.into_iter().find(|outcome| outcome.state() == state),
+        })
+    }
+
+    pub(crate) fn record_count(&self) -> u64 {
+        self.records.iter().map(|records| records.end - records.start).sum()
+    }
+
+    /// Converts the bindings in which releases without a send log kept their batches. `frames` are
+    /// the unresolved bound frames of a spool, in order.
+    ///
+    /// A merged batch was bound from its last frame to its head, so one that is incomplete was
+    /// never sent. Its outcome was stored in the head before any frame was resolved.
+    pub(super) fn from_bindings(frames: &[(Range<u64>, Binding)]) -> Vec<Self> {
+        let mut batches: BTreeMap<u64, (Self, u32)> = BTreeMap::new();
+        for (records, binding) in frames {
+            let Binding { producer_id, epoch, base_sequence, partition, part, .. } = *binding;
+            let mut batch = Self {
+                records: vec![records.clone()],
+                partition,
+                producer_id,
+                epoch,
+                base_sequence,
+                origin: binding.origin,
+                rewrite: part.rewrite & !PASSED,
+                time_ms: part.time_ms,
+                evidence: if part.rewrite & PASSED != 0 {
+                    Evidence::Passed
+                } else {
+                    Evidence::Whole
+                },
+                ..Self::default()
+            };
+            // A frame of a merged batch is sent whole, and its part holds other fields: its role (1
+            // follower, 2 head, 3 and 4 head with an outcome), the codec, the batch's number of
+            // frames, and the first record of a follower's head.
+            let (role, codec) = (usize::from(part.rewrite >> 8 & 0xf), part.rewrite >> 12);
+            let (frames, head) = (part.rejected, part.time_ms.cast_unsigned());
+            if part.count > 0 || !(1..=4).contains(&role) {
+                let first = (records.start + u64::from(part.first)).min(records.end - 1);
+                let end = if part.count == 0 { records.end } else { first + u64::from(part.count) };
+                batch.records[0] = first..end.min(records.end);
+                batches.insert(records.start, (batch, 1));
+                continue;
+            }
+            (batch.rewrite, batch.time_ms) = (1 + codec, 0);
+            batch.outcome = role.checked_sub(3).map(|index| OUTCOMES[index]);
+            if role > 1 {
+                batches.insert(records.start, (batch, frames));
+            } else if let Some((head, head_frames)) = batches.get_mut(&head) {
+                // A follower may be left over from an earlier batch with the same head.
+                let next = head.base_sequence.wrapping_add(head.record_count() as i32);
+                if (head.producer_id, head.epoch, head.partition) == (producer_id, epoch, partition)
+                    && (*head_frames, head.rewrite) == (frames, batch.rewrite)
+                    && (producer_id < 0 || next == base_sequence)
+                {
+                    head.records.push(records.clone());
+                }
+            }
+        }
+        let is_usable = |(batch, frames): &(Self, u32)| {
+            batch.outcome.is_some()
+                || batch.producer_id >= 0 && batch.records.len() == *frames as usize
+        };
+        batches.into_values().filter(is_usable).map(|(batch, _)| batch).collect()
+    }
+}
+
+/// The place of an entry in the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EntryId(usize);
+
+/// The entries in use. Their bytes are kept, so that they can be written to a new file.
+#[derive(Debug, Default)]
+pub(crate) struct SendLog {
+    /// When the spool was created, in milliseconds since 1970; unknown for earlier releases.
+    pub(super) created_ms: Option<i64>,
+    entries: BTreeMap<EntryId, Vec<u8>>,
+    /// Unused places, by their size. A place keeps its size, which is a power of two.
+    free: BTreeMap<usize, Vec<EntryId>>,
+    /// Bytes that places take.
+    used_bytes: usize,
+}
+
+impl SendLog {
+    /// Parses the ledger's file. Returns the log and the batches in it.
+    pub(crate) fn read(file: &dyn DiskFile) -> io::Result<(Self, Vec<(EntryId, SavedBatch)>)> {
+        let mut bytes = vec![0; (file.bytes_len()? as usize).min(FILE_BYTES_MAX)];
+        file.read_exact_at(&mut bytes, 0)?;
+        let header = bytes.get(LEDGER_BYTES..FIRST_ENTRY).filter(|it| is_signed(it, HEADER_MAGIC));
+        let created_ms = header.map(|header| u64_at(header, 16).cast_signed());
+        let (mut log, mut batches) = (Self { created_ms, ..Self::default() }, Vec::new());
+        let mut offset = FIRST_ENTRY;
+        while offset < bytes.len() {
+            let Some(batch) = SavedBatch::decode(&bytes[offset..]) else {
+                offset += ALIGNMENT;
+                continue;
+            };
+            let (id, entry) = (EntryId(offset), batch.encode());
+            offset += entry.len().next_power_of_two();
+            log.used_bytes = offset - FIRST_ENTRY;
+            log.entries.insert(id, entry);
+            batches.push((id, batch));
+        }
+        Ok((log, batches))
+    }
+
+    pub(super) fn batches(&self) -> Vec<(EntryId, SavedBatch)> {
+        self.entries.iter().filter_map(|(id, it)| Some((*id, SavedBatch::decode(it)?))).collect()
+    }
+
+    /// Writes the header and all entries.
+    pub(super) fn write_all(&self, file: &dyn DiskFile) -> io::Result<()> {
+        if let Some(created_ms) = self.created_ms {
+            let mut header = [&HEADER_MAGIC[..], &[0; 12], &created_ms.to_le_bytes()].concat();
+            header.resize(HEAD_BYTES, 0);
+            file.write_all_at(&sign(header), LEDGER_BYTES as u64)?;
+        }
+        self.entries.iter().try_for_each(|(id, entry)| file.write_all_at(entry, id.0 as u64))
+    }
+
+    /// Takes a place for a new batch.
+    pub(super) fn allocate(&mut self, batch: &SavedBatch) -> EntryId {
+        let bytes = (HEAD_BYTES + batch.records.len() * RANGE_BYTES).next_power_of_two();
+        self.free.get_mut(&bytes).and_then(Vec::pop).unwrap_or_else(|| {
+            self.used_bytes += bytes;
+            EntryId(FIRST_ENTRY + self.used_bytes - bytes)
+        })
+    }
+
+    /// Writes a batch. An entry that exists keeps its records, so that only its first 64 bytes
+    /// change, and a kill cannot tear it.
+    pub(super) fn store(
+        &mut self,
+        file: Option<&dyn DiskFile>,
+        id: EntryId,
+        batch: &SavedBatch,
+    ) -> io::Result<()> {
+        let entry = self.entries.entry(id).insert_entry(batch.encode()).into_mut();
+        if id.0 + entry.len() > FILE_BYTES_MAX {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        file.map_or(Ok(()), |file| file.write_all_at(entry, id.0 as u64))
+    }
+
+    /// Marks a batch as delivered, or erases it. Its place is reused from the next allocation on,
+    /// so the records of a delivered batch must be resolved before that.
+    pub(super) fn remove(
+        &mut self,
+        file: Option<&dyn DiskFile>,
+        id: EntryId,
+        is_delivered: bool,
+    ) -> io::Result<()> {
+        let Some(entry) = self.entries.remove(&id) else { return Ok(()) };
+        self.free.entry(entry.len().next_power_of_two()).or_default().push(id);
+        let (at, word) =
+            if is_delivered { (STATE, format::state_word(STATE_DELIVERED)) } else { (0, 0) };
+        file.map_or(Ok(()), |file| file.write_all_at(&word.to_le_bytes(), (id.0 + at) as u64))
+    }
+}
+
+fn sign(mut bytes: Vec<u8>) -> Vec<u8> {
+    let crc = checksum::crc32c(&bytes[STATE + 8..]);
+    bytes[4..8].copy_from_slice(&crc.to_le_bytes());
+    bytes
+}
+
+fn is_signed(bytes: &[u8], magic: [u8; 4]) -> bool {
+    bytes[..4] == magic && u32_at(bytes, 4) == checksum::crc32c(&bytes[STATE + 8..])
+}
