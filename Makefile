@@ -32,7 +32,7 @@ test-system: $(SYSTEM) ## faults, network namespaces, models and fuzzing (root, 
 test-all: setup test lint test-peers test-system test-bindings ## set up and run every tier (root)
 
 setup: ## install Debian packages on this host (root) and peers under target/peers
-soak: ## the suites with large counts, for over two hours (SOAK_SECONDS=600)
+soak: ## the suites with large counts, for over three hours (SOAK_SECONDS=600)
 miri: ## the ring's unsafe code under Miri (nightly)
 audit: ## check dependencies for security advisories (cargo-audit)
 release: ## build and test all packages in target/packages (PLATFORMS="...")

@@ -27,6 +27,7 @@ slow_models=(
     the_backlog_stays_bounded_below
     keyed_records_arrive_once_and_in_order
     spool::tests::every_write::
+    sender::simulation::
 )
 failed_steps=()
 

@@ -34,6 +34,9 @@ mod retry;
 mod router;
 #[cfg(feature = "receiver")]
 #[cfg(test)]
+mod simulation;
+#[cfg(feature = "receiver")]
+#[cfg(test)]
 mod tests;
 mod world;
 

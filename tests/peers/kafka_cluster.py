@@ -5,13 +5,17 @@ is open.
 
 LIBS is a directory of jars from setup.sh; further arguments are broker settings. The one that is
 none of Kafka's, `test.listeners=SASL_SSL,SASL_PLAINTEXT`, adds listeners of those protocols, which
-the settings are to configure. Prints `ready HOST:PORT,...` once all brokers serve. Then it takes
-commands, one per line, and answers each with `ok ...` or `error ...`:
+the settings are to configure. `test.cluster=NAME` sets the cluster's ID, as `remake` does. Prints
+`ready HOST:PORT,...` once all brokers serve. Then it takes commands, one per line, and answers each
+with `ok ...` or `error ...`:
 
     create TOPIC PARTITIONS REPLICAS [NAME=VALUE ...]
     delete TOPIC                  and waits until no broker lists it
     empty TOPIC                   waits until nothing is in it, also of a former topic of its name
     config TOPIC NAME=VALUE ...   changes a topic's settings
+    move TOPIC N ...              assigns partition 0 to these brokers, and waits until the first leads it
+    truncate TOPIC                deletes the records of partition 0
+    deny TOPIC                    forbids every operation on it; needs an authorizer
     kill N                        SIGKILL to broker N, counted from 1
     end N                         SIGTERM to broker N, and waits until it has ended in good order
     start N                       starts it again and waits until it serves
@@ -41,18 +45,25 @@ import sys
 import tempfile
 import time
 
-from confluent_kafka import KafkaError, KafkaException, TopicPartition
+import kafka
+from confluent_kafka import OFFSET_END, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import (
+    AclBinding,
+    AclOperation,
+    AclPermissionType,
     AdminClient,
     ConfigResource,
     NewTopic,
     OffsetSpec,
+    ResourcePatternType,
+    ResourceType,
     ScramCredentialInfo,
     ScramMechanism,
     UserScramCredentialUpsertion,
 )
 
 DEADLINE_SECONDS = 90
+PREFERRED_ELECTION = 0
 
 
 def archive_classes(libs):
@@ -94,7 +105,7 @@ class Cluster:
         )
         self.controller_ports = ports[count:]
         self.processes = {}
-        self.name = "1"
+        self.name = self.settings.pop("test.cluster", "1")
         self.bootstrap = ",".join(f"127.0.0.1:{port}" for port in self.ports)
         self.admin = None
 
@@ -280,6 +291,34 @@ class Cluster:
             f"{topic} is still there",
         )
 
+    def move(self, topic: str, *brokers: str) -> None:
+        replicas = [int(number) for number in brokers]
+        # librdkafka cannot reassign partitions.
+        admin = kafka.KafkaAdminClient(bootstrap_servers=self.bootstrap.split(","))
+        try:
+            admin.alter_partition_reassignments({kafka.TopicPartition(topic, 0): replicas})
+
+            def is_led() -> bool:
+                found = self.partitions(topic).get(0)
+                if not found or found.replicas != replicas or set(found.isrs) != set(replicas):
+                    return False
+                if found.leader != replicas[0]:
+                    admin.elect_leaders(PREFERRED_ELECTION, {topic: [0]}, raise_errors=False)
+                return found.leader == replicas[0]
+
+            self.wait(is_led, f"broker {replicas[0]} does not lead {topic}")
+        finally:
+            admin.close()
+
+    def truncate(self, topic: str) -> None:
+        for deletion in self.admin.delete_records([TopicPartition(topic, 0, OFFSET_END)]).values():
+            deletion.result(DEADLINE_SECONDS)
+
+    def deny(self, topic: str) -> None:
+        resource = (ResourceType.TOPIC, topic, ResourcePatternType.LITERAL)
+        acl = AclBinding(*resource, "User:*", "*", AclOperation.ALL, AclPermissionType.DENY)
+        self.admin.create_acls([acl])[acl].result(DEADLINE_SECONDS)
+
     def end_offsets(self, topic: str) -> list[int]:
         """The end offset of each partition. Empty unless all leaders respond."""
         newest = {TopicPartition(topic, one): OffsetSpec.latest() for one in self.partitions(topic)}
@@ -344,6 +383,12 @@ class Cluster:
                 self.wait_until_empty(*arguments)
             case "config":
                 self.config(*arguments)
+            case "move":
+                self.move(*arguments)
+            case "truncate":
+                self.truncate(*arguments)
+            case "deny":
+                self.deny(*arguments)
             case "kill":
                 self.kill(*arguments)
             case "end":

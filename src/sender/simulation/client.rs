@@ -1,0 +1,309 @@
+//! One run of the application: the real encoder, spool, adoption and sender, without threads.
+//!
+//! This is the only file of the simulation that knows the product's internals.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::io::IoSlice;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::broker::HOST;
+use super::checker::Counts;
+use super::checker::Record;
+use super::cluster::topic_name;
+use super::network::Network;
+use super::scenario::Setup;
+use crate::common::clock::Calibration;
+use crate::common::clock::Clock;
+use crate::common::ids::InstanceId;
+use crate::common::ids::LaneId;
+use crate::common::ids::Moment;
+use crate::common::ids::StreamId;
+use crate::config::Config;
+use crate::config::Settings;
+use crate::config::SpoolStore;
+use crate::links::handover::Handover;
+use crate::links::handover::Source;
+use crate::links::notifier::Notifier;
+use crate::pipeline::adopt;
+use crate::pipeline::adoption::Adoption;
+use crate::pipeline::assembly::Shared;
+use crate::pipeline::encode::Encoder;
+use crate::pipeline::encode::Ticket;
+use crate::pipeline::prepare;
+use crate::record;
+use crate::ring::Slice;
+use crate::sender::Parts;
+use crate::sender::Refusals;
+use crate::sender::Sender;
+use crate::sender::credentials::Watch;
+use crate::sender::world::Stream;
+use crate::sender::world::World;
+use crate::slots::Roots;
+use crate::spool;
+use crate::stats::Counters;
+use crate::sys::mutex::Mutex;
+use crate::transport::Poller;
+use crate::transport::SocketOptions;
+use crate::transport::tls;
+
+const NANOS_PER_MS: u64 = 1_000_000;
+const SEGMENT_BYTES: u64 = 64 << 10;
+/// How often adoption is polled while it waits for the sender to finish a spool.
+const ADOPTION_POLL_MS: u64 = 200;
+/// How often the sender is asked for space before a group is refused.
+const COMMIT_ATTEMPTS: usize = 4;
+
+/// Dropping it is a kill: nothing is flushed.
+pub(super) struct Client {
+    sender: Sender,
+    writer: spool::Writer,
+    encoder: Encoder,
+    adoption: Adoption,
+    shared: Shared,
+    topics: Vec<String>,
+    groups: u64,
+    network: Arc<Mutex<Network>>,
+    /// When the sender's current wait ends at the latest; `None` for not waiting at all.
+    deadline: Arc<Mutex<Option<u64>>>,
+    _poller: Poller,
+}
+
+impl Client {
+    /// Starts a process with its files in `dir`. `id` stands for its random instance ID.
+    pub(super) fn start(
+        network: &Arc<Mutex<Network>>,
+        setup: &Setup,
+        dir: &Path,
+        id: u128,
+    ) -> Self {
+        let topics: Vec<_> = (0..setup.topics.len()).map(topic_name).collect();
+        let settings = Arc::new(settings(setup, dir));
+        let (roots, instance) = (Roots::of(&settings), InstanceId(id.to_be_bytes()));
+        let slot = roots.create_as(instance);
+        let options = spool::Options {
+            segment_bytes: SEGMENT_BYTES,
+            bytes_max: SEGMENT_BYTES * if setup.has_small_spool { 4 } else { 1024 },
+            store: (settings.spool.store == SpoolStore::File).then_some(spool::StoreKind::File),
+            ..spool::Options::default()
+        };
+        let (writer, reader) = spool::create(slot.spool_dir(), instance, &options).unwrap();
+        let (poller, counters) = (Poller::new().unwrap(), Arc::<Counters>::default());
+        let shared = Shared {
+            instance,
+            settings: settings.clone(),
+            clock: Clock::start(),
+            placement: prepare::placement(&settings),
+            gate: Arc::default(),
+            handover: Arc::new(Handover::new(instance)),
+            counters: counters.clone(),
+            sender: poller.waker(),
+            notifier: Notifier::new(None, counters.clone()),
+        };
+        let (network, deadline) = (network.clone(), Arc::<Mutex<Option<u64>>>::default());
+        let world = Sockets {
+            network: network.clone(),
+            deadline: deadline.clone(),
+            lanes: BTreeMap::new(),
+        };
+        let mut sender = Sender::new(Parts {
+            own: Source { reader, writer: None, slot },
+            arena: None,
+            placement: shared.placement.clone(),
+            settings: settings.clone(),
+            world: Box::new(world),
+            waker: poller.waker(),
+            seed: id as u64,
+            credentials: Watch::start(&settings, poller.waker()).unwrap(),
+            gate: shared.gate.clone(),
+            handover: shared.handover.clone(),
+            counters,
+            notifier: shared.notifier.clone(),
+            refusals: Refusals::Divided,
+            in_flight_bytes_total: options.bytes_max / 4,
+        });
+        sender.cx.lanes.start(sender.cx.lanes.now());
+        let encoder = Encoder::new(settings.clone(), shared.placement.clone(), None).unwrap();
+        let adoption = Adoption::new(shared.clone(), roots, adopt::Options::new(settings, options));
+        let (groups, _poller) = (0, poller);
+        Self {
+            sender,
+            writer,
+            encoder,
+            adoption,
+            shared,
+            topics,
+            groups,
+            network,
+            deadline,
+            _poller,
+        }
+    }
+
+    /// Commits the records as one group, as the batcher does. Returns whether the spool took them,
+    /// and whether it was full.
+    pub(super) fn log(&mut self, records: &[Record]) -> (bool, bool) {
+        let mut slice = Slice::default();
+        for record in records {
+            slice.push(&record::Record {
+                severity: record::Severity::Info,
+                stream: StreamId(record.topic as u16),
+                ticks: 1,
+                key: record.key.as_deref(),
+                attributes: &[],
+                body: record.value.as_slice(),
+            });
+        }
+        let wall_nanos = self.network.lock().client_wall_ms() as u64 * NANOS_PER_MS;
+        let ticket = Ticket {
+            instance: self.shared.instance,
+            number: self.groups,
+            first_record: self.writer.next_record(),
+            calibration: Calibration { ticks: 1, wall_nanos, nanos_per_tick: 1 << 32 },
+            compresses: true,
+        };
+        self.shared.placement.spread(&self.topics);
+        let group = self.encoder.encode(&slice, ticket).unwrap();
+        for attempt in 0..COMMIT_ATTEMPTS {
+            match group.commit(&mut self.writer, &self.topics) {
+                Ok(()) => {
+                    self.writer.publish();
+                    self.groups += 1;
+                    return (true, attempt > 0);
+                }
+                Err(spool::CommitError::Full { .. }) => self.shared.handover.want_space(),
+                Err(error) => panic!("cannot commit: {error}"),
+            }
+            self.step_sender(None);
+        }
+        (false, true)
+    }
+
+    /// One round of each thread. The sender waits for its next event, but not beyond `deadline`.
+    pub(super) fn step(&mut self, deadline: u64) {
+        let (is_busy, now) = (self.adoption.step(), self.network.lock().now);
+        let pause_ms = if is_busy { 1 } else { ADOPTION_POLL_MS };
+        let handover = &self.shared.handover;
+        let is_done = !is_busy && handover.adoption_done() && handover.parking().parked.is_empty();
+        self.step_sender(Some(if is_done { deadline } else { deadline.min(now + pause_ms) }));
+    }
+
+    fn step_sender(&mut self, deadline: Option<u64>) {
+        *self.deadline.lock() = deadline;
+        self.sender.step().unwrap();
+    }
+
+    /// Returns the counters as they are at the moment of the kill.
+    pub(super) fn kill(mut self) -> Counts {
+        // The sender publishes them before it waits, and reads responses afterwards.
+        self.step_sender(None);
+        self.counts()
+    }
+
+    pub(super) fn counts(&self) -> Counts {
+        let stats = self.shared.counters.sender();
+        let dropped: u64 = stats.dropped.iter().map(|(_, count)| count).sum();
+        Counts {
+            delivered: (stats.delivered + stats.adopted_delivered) as usize,
+            dropped: (dropped + stats.adopted_dropped) as usize,
+        }
+    }
+
+    /// Whether the counters say that no spool holds a record.
+    pub(super) fn is_drained(&self) -> bool {
+        let stats = self.shared.counters.sender();
+        stats.adoption_done && stats.stored == 0
+    }
+}
+
+fn settings(setup: &Setup, dir: &Path) -> Settings {
+    let hosts: Vec<_> = Network::bootstrap_ports(setup).map(|it| format!("{HOST}:{it}")).collect();
+    let (hosts, topic, options) = (hosts.join(","), topic_name(0), &setup.options);
+    // Adoption goes by the real clock, so it must look for spools only at the start.
+    let url = format!("kafka://{hosts}/{topic}?name=app&adoption.interval=1h{options}");
+    let mut settings = Config::from_url(&url).unwrap().settings().unwrap();
+    settings.ring.dir = Some(dir.to_owned());
+    settings
+}
+
+struct Sockets {
+    network: Arc<Mutex<Network>>,
+    deadline: Arc<Mutex<Option<u64>>>,
+    lanes: BTreeMap<usize, LaneId>,
+}
+
+impl World for Sockets {
+    fn now(&self) -> Moment {
+        Moment(self.network.lock().now * NANOS_PER_MS)
+    }
+
+    fn wall_ms(&self) -> i64 {
+        self.network.lock().client_wall_ms()
+    }
+
+    fn connect(
+        &mut self,
+        lane: LaneId,
+        address: SocketAddr,
+        _options: &SocketOptions,
+    ) -> io::Result<Box<dyn Stream>> {
+        let id = self.network.lock().connect(address.port());
+        self.lanes.insert(id, lane);
+        Ok(Box::new(Socket { network: self.network.clone(), id }))
+    }
+
+    fn disconnect(&mut self, _stream: Box<dyn Stream>) {}
+
+    fn wait(&mut self, timeout: Option<Duration>) -> io::Result<Vec<(LaneId, bool)>> {
+        let Some(deadline) = *self.deadline.lock() else { return Ok(Vec::new()) };
+        let mut network = self.network.lock();
+        let timeout_ms = timeout.map(|it| it.as_nanos().div_ceil(NANOS_PER_MS.into()) as u64);
+        let deadline = timeout_ms.map_or(deadline, |ms| deadline.min(network.now + ms));
+        Ok(network.wait(deadline).iter().map(|id| (self.lanes[id], true)).collect())
+    }
+}
+
+struct Socket {
+    network: Arc<Mutex<Network>>,
+    id: usize,
+}
+
+impl Stream for Socket {
+    fn encrypt(&mut self, _session: tls::Session) {}
+
+    fn connected(&mut self) -> io::Result<bool> {
+        self.network.lock().is_connected(self.id)
+    }
+
+    fn send(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<Option<usize>> {
+        let bytes = pieces.iter().map(|piece| &**piece).collect::<Vec<_>>().concat();
+        self.network.lock().send(self.id, &bytes).map(|()| Some(bytes.len()))
+    }
+
+    fn receive(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        self.network.lock().receive(self.id, buffer)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn finish(&mut self) -> io::Result<bool> {
+        Ok(true)
+    }
+
+    fn took_all(&self) -> bool {
+        true
+    }
+
+    fn close(&mut self) {}
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        self.network.lock().close(self.id);
+    }
+}

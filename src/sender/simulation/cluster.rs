@@ -1,0 +1,244 @@
+//! The state of a simulated cluster: brokers, topics and leaders, and what faults do to them.
+
+use std::collections::BTreeSet;
+
+use super::log::Limits;
+use super::log::Log;
+use super::scenario::ClusterFault;
+use super::scenario::PERMANENT;
+use super::scenario::Place;
+use super::scenario::Setup;
+
+pub(super) struct Cluster {
+    pub id: &'static str,
+    pub brokers: Vec<Broker>,
+    pub topics: Vec<Topic>,
+    /// The IDs of the records that were ever appended.
+    pub stored: BTreeSet<usize>,
+    /// Stored records whose retry failed validation, which hides a duplicate.
+    pub rejected_retries: BTreeSet<usize>,
+    /// Records that were sent to this cluster, whatever became of them.
+    pub received: usize,
+    pub next_producer_id: i64,
+    /// When producers were last checked for expiry.
+    pub expired_at_ms: i64,
+    pub errors_until: u64,
+    pub error_percent: u8,
+}
+
+/// Each `*_until` is the time at which a fault ends.
+#[derive(Default)]
+pub(super) struct Broker {
+    pub port: u16,
+    pub down_until: u64,
+    pub hung_until: u64,
+    /// When the controller fences the broker, unless it is back by then.
+    fenced_from: u64,
+
+    stale: Option<(u64, Metadata)>,
+}
+
+pub(super) struct Topic {
+    pub limits: Limits,
+    /// The lowest `max.message.bytes` so far.
+    pub smallest_limit: usize,
+    pub partitions: Vec<Partition>,
+    /// The partitions of earlier topics of this name.
+    pub deleted: Vec<Vec<Partition>>,
+    /// Every partition count that the name has had.
+    pub counts: Vec<usize>,
+    /// The first incarnation that has fewer partitions than an earlier one.
+    pub shrunk_at: Option<usize>,
+    pub missing_until: u64,
+    pub denied_until: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Partition {
+    pub log: Log,
+    pub leader: Option<usize>,
+    pub leader_epoch: i32,
+    pub leaderless_until: u64,
+    /// Brokers whose producer state comes from a snapshot, since they restarted after the last
+    /// append.
+    pub restarted: BTreeSet<usize>,
+}
+
+/// What a broker's `MetadataCache` holds.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Metadata {
+    /// The index and port of each broker that is not fenced.
+    pub brokers: Vec<(usize, u16)>,
+    pub topics: Vec<Option<TopicMetadata>>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct TopicMetadata {
+    pub incarnation: usize,
+    /// The leader and leader epoch of each partition.
+    pub leaders: Vec<(Option<usize>, i32)>,
+}
+
+impl Cluster {
+    /// Brokers listen on consecutive ports from `first_port`.
+    pub(super) fn new(id: &'static str, first_port: u16, setup: &Setup) -> Self {
+        let ports = (first_port..).take(setup.brokers);
+        let topics = setup.topics.iter().map(|topic| Topic {
+            limits: topic.limits,
+            smallest_limit: topic.limits.batch_bytes_max,
+            partitions: (0..topic.partitions).map(|_| Partition::default()).collect(),
+            deleted: Vec::new(),
+            counts: vec![topic.partitions],
+            shrunk_at: None,
+            missing_until: 0,
+            denied_until: 0,
+        });
+        let mut cluster = Self {
+            id,
+            brokers: ports.map(|port| Broker { port, ..Broker::default() }).collect(),
+            topics: topics.collect(),
+            stored: BTreeSet::new(),
+            rejected_retries: BTreeSet::new(),
+            received: 0,
+            next_producer_id: 0,
+            expired_at_ms: 0,
+            errors_until: 0,
+            error_percent: 0,
+        };
+        cluster.elect(0);
+        cluster
+    }
+
+    /// Applies a fault. Returns the times at which [`Cluster::elect`] has more to do.
+    pub(super) fn apply(&mut self, now: u64, fault: ClusterFault, place: Place) -> Vec<u64> {
+        let metadata = self.metadata(now, place.broker);
+        let (broker, topic) = (&mut self.brokers[place.broker], &mut self.topics[place.topic]);
+        let index = place.partition % topic.partitions.len();
+        let mut elections = Vec::new();
+        match fault {
+            ClusterFault::Hang { ms, session_ms } => {
+                broker.miss_heartbeats(now, session_ms);
+                broker.hung_until = broker.hung_until.max(now + ms);
+                elections = vec![now + session_ms, now + ms];
+            }
+            ClusterFault::Restart { ms, session_ms, changes_address } => {
+                broker.miss_heartbeats(now, session_ms);
+                broker.down_until = broker.down_until.max(now + ms);
+                broker.port += if changes_address { 10 } else { 0 };
+                elections = vec![now + session_ms, now + ms];
+                for partition in self.topics.iter_mut().flat_map(|it| &mut it.partitions) {
+                    partition.restarted.insert(place.broker);
+                }
+            }
+            ClusterFault::MoveLeader => {
+                let partition = &mut topic.partitions[index];
+                let next = partition.leader.map_or(0, |leader| leader + 1);
+                partition.set_leader(partition.leader.and(first_live(&self.brokers, now, next)));
+            }
+            ClusterFault::StaleMetadata { ms } => broker.stale = Some((now + ms, metadata)),
+            ClusterFault::Errors { ms, percent } => {
+                (self.errors_until, self.error_percent) = (now + ms, percent);
+            }
+            ClusterFault::Leaderless { ms } => {
+                topic.partitions[index].leaderless_until = now + ms;
+                elections.extend((ms < PERMANENT).then_some(now + ms));
+            }
+            ClusterFault::Deny { ms } => topic.denied_until = now + ms,
+            ClusterFault::Recreate { ms, partitions } => {
+                topic.deleted.push(std::mem::take(&mut topic.partitions));
+                topic.resize(partitions);
+                topic.missing_until = now + ms;
+            }
+            ClusterFault::AddPartitions { count } => topic.resize(topic.partitions.len() + count),
+            ClusterFault::LimitSize { bytes } => {
+                topic.limits.batch_bytes_max = bytes;
+                topic.smallest_limit = topic.smallest_limit.min(bytes);
+            }
+            ClusterFault::LimitAge { ms } => topic.limits.before_ms_max = ms,
+            ClusterFault::DeleteRecords => topic.partitions[index].log.delete_records(),
+        }
+        self.elect(now);
+        elections
+    }
+
+    /// Ends the permanent faults.
+    pub(super) fn unblock(&mut self, now: u64) {
+        for topic in &mut self.topics {
+            (topic.missing_until, topic.denied_until) = (0, 0);
+            topic.partitions.iter_mut().for_each(|partition| partition.leaderless_until = 0);
+        }
+        self.elect(now);
+    }
+
+    /// `ReplicationControlManager` replaces fenced leaders. Elections are clean: every replica has
+    /// the whole log.
+    pub(super) fn elect(&mut self, now: u64) {
+        for (offset, topic) in self.topics.iter_mut().enumerate() {
+            for (index, partition) in topic.partitions.iter_mut().enumerate() {
+                let preferred = partition.leader.unwrap_or(offset + index);
+                let leader = first_live(&self.brokers, now, preferred);
+                partition.set_leader(leader.filter(|_| now >= partition.leaderless_until));
+            }
+        }
+    }
+
+    /// The cluster as `broker` describes it.
+    pub(super) fn metadata(&self, now: u64, broker: usize) -> Metadata {
+        if let Some((_, stale)) = self.brokers[broker].stale.as_ref().filter(|it| now < it.0) {
+            return stale.clone();
+        }
+        let brokers = self.brokers.iter().enumerate().filter(|(_, it)| !it.is_fenced(now));
+        let topics = self.topics.iter().map(|topic| {
+            (now >= topic.missing_until).then(|| TopicMetadata {
+                incarnation: topic.deleted.len(),
+                leaders: topic.partitions.iter().map(|it| (it.leader, it.leader_epoch)).collect(),
+            })
+        });
+        let brokers = brokers.map(|(index, broker)| (index, broker.port)).collect();
+        Metadata { brokers, topics: topics.collect() }
+    }
+}
+
+fn first_live(brokers: &[Broker], now: u64, from: usize) -> Option<usize> {
+    let mut indexes = (from..from + brokers.len()).map(|index| index % brokers.len());
+    indexes.find(|index| !brokers[*index].is_fenced(now))
+}
+
+impl Broker {
+    fn is_fenced(&self, now: u64) -> bool {
+        (self.fenced_from..self.down_until.max(self.hung_until)).contains(&now)
+    }
+
+    fn miss_heartbeats(&mut self, now: u64, session_ms: u64) {
+        if now >= self.down_until.max(self.hung_until) {
+            self.fenced_from = now + session_ms;
+        }
+    }
+}
+
+impl Topic {
+    /// The partitions of each topic of this name, oldest first.
+    pub(super) fn incarnations(&self) -> impl Iterator<Item = &Vec<Partition>> {
+        self.deleted.iter().chain([&self.partitions])
+    }
+
+    fn resize(&mut self, partitions: usize) {
+        self.partitions.resize_with(partitions, Partition::default);
+        self.counts.push(partitions);
+        if !self.counts.is_sorted() {
+            self.shrunk_at.get_or_insert(self.deleted.len());
+        }
+    }
+}
+
+impl Partition {
+    /// `PartitionChangeBuilder` raises the leader epoch with each change of leader.
+    fn set_leader(&mut self, leader: Option<usize>) {
+        self.leader_epoch += i32::from(leader != self.leader);
+        self.leader = leader;
+    }
+}
+
+pub(super) fn topic_name(index: usize) -> String {
+    format!("t{index}")
+}

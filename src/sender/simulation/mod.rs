@@ -1,0 +1,84 @@
+//! Deterministic simulation of delivery to Kafka: the real encoder, spool and sender against a
+//! model of the brokers, in virtual time. `docs/testing.md` tells how to run and replay it.
+//!
+//! ```text
+//! scenario -> run -> client <-> network <-> broker -> cluster -> log
+//!              '---> checker <-------------------------------------'
+//! ```
+
+mod broker;
+mod checker;
+mod client;
+mod cluster;
+mod log;
+mod network;
+mod run;
+mod scenario;
+mod trace;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use checker::Kind;
+use scenario::Scenario;
+
+const SEEDS: Range<u64> = 0..600;
+/// New batches could overtake one that a hung leader has appended, which is too rare for [`SEEDS`].
+/// A change to the generator changes what these seeds mean.
+const RARE_SEEDS: [u64; 2] = [2_030, 2_113];
+/// The seeds that are listed for each kind of violation.
+const LISTED_MAX: usize = 12;
+
+/// `SIMULATION_SEEDS` is a range such as `0..5000`, or one seed.
+fn seeds() -> Vec<u64> {
+    let Ok(text) = std::env::var("SIMULATION_SEEDS") else {
+        return SEEDS.chain(RARE_SEEDS).collect();
+    };
+    let number = |text: &str| text.parse::<u64>().expect("SIMULATION_SEEDS is N or FIRST..END");
+    match text.split_once("..") {
+        Some((first, end)) => (number(first)..number(end)).collect(),
+        None => vec![number(&text)],
+    }
+}
+
+/// The trace of the smallest part of a seed's scenario that still fails, or of all of it if
+/// `SIMULATION_SHRINK` is 0.
+fn explain(seed: u64, kind: Kind) -> String {
+    let mut scenario = Scenario::generate(seed);
+    if std::env::var_os("SIMULATION_SHRINK").is_none_or(|value| value != "0") {
+        scenario = run::shrink(scenario, kind);
+    }
+    let report = run::play(&scenario, true);
+    format!("seed {seed}: {:?}\n{}{:?}", scenario.setup, report.trace, report.result)
+}
+
+#[test]
+fn records_are_delivered_exactly_once_under_random_faults() {
+    let mut failures = BTreeMap::<Kind, Vec<u64>>::new();
+    let mut excused = BTreeMap::<_, usize>::new();
+    assert!(!seeds().is_empty(), "SIMULATION_SEEDS is empty");
+    for seed in seeds() {
+        let report = run::play(&Scenario::generate(seed), false);
+        report.exceptions.into_keys().for_each(|it| *excused.entry(it).or_default() += 1);
+        if let Err(violation) = report.result {
+            println!("seed {seed}: {:?}: {}", violation.kind, violation.detail);
+            failures.entry(violation.kind).or_default().push(seed);
+        }
+    }
+    println!("of {} seeds, these many needed an exception: {excused:?}", seeds().len());
+    let Some((kind, first)) = failures.iter().next() else { return };
+    let summary = failures.iter().map(|(kind, seeds)| {
+        format!("\n{kind:?} in {} seeds: {:?}", seeds.len(), &seeds[..seeds.len().min(LISTED_MAX)])
+    });
+    let summary: String = summary.collect();
+    panic!("{}\n{summary}\nreplay one with SIMULATION_SEEDS=N", explain(first[0], *kind));
+}
+
+#[test]
+fn a_seed_always_gives_the_same_history() {
+    for seed in 0..10 {
+        let [first, second] = [(); 2].map(|()| run::play(&Scenario::generate(seed), true));
+        assert!(first.trace.contains("LOG"), "seed {seed}");
+        assert_eq!((first.trace, first.result), (second.trace, second.result), "seed {seed}");
+    }
+}

@@ -1,0 +1,275 @@
+//! Plays a scenario in three phases: faults, recovery beside the permanent faults, and the rest.
+
+use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
+use std::panic::catch_unwind;
+use std::sync::Arc;
+
+use fastrand::Rng;
+
+use super::checker::Checker;
+use super::checker::Counts;
+use super::checker::Exception;
+use super::checker::Kind;
+use super::checker::Record;
+use super::checker::Violation;
+use super::checker::violation;
+use super::client::Client;
+use super::network::Network;
+use super::scenario::Action;
+use super::scenario::ClientAction;
+use super::scenario::FAULT_MS_MAX;
+use super::scenario::Place;
+use super::scenario::Scenario;
+use super::trace::Trace;
+use crate::sys::mutex::Mutex;
+
+/// A client is stalled if nothing is stored, delivered or dropped for this long, beyond the longest
+/// fault. It covers an acknowledgement deadline and a new bootstrap.
+const PATIENCE_MS: u64 = FAULT_MS_MAX + 90_000;
+/// More rounds than this in one virtual second are a busy loop.
+const ROUNDS_PER_SECOND_MAX: u32 = 20_000;
+
+/// Bounds the work of shrinking a scenario, to about half a minute in a debug build.
+const SHRINK_ROUNDS_MAX: usize = 100_000;
+
+pub(super) struct Report {
+    pub result: Result<(), Violation>,
+    pub exceptions: BTreeMap<Exception, usize>,
+    /// Empty unless it was asked for.
+    pub trace: String,
+    /// A measure of the work that the run took.
+    rounds: usize,
+}
+
+pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
+    let network = Arc::new(Mutex::new(Network::new(scenario, Trace::new(is_traced))));
+    let mut run = Run {
+        scenario,
+        network: network.clone(),
+        client: None,
+        checker: Checker::default(),
+        killed: Counts::default(),
+        rounds: 0,
+        rng: Rng::with_seed(scenario.seed.rotate_left(32)),
+        dir: tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap(),
+    };
+    let result = catch_unwind(AssertUnwindSafe(|| run.play())).unwrap_or_else(|panic| {
+        let message = panic.downcast_ref::<String>().map(String::as_str);
+        let message = message.or(panic.downcast_ref::<&str>().copied());
+        violation(Kind::Panic, message.unwrap_or_default().to_owned())
+    });
+    let trace = network.lock().trace.to_string();
+    Report {
+        result,
+        exceptions: std::mem::take(&mut run.checker.exceptions),
+        trace,
+        rounds: run.rounds,
+    }
+}
+
+struct Run<'a> {
+    scenario: &'a Scenario,
+    network: Arc<Mutex<Network>>,
+    client: Option<Client>,
+    checker: Checker,
+    /// The sum over all processes that were killed.
+    killed: Counts,
+    rounds: usize,
+    rng: Rng,
+    dir: tempfile::TempDir,
+}
+
+impl Run<'_> {
+    fn play(&mut self) -> Result<(), Violation> {
+        let last_step_ms = self.scenario.steps.last().map_or(0, |step| step.at_ms);
+        self.run_until(last_step_ms + 1_000, |_| false)?;
+        self.network.lock().armed.clear();
+        self.start();
+
+        if !self.run_while_progressing(|run| run.is_drained() || run.overdue(1).is_empty())? {
+            let ids = Trace::ranges(self.overdue(20));
+            return violation(Kind::Stalled, format!("nothing blocks records {ids}"));
+        }
+
+        let mut network = self.network.lock();
+        let now = network.now;
+        network.note(|| "permanent faults end".to_owned());
+        network.cluster.unblock(now);
+        drop(network);
+        self.step(now)?;
+        if !self.run_while_progressing(Self::is_drained)? {
+            return violation(
+                Kind::Stalled,
+                format!("the spool is not empty; {:?}", self.counts()),
+            );
+        }
+
+        // A hung broker can still append what closed connections had sent.
+        self.kill();
+        let now = self.network.lock().now;
+        self.run_until(now + FAULT_MS_MAX, |_| false)?;
+        self.checker.check_finally(&self.network.lock().cluster, self.killed)
+    }
+
+    /// Returns whether the condition was met before the client stalled.
+    fn run_while_progressing(
+        &mut self,
+        is_done: impl Fn(&Self) -> bool,
+    ) -> Result<bool, Violation> {
+        let progress = |run: &Self| (run.counts(), run.network.lock().cluster.stored.len());
+        while !is_done(self) {
+            let (before, deadline) = (progress(self), self.network.lock().now + PATIENCE_MS);
+            if !self.run_until(deadline, |run| is_done(run) || progress(run) != before)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns whether the condition was met before the deadline. Nothing wakes the sender for the
+    /// check, which would hide a timer that it failed to set.
+    fn run_until(
+        &mut self,
+        deadline: u64,
+        is_done: impl Fn(&Self) -> bool,
+    ) -> Result<bool, Violation> {
+        let (mut second, mut rounds) = (0, 0);
+        while !is_done(self) {
+            let now = self.network.lock().now;
+            if now >= deadline {
+                return Ok(false);
+            }
+            rounds = if std::mem::replace(&mut second, now / 1_000) == now / 1_000 {
+                rounds + 1
+            } else {
+                0
+            };
+            if rounds > ROUNDS_PER_SECOND_MAX {
+                violation(Kind::BusyLoop, format!("at {now} ms"))?;
+            }
+            self.step(deadline)?;
+        }
+        Ok(true)
+    }
+
+    fn step(&mut self, deadline: u64) -> Result<(), Violation> {
+        self.rounds += 1;
+        match &mut self.client {
+            Some(client) => client.step(deadline),
+            None => drop(self.network.lock().wait(deadline)),
+        }
+        let actions = std::mem::take(&mut self.network.lock().client_actions);
+        for (action, place) in actions {
+            self.act(action, place);
+        }
+        let counts = self.counts();
+        self.checker.check_always(&self.network.lock(), counts)
+    }
+
+    fn act(&mut self, action: ClientAction, place: Place) {
+        let ClientAction::Log { records, keys, keyed_percent, bytes_max, spans_topics } = action
+        else {
+            return if let ClientAction::Kill = action { self.kill() } else { self.start() };
+        };
+        let ids = self.checker.accepted.len()..self.checker.accepted.len() + records;
+        let (rng, topics) = (&mut self.rng, self.scenario.setup.topics.len());
+        let record = |id: usize| {
+            let mut value = format!("{id} ").into_bytes();
+            let start = value.len();
+            value.resize(rng.usize(..=bytes_max).max(start), 0);
+            value[start..].fill_with(|| b'0' + rng.u8(..64));
+            let topic = if spans_topics { rng.usize(..topics) } else { place.topic };
+            let key = (rng.u8(..100) < keyed_percent).then(|| format!("k{}", rng.u32(..keys)));
+            Record { topic, key: key.map(String::into_bytes), value }
+        };
+        let records: Vec<Record> = ids.clone().map(record).collect();
+        self.start();
+        let (is_accepted, was_full) = self.client.as_mut().unwrap().log(&records);
+        self.network.lock().note(|| {
+            let records = ids.clone().zip(&records).map(|(id, record)| {
+                let key = String::from_utf8_lossy(record.key.as_deref().unwrap_or(b"-"));
+                format!(" {id}:t{}:{key}", record.topic)
+            });
+            let verb = if is_accepted { "LOG" } else { "REFUSED" };
+            let remark = if was_full { " (spool full)" } else { "" };
+            format!("{verb}{}{remark}", records.collect::<String>())
+        });
+        if was_full {
+            self.checker.evictable = ids.start;
+        }
+        if is_accepted {
+            self.checker.accepted.extend(records);
+        }
+    }
+
+    fn start(&mut self) {
+        if self.client.is_none() {
+            let id = self.rng.u128(..);
+            self.network.lock().note(|| format!("START {:08x}", id >> 96));
+            self.client =
+                Some(Client::start(&self.network, &self.scenario.setup, self.dir.path(), id));
+        }
+    }
+
+    fn kill(&mut self) {
+        let Some(client) = self.client.take() else { return };
+        let counts = client.kill();
+        self.network.lock().note(|| format!("KILL {counts:?}"));
+        self.killed.delivered += counts.delivered;
+        self.killed.dropped += counts.dropped;
+    }
+
+    fn counts(&self) -> Counts {
+        let Counts { delivered, dropped } =
+            self.client.as_ref().map(Client::counts).unwrap_or_default();
+        Counts {
+            delivered: delivered + self.killed.delivered,
+            dropped: dropped + self.killed.dropped,
+        }
+    }
+
+    fn is_drained(&self) -> bool {
+        self.client.as_ref().is_some_and(Client::is_drained)
+    }
+
+    fn overdue(&self, count_max: usize) -> Vec<usize> {
+        let network = self.network.lock();
+        self.checker.overdue(&network.cluster, network.now).take(count_max).collect()
+    }
+}
+
+/// Removes steps and actions for as long as the scenario fails in the same way.
+pub(super) fn shrink(mut scenario: Scenario, kind: Kind) -> Scenario {
+    let mut rounds = 0;
+    let mut attempt = |scenario: &mut Scenario, edit: &dyn Fn(&mut Scenario)| {
+        if rounds > SHRINK_ROUNDS_MAX {
+            return;
+        }
+        let mut smaller = scenario.clone();
+        edit(&mut smaller);
+        let report = play(&smaller, false);
+        rounds += report.rounds;
+        if report.result.is_err_and(|violation| violation.kind == kind) {
+            *scenario = smaller;
+        }
+    };
+    // Faults go first: there are few, and each one removed shortens the later attempts.
+    for index in (0..scenario.steps.len()).rev() {
+        for action in (0..scenario.steps[index].actions.len()).rev() {
+            if !matches!(
+                scenario.steps[index].actions[action],
+                Action::Client(ClientAction::Log { .. })
+            ) {
+                attempt(&mut scenario, &|it| _ = it.steps[index].actions.remove(action));
+            }
+        }
+    }
+    for length in [32, 8, 2, 1] {
+        for start in (0..scenario.steps.len()).step_by(length).rev() {
+            let end = scenario.steps.len().min(start + length);
+            attempt(&mut scenario, &|it| _ = it.steps.drain(start..end));
+        }
+    }
+    scenario
+}
