@@ -562,7 +562,7 @@ fn format_in_place(
     text: fmt::Arguments<'_>,
 ) -> Result<bool, Refusal> {
     let bytes_max = record.encoded_bytes() + FORMAT_BYTES_MAX;
-    let mut claim = match producer.claim_in_place(record.severity, bytes_max) {
+    let mut claim = match producer.claim_in_place(record.stream, record.severity, bytes_max) {
         Ok(claim) => claim,
         // No record may be as large as the claim; the text may still be small enough.
         Err(Refusal::TooLarge) => return Ok(false),

@@ -14,6 +14,7 @@ use thiserror::Error;
 use crate::common::ids::InstanceId;
 use crate::common::loss::Loss;
 use crate::links::losses::Losses;
+use crate::links::topic_loads::TopicLoads;
 use crate::slots::Roots;
 use crate::slots::Slot;
 use crate::spool;
@@ -81,6 +82,8 @@ pub(crate) struct Handover {
     parking: Mutex<Parking>,
     /// The timestamp of the oldest record of a queue that is not blocked, or 0.
     oldest_flowing_ms: AtomicU64,
+    topic_loads: Mutex<TopicLoads>,
+    compaction_wanted: AtomicBool,
 }
 
 /// Adopted spools that the sender has closed to stay within `adoption.slots_max`.
@@ -113,6 +116,8 @@ impl Handover {
             adopted_slots: AtomicUsize::new(0),
             parking: Mutex::default(),
             oldest_flowing_ms: AtomicU64::new(0),
+            topic_loads: Mutex::default(),
+            compaction_wanted: AtomicBool::new(false),
         }
     }
 
@@ -129,6 +134,22 @@ impl Handover {
     pub(crate) fn set_oldest_flowing_ms(&self, oldest_ms: u64) {
         // Relaxed: as above.
         self.oldest_flowing_ms.store(oldest_ms, Ordering::Relaxed);
+    }
+
+    /// What each topic holds of the spools, as of the sender's last round.
+    pub(crate) fn topic_loads(&self) -> MutexGuard<'_, TopicLoads> {
+        self.topic_loads.lock()
+    }
+
+    /// Whether delivered records must be compacted without delay, lest a log call be refused.
+    pub(crate) fn is_compaction_wanted(&self) -> bool {
+        // Relaxed: a hint for when to compact.
+        self.compaction_wanted.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_compaction_wanted(&self, is_wanted: bool) {
+        // Relaxed: as above.
+        self.compaction_wanted.store(is_wanted, Ordering::Relaxed);
     }
 
     /// Gives the spool of a dead process to the sender.

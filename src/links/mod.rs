@@ -9,3 +9,4 @@ pub(crate) mod losses;
 pub(crate) mod notifier;
 pub(crate) mod placement;
 pub(crate) mod supervise;
+pub(crate) mod topic_loads;

@@ -403,8 +403,9 @@ impl Batcher {
     /// What keeps the commit free of waiting, and others informed.
     fn housekeep(&mut self) {
         let now = self.shared.clock.moment();
-        let only_urgent = self.pressure.look(now, &mut self.writer, self.blocked.is_some());
-        self.intakes.iter_mut().for_each(|intake| intake.tend(now, only_urgent));
+        self.pressure.look(now, &mut self.writer, self.blocked.is_some());
+        let limited = self.pressure.limit(&self.writer, &self.shared.handover, &self.streams);
+        self.intakes.iter_mut().for_each(|intake| intake.tend(now, limited));
         self.count_waiting();
         self.writer.prepare(now);
         if self.writer.sync_due(now).is_err() {

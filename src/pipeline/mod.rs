@@ -57,6 +57,7 @@ mod bottleneck;
 mod console;
 pub(crate) mod encode;
 pub(crate) mod exit;
+mod headroom;
 pub(crate) mod intake;
 mod linger;
 mod mapping;
@@ -188,18 +189,15 @@ impl Pipeline {
         }
         let (writer, sender, adoption) =
             stores.assemble(&shared, roots.clone(), Some(arena.clone()), Refusals::Divided);
+        let (policy, notifier) = (shared.settings.spool.full, shared.notifier.clone());
+        let pressure = Pressure::new(shared.instance, roots, policy, writer.options(), notifier);
         let batcher = Batcher::new(
             shared.clone(),
             intake::sources(rings, others),
             arena.directory().clone(),
             Workers::new(encoders, shared.counters.clone()),
             writer,
-            Pressure::new(
-                shared.instance,
-                roots,
-                shared.settings.spool.full,
-                shared.notifier.clone(),
-            ),
+            pressure,
             promises,
         );
         let threads = Arc::new(Threads::new(&shared, Some((batcher, notice)), adoption, sender));

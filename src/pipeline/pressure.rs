@@ -11,7 +11,10 @@ use crate::common::event::Event;
 use crate::common::ids::InstanceId;
 use crate::common::ids::Moment;
 use crate::config::SpoolFull;
+use crate::links::handover::Handover;
 use crate::links::notifier::Notifier;
+use crate::pipeline::headroom::Headroom;
+use crate::ring::{StreamSet, Streams};
 use crate::slots::Roots;
 use crate::spool;
 use crate::spool::CommitError;
@@ -43,6 +46,7 @@ pub(crate) struct Pressure {
     notifier: Notifier,
     pause: Duration,
     only_urgent: bool,
+    headroom: Headroom,
     /// When it was last looked at what others use.
     looked_at: Moment,
     /// When a commit found no room, unless the application was told that there is some again.
@@ -55,6 +59,7 @@ impl Pressure {
         own: InstanceId,
         roots: Roots,
         policy: SpoolFull,
+        options: &spool::Options,
         notifier: Notifier,
     ) -> Self {
         Self {
@@ -64,6 +69,7 @@ impl Pressure {
             notifier,
             pause: PAUSE_MIN,
             only_urgent: false,
+            headroom: Headroom::new(options.bytes_max, options.segment_bytes),
             looked_at: Moment(0),
             full_at: None,
         }
@@ -116,29 +122,49 @@ impl Pressure {
         self.policy == SpoolFull::DropOldest
     }
 
-    /// Tells the writer what others use; whether only WARN and above are to be admitted.
+    /// Tells the writer what others use, and notes whether the spool is down to its reserve.
     ///
     /// Looks at the disk only where a segment is to be allocated next.
-    pub(crate) fn look(
-        &mut self,
-        now: Moment,
-        writer: &mut spool::Writer,
-        is_blocked: bool,
-    ) -> bool {
+    pub(crate) fn look(&mut self, now: Moment, writer: &mut spool::Writer, is_blocked: bool) {
         if !is_blocked {
             self.note_room(now);
         }
         // A blocked group may need a segment of its own, whatever the active one has left. While
         // only urgent records are admitted none may ever be allocated: then others' room ends that.
-        let is_due = self.only_urgent && now.since(self.looked_at) >= OTHERS_INTERVAL;
+        let is_limited = self.only_urgent || self.headroom.limited() != StreamSet::NONE;
+        let is_due = is_limited && now.since(self.looked_at) >= OTHERS_INTERVAL;
         if is_blocked || is_due || (!self.only_urgent && writer.will_allocate()) {
             self.looked_at = now;
             writer.set_other_bytes(self.roots.bytes_beside(self.own));
         }
-        let is_scarce = is_blocked || writer.room_bytes() < writer.quota_bytes() / RESERVE_DIVISOR;
+        let is_scarce = is_blocked || writer.room_bytes() < reserve_bytes(writer);
         self.only_urgent = is_scarce && !self.drops_oldest();
-        self.only_urgent
     }
+
+    /// Returns the streams that are to admit only WARN and above, as of the last look.
+    pub(crate) fn limit(
+        &mut self,
+        writer: &spool::Writer,
+        handover: &Handover,
+        streams: &Streams,
+    ) -> StreamSet {
+        let is_tight = writer.room_bytes() < reserve_bytes(writer) + self.headroom.bytes;
+        if self.drops_oldest() || !(is_tight || self.only_urgent) {
+            self.headroom.clear();
+            handover.set_compaction_wanted(false);
+            return StreamSet::NONE;
+        }
+        let topics = streams.topics();
+        let loads = handover.topic_loads();
+        let limited = self.headroom.limit(&loads, &topics);
+        // While every topic flows, segments are released soon and copying them is wasted.
+        handover.set_compaction_wanted(limited != StreamSet::NONE || loads.has_blocked());
+        if self.only_urgent { StreamSet::ALL } else { limited }
+    }
+}
+
+fn reserve_bytes(writer: &spool::Writer) -> u64 {
+    writer.quota_bytes() / RESERVE_DIVISOR
 }
 
 #[cfg(test)]
@@ -168,11 +194,12 @@ mod tests {
         };
         let (mut writer, _reader) =
             spool::create(own.spool_dir(), own.instance(), &options).unwrap();
-        let mut pressure = Pressure::new(OWN, roots, SpoolFull::Block, silent());
+        let mut pressure = Pressure::new(OWN, roots, SpoolFull::Block, &options, silent());
         let other_file = other.spool_dir().join("00000000000000000001.seg");
         std::fs::write(&other_file, vec![1; 7 << 16]).unwrap();
         let now = Moment(0).after(Duration::from_secs(60));
-        assert!(pressure.look(now, &mut writer, true) && writer.will_allocate());
+        pressure.look(now, &mut writer, true);
+        assert!(pressure.only_urgent && writer.will_allocate());
         assert_eq!(writer.quota_bytes(), 2 * segment_bytes, "the rest is the other's");
         std::fs::remove_file(&other_file).unwrap();
         pressure.look(now.after(OTHERS_INTERVAL / 2), &mut writer, false);
@@ -185,7 +212,8 @@ mod tests {
     #[test]
     fn pauses_grow_to_their_bound_and_start_anew_after_a_commit() {
         let roots = Roots::new(None, None, "test");
-        let mut pressure = Pressure::new(OWN, roots, SpoolFull::Block, silent());
+        let mut pressure =
+            Pressure::new(OWN, roots, SpoolFull::Block, &spool::Options::default(), silent());
         let full = CommitError::Full { used_bytes: 1, bytes_max: 1 };
         (0..20).for_each(|_| pressure.note_refused(&full, Moment(0)));
         assert_eq!(pressure.pause(), PAUSE_FULL_MAX);
@@ -202,7 +230,8 @@ mod tests {
         let callback = EventCallback::new(move |event| sender.send(event.clone()).unwrap());
         let notifier = Notifier::new(Some(callback), Arc::default());
         let roots = Roots::new(None, None, "test");
-        let mut pressure = Pressure::new(OWN, roots, SpoolFull::DropOldest, notifier.clone());
+        let (policy, options) = (SpoolFull::DropOldest, spool::Options::default());
+        let mut pressure = Pressure::new(OWN, roots, policy, &options, notifier.clone());
         let start = Moment(1_000_000_000);
         pressure.note_room(start);
         for turn in 0..10 {

@@ -19,6 +19,7 @@ use thiserror::Error;
 
 use crate::common::ids::InstanceId;
 use crate::common::ids::RingId;
+use crate::common::ids::StreamId;
 use crate::record::Severity;
 use crate::record::redact;
 use crate::record::site;
@@ -38,7 +39,7 @@ mod sites;
 mod streams;
 mod succession;
 
-pub(crate) use crate::ring::arena::streams::Streams;
+pub(crate) use crate::ring::arena::streams::{StreamSet, Streams};
 
 /// How an arena is cut.
 #[derive(Clone, Copy, Debug)]
@@ -74,8 +75,7 @@ pub enum OpenError {
 /// In this order: what every call reads lies in one cache line, and nothing in it changes often.
 #[repr(C, align(64))]
 pub struct Arena {
-    /// Longer records go the slow way: `record_bytes_max`, or 0 while only urgent ones are
-    /// admitted.
+    /// Longer records go the slow way: `record_bytes_max`, or 0 while a stream is limited.
     unchecked_bytes_max: AtomicUsize,
     /// Longer statements are formatted in the call: all of them, where it is 0.
     statement_bytes_max: AtomicUsize,
@@ -84,6 +84,8 @@ pub struct Arena {
     description: Description,
     reserve_chunks: u32,
     record_bytes_max: usize,
+    /// The [`StreamSet`] of which only WARN and above are admitted. The fast path never reads it.
+    limited: AtomicU64,
     pool: ChunkPool,
     /// Rings `0..rings_used` have been claimed at least once.
     rings_used: AtomicU32,
@@ -185,6 +187,7 @@ impl Arena {
             record_bytes_max: options.record_bytes_max,
             unchecked_bytes_max: AtomicUsize::new(options.record_bytes_max),
             statement_bytes_max: AtomicUsize::new(0),
+            limited: AtomicU64::new(StreamSet::NONE.0),
             rings_used: AtomicU32::new(0),
             rings_held: AtomicU32::new(0),
             rings_freed: AtomicU32::new(0),
@@ -369,13 +372,14 @@ impl Arena {
         self.record_bytes_max
     }
 
-    /// From now on only records of severity WARN and above are admitted, or all again. Calls under
-    /// way may still have seen it otherwise.
-    pub fn admit_only_urgent(&self, only_urgent: bool) {
-        let bytes_max = if only_urgent { 0 } else { self.record_bytes_max };
+    /// Admits only WARN and above to the `limited` streams, and everything to the others. Calls in
+    /// progress may not notice.
+    pub(crate) fn admit_only_urgent(&self, limited: StreamSet) {
+        let bytes_max = if limited == StreamSet::NONE { self.record_bytes_max } else { 0 };
         // Every call loads it: a store that changes nothing would cost them a cache miss.
-        if bytes_max != self.unchecked_bytes_max() {
-            // Relaxed: a threshold of its own; nothing else is published by it.
+        if limited != self.limited() {
+            // Relaxed: a call that sees only one of the two stores is admitted.
+            self.limited.store(limited.0, Ordering::Relaxed);
             self.unchecked_bytes_max.store(bytes_max, Ordering::Relaxed);
         }
     }
@@ -419,9 +423,16 @@ impl Arena {
         self.statement_bytes_max.load(Ordering::Relaxed)
     }
 
-    /// Whether records of this severity are admitted.
-    pub(super) fn admits(&self, severity: Severity) -> bool {
-        severity >= Severity::Warn || self.unchecked_bytes_max() > 0
+    /// Whether a stream's records of this severity are admitted.
+    pub(super) fn admits(&self, stream: StreamId, severity: Severity) -> bool {
+        severity >= Severity::Warn
+            || self.unchecked_bytes_max() > 0
+            || !self.limited().contains(stream)
+    }
+
+    fn limited(&self) -> StreamSet {
+        // Relaxed: see `admit_only_urgent`.
+        StreamSet(self.limited.load(Ordering::Relaxed))
     }
 
     #[inline(always)]

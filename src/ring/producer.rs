@@ -318,7 +318,7 @@ impl Producer {
         if self.open.is_some() {
             return Err(Refusal::Reentrant);
         }
-        if !self.arena.admits(record.severity) {
+        if !self.arena.admits(record.stream, record.severity) {
             return Err(Refusal::SpoolFull);
         }
         if bytes > self.arena.record_bytes_max() {

@@ -92,7 +92,7 @@ fn a_claim_over_two_calls_is_one_record_and_shuts_out_others_meanwhile() {
     let room = producer.begin(&info(b""), 100).unwrap();
     assert_eq!(producer.push(&info(b"between")), Err(Refusal::Reentrant));
     assert_eq!(producer.begin(&info(b""), 10), Err(Refusal::Reentrant));
-    assert!(producer.claim_in_place(Severity::Fatal, 10).is_err());
+    assert!(producer.claim_in_place(StreamId(0), Severity::Fatal, 10).is_err());
     assert_eq!(producer.finish(room.wrapping_add(1), Some(6)), Err(Refusal::Invalid));
     assert_eq!(producer.finish(room, Some(101)), Err(Refusal::Invalid));
     assert_eq!(drain_all(&mut consumer).0, [b"before"]);
@@ -292,10 +292,11 @@ fn an_uncommitted_claim_logs_nothing_and_a_committed_one_its_bytes() {
     let mut producer = Producer::claim(arena.clone()).unwrap();
     let encoded = info(b"claimed").encoded();
     for _ in 0..2000 {
-        let mut claim = producer.claim_in_place(Severity::Info, 500).unwrap();
+        let mut claim = producer.claim_in_place(StreamId(0), Severity::Info, 500).unwrap();
         claim.put(b"rubbish").unwrap();
         drop(claim);
-        let mut claim = producer.claim_in_place(Severity::Info, encoded.len()).unwrap();
+        let mut claim =
+            producer.claim_in_place(StreamId(0), Severity::Info, encoded.len()).unwrap();
         claim.put(&encoded[..5]).unwrap();
         claim.put(&encoded[5..]).unwrap();
         assert!(claim.put(b"!").is_err());

@@ -53,6 +53,7 @@ use crate::links::gate::Gate;
 use crate::links::handover::{Handover, Moved, Source};
 use crate::links::notifier::Notifier;
 use crate::links::placement::Placement;
+use crate::links::topic_loads::TopicLoads;
 use crate::outputs::session::Routing;
 use crate::ring::Arena;
 use crate::slots::Roots;
@@ -393,6 +394,9 @@ impl Sender {
         let flowing = self.cx.backlog.queues().filter(|(key, _)| !is_blocked(&key.topic));
         let oldest_ms = flowing.map(|(_, queue)| queue.oldest.first_ms).min();
         self.handover.set_oldest_flowing_ms(oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)));
+        let queues = self.cx.backlog.queues().map(|(key, queue)| (&key.topic, queue.bytes));
+        let is_failing = |topic: &str| blocked.iter().any(|it| it.topic == topic);
+        *self.handover.topic_loads() = TopicLoads::new(queues, is_failing, !is_outage);
         self.announcer.announce_receivers(&stats.receivers);
         self.counters.publish(SenderSnapshot { stats, blocked, taken_at: self.cx.now });
         let own = &mut self.cx.backlog.own().reader;
@@ -446,7 +450,8 @@ impl Sender {
         });
         self.awaits_adoption &= may_open_more;
         let delivered = self.cx.lanes.fleet.candidates().map(|it| it.acknowledged.bytes).sum();
-        let next = self.compactor.run(now, &mut self.cx.backlog, delivered);
+        let is_urgent = self.handover.is_compaction_wanted();
+        let next = self.compactor.run(now, &mut self.cx.backlog, delivered, is_urgent);
         next.into_iter().for_each(|at| self.cx.wake_by(at));
         if self.handover.take_place_wanted() {
             self.find_place();

@@ -15,29 +15,36 @@ use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame
 /// A segment counts as idle if nothing in it was resolved for this long, or while a segment's worth
 /// of bytes was delivered.
 const IDLE_AFTER: Duration = Duration::from_millis(250);
+/// How often urgent compaction is tried while a segment's worth of bytes is delivered.
+const URGENT_LOOKS: u64 = 16;
 
 /// Compacts idle segments while the quota is more than half used, so that delivered records never
 /// cause an eviction or a refusal.
 #[derive(Default)]
 pub(super) struct Compactor {
     next_at: Moment,
-    /// The delivered bytes at which it looks again before that time.
-    next_bytes: u64,
+    /// The delivered bytes at the last look.
+    looked_at_bytes: u64,
 }
 
 impl Compactor {
     /// Compacts at most one range of segments. Returns when to call it again.
+    ///
+    /// If space `is_urgent`, it does not wait for a segment to become idle.
     pub(super) fn run(
         &mut self,
         now: Moment,
         backlog: &mut Backlog,
         delivered_bytes: u64,
+        is_urgent: bool,
     ) -> Option<Moment> {
         let own = &backlog.own().reader;
         let (is_crowded, segment_bytes) = (own.is_crowded(), own.segment_bytes());
-        if is_crowded && (now >= self.next_at || delivered_bytes >= self.next_bytes) {
-            self.next_bytes = delivered_bytes + segment_bytes;
-            self.next_at = if compact_any(backlog, false) { now } else { now.after(IDLE_AFTER) };
+        let step = if is_urgent { segment_bytes / URGENT_LOOKS } else { segment_bytes };
+        if is_crowded && (now >= self.next_at || delivered_bytes >= self.looked_at_bytes + step) {
+            self.looked_at_bytes = delivered_bytes;
+            self.next_at =
+                if compact_any(backlog, is_urgent) { now } else { now.after(IDLE_AFTER) };
         }
         (is_crowded && backlog.queues().next().is_some()).then_some(self.next_at)
     }

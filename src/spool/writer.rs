@@ -143,6 +143,10 @@ impl Writer {
         self.allowed_bytes(self.options.segment_bytes)
     }
 
+    pub(crate) fn options(&self) -> &Options {
+        &self.options
+    }
+
     /// Bytes that may still be committed before a commit finds the spool full.
     pub fn room_bytes(&self) -> u64 {
         let segment_bytes = self.options.segment_bytes;

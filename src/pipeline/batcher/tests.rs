@@ -99,7 +99,13 @@ impl Process {
         );
         let policy = shared.settings.spool.full;
         let notifier = shared.notifier.clone();
-        let pressure = Pressure::new(shared.instance, roots.clone(), policy, notifier);
+        let pressure = Pressure::new(
+            shared.instance,
+            roots.clone(),
+            policy,
+            stores.writer.options(),
+            notifier,
+        );
         let promises = Promises::new(&shared, &stores.writer.condition(), &stores.slot);
         let batcher = Batcher::new(
             shared.clone(),

@@ -16,6 +16,7 @@ use crate::common::ids::SourcePosition;
 use crate::common::ids::StreamId;
 use crate::links::handover::Moved;
 use crate::ring::Slice;
+use crate::ring::StreamSet;
 use crate::ring::consumer::Limits;
 use crate::slots::Slot;
 use crate::stats::Counters;
@@ -93,8 +94,8 @@ pub(crate) trait Intake: Send {
 
     /// Called once in each of the batcher's rounds, for whatever is not urgent.
     ///
-    /// While the spool is nearly full, only urgent records are to be accepted: WARN and above.
-    fn tend(&mut self, _now: Moment, _only_urgent: bool) {}
+    /// While the spool is nearly full, the `limited` streams are to accept only WARN and above.
+    fn tend(&mut self, _now: Moment, _limited: StreamSet) {}
 
     /// What it has to read; none where that is memory of ours.
     fn unread(&self) -> Option<Unread> {

@@ -27,6 +27,7 @@ use crate::ring;
 use crate::ring::Arena;
 use crate::ring::Consumer;
 use crate::ring::Slice;
+use crate::ring::StreamSet;
 use crate::ring::consumer::Limits;
 use crate::slots;
 use crate::sys::allocate;
@@ -212,11 +213,11 @@ impl Intake for Rings {
         self.arena().used_share()
     }
 
-    fn tend(&mut self, now: Moment, only_urgent: bool) {
+    fn tend(&mut self, now: Moment, limited: StreamSet) {
         self.replace_lost_arena();
         self.consumer.reclaim_closed();
-        self.arena().admit_only_urgent(only_urgent);
-        self.arena().accept_statements(!only_urgent && !self.arena().is_backed_up());
+        self.arena().admit_only_urgent(limited);
+        self.arena().accept_statements(limited == StreamSet::NONE && !self.arena().is_backed_up());
         // So that neither the call path nor the commit takes page faults.
         self.arena().populate_ahead(POPULATE_CHUNKS);
         if self.looked_at.is_none_or(|at| now.since(at) >= LOOK_INTERVAL) {

@@ -14,6 +14,26 @@ use crate::ring::raw::Memory;
 use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
 
+/// A set of streams, with a bit for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StreamSet(pub(super) u64);
+const _: () = assert!(layout::STREAMS_MAX <= u64::BITS as usize);
+
+impl StreamSet {
+    pub(crate) const NONE: Self = Self(0);
+    pub(crate) const ALL: Self = Self(u64::MAX);
+
+    /// Those of the first `count` streams for which `is_member` holds.
+    pub(crate) fn matching(count: usize, is_member: impl Fn(StreamId) -> bool) -> Self {
+        let members = (0..count as u16).filter(|id| is_member(StreamId(*id)));
+        Self(members.fold(0, |bits, id| bits | 1 << id))
+    }
+
+    pub(crate) fn contains(self, stream: StreamId) -> bool {
+        self.0.wrapping_shr(stream.0.into()) & 1 == 1
+    }
+}
+
 /// See the module's head.
 pub struct Streams {
     names: [SetOnce<String>; layout::STREAMS_MAX],

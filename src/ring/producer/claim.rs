@@ -6,6 +6,7 @@
 use std::fmt;
 use std::mem;
 
+use crate::common::ids::StreamId;
 use crate::record::Record;
 use crate::record::Severity;
 use crate::ring::layout;
@@ -35,18 +36,24 @@ impl Producer {
     /// then formats elsewhere.
     pub fn claim_in_place(
         &mut self,
+        stream: StreamId,
         severity: Severity,
         bytes_max: usize,
     ) -> Result<Claim<'_>, Refusal> {
-        self.make_room_for_claim(severity, bytes_max)?;
+        self.make_room_for_claim(stream, severity, bytes_max)?;
         Ok(Claim { producer: self, bytes_max, frame: None })
     }
 
-    fn make_room_for_claim(&mut self, severity: Severity, bytes_max: usize) -> Result<(), Refusal> {
+    fn make_room_for_claim(
+        &mut self,
+        stream: StreamId,
+        severity: Severity,
+        bytes_max: usize,
+    ) -> Result<(), Refusal> {
         if self.open.is_some() {
             return Err(Refusal::Reentrant);
         }
-        if !self.arena.admits(severity) {
+        if !self.arena.admits(stream, severity) {
             return Err(Refusal::SpoolFull);
         }
         let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes_max);
@@ -76,7 +83,7 @@ impl Producer {
         }
         let head_bytes = record.encoded_bytes();
         let bytes_max = head_bytes.saturating_add(body_bytes_max).min(u32::MAX as usize);
-        self.make_room_for_claim(record.severity, bytes_max)?;
+        self.make_room_for_claim(record.stream, record.severity, bytes_max)?;
         let mut cursor = mem::replace(&mut self.cursor, Cursor::empty());
         let start = cursor.mark();
         cursor.skip(layout::FRAME_HEAD_BYTES);

@@ -1,6 +1,7 @@
 //! The reserve for WARN and above, against every way into a ring.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
+use crate::common::ids::StreamId;
 use crate::record::Severity;
 use crate::ring::Consumer;
 use crate::ring::Producer;
@@ -46,7 +47,7 @@ const WAYS: [(&str, Write); 4] = [
     ("push over chunks", |producer, severity| producer.push(&record(severity, &[b'x'; 20_000]))),
     ("claim in place", |producer, severity| {
         let record = record(severity, &LINE);
-        let mut claim = producer.claim_in_place(severity, record.encoded_bytes())?;
+        let mut claim = producer.claim_in_place(StreamId(0), severity, record.encoded_bytes())?;
         record.encode(|piece| claim.put(piece).unwrap());
         claim.commit();
         Ok(())
@@ -71,7 +72,7 @@ fn every_way_into_a_ring_keeps_the_reserve_and_gives_it_back() {
                 let refused = follow(&mut producer, Severity::Info);
                 assert_eq!(refused, Err(Refusal::RingFull), "{names}");
                 // What logs nothing does not open it either.
-                drop(producer.claim_in_place(Severity::Warn, 100).unwrap());
+                drop(producer.claim_in_place(StreamId(0), Severity::Warn, 100).unwrap());
                 let forgotten = producer.begin(&record(Severity::Warn, b""), 100).unwrap();
                 assert_eq!(follow(&mut producer, Severity::Info), Err(Refusal::Reentrant));
                 producer.finish(forgotten, None).unwrap();

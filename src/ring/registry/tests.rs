@@ -12,6 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::ids::RingId;
+use crate::common::ids::StreamId;
 use crate::record::Severity;
 use crate::ring::Consumer;
 use crate::ring::Refusal;
@@ -113,7 +114,10 @@ fn a_guest_gets_a_ring_when_there_is_one_and_what_it_logged_is_committed() {
         // The application may take its time with a claim, or wait for another guest.
         let claimed = registry.with(|producer| {
             assert_eq!(producer.begin(&info(b""), 10), Err(Refusal::TooLarge));
-            assert!(matches!(producer.claim_in_place(Severity::Info, 10), Err(Refusal::TooLarge)));
+            assert!(matches!(
+                producer.claim_in_place(StreamId(0), Severity::Info, 10),
+                Err(Refusal::TooLarge)
+            ));
             Ok(())
         });
         assert_eq!(claimed, Ok(()));

@@ -22,6 +22,7 @@ use crate::common::service;
 use crate::pipeline::intake::Intake;
 use crate::record::{RecordView, Severity};
 use crate::ring::Slice;
+use crate::ring::StreamSet;
 use crate::ring::consumer::Limits;
 use crate::sidecar::journal::Checkpoint;
 use crate::slots::{Slot, SourcesDir};
@@ -336,7 +337,7 @@ impl Intake for Drain {
         self.queue.state.lock().pushed - self.drained
     }
 
-    fn tend(&mut self, now: Moment, _only_urgent: bool) {
+    fn tend(&mut self, now: Moment, _limited: StreamSet) {
         if now >= self.report_at {
             self.report_at = now.after(REPORT_INTERVAL);
             self.report_drops();

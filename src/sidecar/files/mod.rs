@@ -22,6 +22,7 @@ use crate::common::ids::{InstanceId, Moment, SourcePosition};
 use crate::pipeline::intake::{Intake, Unread};
 use crate::record::{Record, Severity, Structured};
 use crate::ring::Slice;
+use crate::ring::StreamSet;
 use crate::ring::consumer::Limits;
 use crate::sidecar::time::SECOND;
 use crate::slots::{Slot, SourcesDir};
@@ -202,7 +203,7 @@ impl Intake for Files {
         }
     }
 
-    fn tend(&mut self, moment: Moment, _only_urgent: bool) {
+    fn tend(&mut self, moment: Moment, _limited: StreamSet) {
         if let Some((dir, instance)) = &self.slot
             && self.tailer.is_none()
             && moment >= self.retry_at

@@ -1,0 +1,113 @@
+//! Keeps part of the spool free of the topics that fill it, so that other topics are still accepted
+//! under `spool.full=drop_newest` and `block`.
+//!
+//! The headroom lies above the reserve for WARN and above. Nothing is evicted under these policies,
+//! so what a blocked topic takes of it is gone until that topic is delivered.
+
+use crate::links::topic_loads::TopicLoads;
+use crate::ring::StreamSet;
+
+/// Flowing topics need the active segment, one that awaits compaction, and the next.
+const HEADROOM_SEGMENTS: u64 = 3;
+/// A large spool keeps one in so many bytes, which also covers what the rings have accepted.
+const HEADROOM_DIVISOR: u64 = 10;
+/// A blocked topic is admitted while it holds less than one in so many bytes of the headroom.
+const SMALL_DIVISOR: u64 = 8;
+/// The largest topic is limited from one in so many bytes of the quota on, even if it has not
+/// failed: its server may hang, or the spool may fill before the first response.
+const LARGE_DIVISOR: u64 = 4;
+
+/// The size of the headroom, and the streams that are kept out of it.
+pub(super) struct Headroom {
+    pub(super) bytes: u64,
+    large_bytes: u64,
+    limited: StreamSet,
+}
+
+impl Headroom {
+    pub(super) fn new(bytes_max: u64, segment_bytes: u64) -> Self {
+        let bytes = (HEADROOM_SEGMENTS * segment_bytes).max(bytes_max / HEADROOM_DIVISOR);
+        Self {
+            bytes: bytes.min(bytes_max / 2),
+            large_bytes: bytes_max / LARGE_DIVISOR,
+            limited: StreamSet::NONE,
+        }
+    }
+
+    pub(super) fn limited(&self) -> StreamSet {
+        self.limited
+    }
+
+    /// The spool has more room than the headroom.
+    pub(super) fn clear(&mut self) {
+        self.limited = StreamSet::NONE;
+    }
+
+    /// The spool is down to its headroom. `topics` are those of the streams, by ID.
+    ///
+    /// A stream is only limited in favour of another that can be delivered. It then stays limited
+    /// through an outage, during which it would otherwise take the headroom for good.
+    pub(super) fn limit(&mut self, loads: &TopicLoads, topics: &[String]) -> StreamSet {
+        let largest = loads.topics.values().map(|load| load.bytes).max().unwrap_or(0);
+        let flows = |topic: &String| loads.is_online && !loads.of(topic).is_blocked;
+        let flowing = topics.iter().filter(|topic| flows(topic)).count();
+        self.limited = StreamSet::matching(topics.len(), |stream| {
+            let topic = &topics[usize::from(stream.0)];
+            let load = loads.of(topic);
+            let is_heavy = load.is_blocked || load.bytes >= largest.max(self.large_bytes);
+            let do_others_flow = flowing > usize::from(flows(topic));
+            load.bytes >= self.bytes / SMALL_DIVISOR
+                && if do_others_flow { is_heavy } else { self.limited.contains(stream) }
+        });
+        self.limited
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::common::ids::StreamId;
+    use std::sync::Arc;
+
+    const MIB: u64 = 1 << 20;
+
+    fn headroom() -> Headroom {
+        Headroom::new(64 * MIB, 4 * MIB)
+    }
+
+    /// The limited ones among `streams`, each given by its MiB and whether it is blocked.
+    fn limited(headroom: &mut Headroom, streams: &[(u64, bool)], is_online: bool) -> Vec<u16> {
+        let topics = Vec::from_iter((0..streams.len()).map(|index| index.to_string()));
+        let names = Vec::from_iter(topics.iter().map(|topic| Arc::from(topic.as_str())));
+        let queues = names.iter().zip(streams.iter().map(|stream| stream.0 * MIB));
+        let is_blocked = |topic: &str| streams[topic.parse::<usize>().unwrap()].1;
+        let set = headroom.limit(&TopicLoads::new(queues, is_blocked, is_online), &topics);
+        (0..64).filter(|id| set.contains(StreamId(*id))).collect()
+    }
+
+    #[test]
+    fn blocked_topics_and_the_largest_are_limited_unless_they_are_small() {
+        let streams = [(4, false), (30, true), (2, true), (1, true)];
+        assert_eq!(limited(&mut headroom(), &streams, true), [1, 2]);
+        assert_eq!(limited(&mut headroom(), &[(20, false), (30, false)], true), [1]);
+        assert_eq!(limited(&mut headroom(), &[(0, false), (10, false)], true), [0; 0]);
+    }
+
+    #[test]
+    fn nothing_is_limited_if_no_other_topic_would_gain() {
+        assert_eq!(limited(&mut headroom(), &[(50, true)], true), [0; 0]);
+        assert_eq!(limited(&mut headroom(), &[(50, false)], true), [0; 0]);
+        assert_eq!(limited(&mut headroom(), &[(50, true), (2, true)], true), [0; 0]);
+        assert_eq!(limited(&mut headroom(), &[(50, false), (1, true)], true), [0; 0]);
+        assert_eq!(limited(&mut headroom(), &[(50, false), (0, false)], false), [0; 0]);
+    }
+
+    #[test]
+    fn a_limit_lasts_through_an_outage_and_ends_with_the_backlog() {
+        let mut headroom = headroom();
+        assert_eq!(limited(&mut headroom, &[(0, false), (45, true)], true), [1]);
+        assert_eq!(limited(&mut headroom, &[(3, false), (45, false)], false), [1]);
+        assert_eq!(limited(&mut headroom, &[(3, true), (45, true)], true), [1]);
+        assert_eq!(limited(&mut headroom, &[(3, false), (5, false)], true), [0; 0]);
+    }
+}
