@@ -13,6 +13,7 @@ mod support;
 mod answers;
 mod application;
 mod bad_input;
+mod blocked;
 mod closing;
 mod clusters;
 mod contract;

@@ -1,0 +1,261 @@
+//! A topic that the receiver cannot store costs other topics nothing, and is reported.
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use logdrive::{Client, Code, Config, Logger, Severity, Snapshot, WarningKind};
+
+use crate::support::site::{self, Site};
+use crate::support::wait::{self, PATIENCE};
+use crate::support::{ReceiverProcess, lasting_address, logdrive};
+
+const HEALTHY: &str = "lines";
+const BLOCKED: &str = "audit";
+const RECORD_BYTES: usize = 8 << 10;
+const MIB_RECORDS: u64 = (1 << 20) / RECORD_BYTES as u64;
+/// Healthy traffic waits for delivery after this many records, so that a slow receiver does not
+/// fill the spool.
+const BURST: u64 = MIB_RECORDS / 2;
+
+const DROP_OLDEST: &str = "spool.full=drop_oldest";
+const DROP_NEWEST: &str = "spool.full=drop_newest";
+const BLOCK: &str = "spool.full=block&ring.full=block&ring.full_deadline=1s";
+
+/// A receiver with a file in the place of the blocked topic's directory.
+struct Scene {
+    receiver: ReceiverProcess,
+    site: Site,
+    options: String,
+}
+
+impl Scene {
+    fn new(policy: &str, quota_mib: u64) -> Self {
+        let site = Site::new();
+        let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
+        let options = format!(
+            "{policy}&codec=none&linger=1ms&poll.idle=5ms&ring.bytes_max=4MiB\
+             &spool.segment_bytes=4MiB&spool.bytes_max={quota_mib}MiB"
+        );
+        let scene = Self { receiver, site, options };
+        fs::write(scene.obstacle(), "not a directory").unwrap();
+        scene
+    }
+
+    fn obstacle(&self) -> PathBuf {
+        self.site.receiver_dir(0).join(format!("{BLOCKED}-0"))
+    }
+
+    fn unblock(&self) {
+        fs::remove_file(self.obstacle()).unwrap();
+    }
+
+    fn url(&self) -> String {
+        self.site.url(&[self.receiver.address], &self.options)
+    }
+
+    fn client(&self) -> Client {
+        self.site.client(&[self.receiver.address], &self.options)
+    }
+
+    /// The numbers of a topic's stored records, sorted. Loss reports have none.
+    fn stored(&self, topic: &str) -> Vec<u64> {
+        let text = site::cat(&[self.site.receiver_dir(0)], &["--topic", topic]);
+        let text = String::from_utf8(text).unwrap();
+        let number = |line: &str| line.strip_prefix('#')?.split_once(' ')?.0.parse().ok();
+        let mut numbers = Vec::from_iter(text.lines().filter_map(number));
+        numbers.sort_unstable();
+        numbers
+    }
+}
+
+/// Logs numbered records to one topic.
+struct Source {
+    logger: Logger,
+    accepted: u64,
+    refused: u64,
+}
+
+impl Source {
+    fn new(client: &Client, topic: &str) -> Self {
+        Self { logger: client.stream(topic).unwrap(), accepted: 0, refused: 0 }
+    }
+
+    /// Logs up to `count` records, and stops at a refusal for lack of spool space.
+    fn log(&mut self, severity: Severity, count: u64) {
+        for _ in 0..count {
+            let text = format!("#{} {}", self.accepted, "x".repeat(RECORD_BYTES));
+            if let Err(code) = self.logger.log(severity, text) {
+                assert_eq!(code, Code::SpoolFull);
+                self.refused += 1;
+                return;
+            }
+            self.accepted += 1;
+        }
+    }
+
+    fn numbers(&self) -> Vec<u64> {
+        (0..self.accepted).collect()
+    }
+}
+
+/// Logs a burst of healthy records, and waits until the sender has delivered as many.
+fn deliver_burst(client: &Client, healthy: &mut Source) {
+    healthy.log(Severity::Info, BURST);
+    assert_eq!(healthy.refused, 0, "after {}: {:?}", healthy.accepted, client.stats());
+    wait::until("the healthy topic is delivered", || {
+        let stats = client.stats();
+        stats.sender.delivered >= healthy.accepted + stats.loss_reports
+    });
+}
+
+fn losses(stats: &Snapshot) -> (u64, u64) {
+    (stats.refused_total(), stats.dropped_total())
+}
+
+fn small_topic_loses_nothing(policy: &str) {
+    const QUOTA_MIB: u64 = 16;
+    let scene = Scene::new(policy, QUOTA_MIB);
+    let run = |first: (u64, u64)| {
+        let client = scene.client();
+        let mut healthy = Source::new(&client, HEALTHY);
+        let mut blocked = Source { accepted: first.1, ..Source::new(&client, BLOCKED) };
+        // Every segment gets a blocked record.
+        for burst in 0..3 * QUOTA_MIB * MIB_RECORDS / BURST {
+            blocked.log(Severity::Info, u64::from(burst % 4 == 0));
+            deliver_burst(&client, &mut healthy);
+        }
+        assert_eq!(losses(&client.stats()), (0, 0));
+        (client, first.0 + healthy.accepted, blocked.accepted)
+    };
+    let (first, healthy, blocked) = run((0, 0));
+    first.close(Duration::ZERO).unwrap_err();
+    let (second, healthy, blocked) = run((healthy, blocked));
+    scene.unblock();
+    wait::until("both runs' records are delivered", || second.stats().sender.stored == 0);
+    let stats = second.close(PATIENCE).unwrap();
+    assert_eq!((losses(&stats), stats.sender.adopted_dropped), ((0, 0), 0));
+    assert_eq!(scene.stored(BLOCKED), Vec::from_iter(0..blocked));
+    assert_eq!(scene.stored(HEALTHY).len() as u64, healthy);
+}
+
+#[test]
+fn a_small_blocked_topic_loses_nothing_under_drop_oldest() {
+    small_topic_loses_nothing(DROP_OLDEST);
+}
+
+#[test]
+fn a_small_blocked_topic_loses_nothing_under_drop_newest() {
+    small_topic_loses_nothing(DROP_NEWEST);
+}
+
+#[test]
+fn a_small_blocked_topic_loses_nothing_under_block() {
+    small_topic_loses_nothing(BLOCK);
+}
+
+/// Offers twice the quota to each topic. Returns the blocked topic's refused and dropped records.
+fn busy_topic_bears_the_loss(policy: &str) -> (u64, u64) {
+    const QUOTA_MIB: u64 = 32;
+    let scene = Scene::new(policy, QUOTA_MIB);
+    let client = scene.client();
+    let (mut healthy, mut blocked) = (Source::new(&client, HEALTHY), Source::new(&client, BLOCKED));
+    for _ in 0..2 * QUOTA_MIB * MIB_RECORDS / BURST {
+        // Under `block`, each refusal takes the whole deadline.
+        if policy != BLOCK || blocked.refused < 3 {
+            blocked.log(Severity::Info, BURST);
+        }
+        deliver_burst(&client, &mut healthy);
+    }
+    let refused = blocked.refused;
+    blocked.log(Severity::Warn, 1);
+    assert_eq!(blocked.refused, refused, "WARN is still accepted");
+    scene.unblock();
+    wait::until("the backlog is delivered", || client.stats().sender.stored == 0);
+    wait::until("the topic is accepted again", || {
+        let accepted = blocked.accepted;
+        blocked.log(Severity::Info, 1);
+        blocked.accepted > accepted
+    });
+    let stats = client.close(PATIENCE).unwrap();
+    assert_eq!(scene.stored(HEALTHY), healthy.numbers());
+    let stored = scene.stored(BLOCKED);
+    assert!(stored.is_sorted_by(|a, b| a < b), "a record is stored twice");
+    assert!(stored.len() as u64 >= QUOTA_MIB * MIB_RECORDS / 4, "only {} kept", stored.len());
+    assert_eq!(losses(&stats), (blocked.refused, blocked.accepted - stored.len() as u64));
+    assert!(stats.refused.iter().all(|(reason, count)| *reason == "spool_full" || *count == 0));
+    losses(&stats)
+}
+
+#[test]
+fn a_busy_blocked_topic_bears_every_drop_under_drop_oldest() {
+    assert!(matches!(busy_topic_bears_the_loss(DROP_OLDEST), (0, 1..)));
+}
+
+#[test]
+fn a_busy_blocked_topic_bears_every_refusal_under_drop_newest() {
+    assert!(matches!(busy_topic_bears_the_loss(DROP_NEWEST), (1.., 0)));
+}
+
+#[test]
+fn a_busy_blocked_topic_bears_every_refusal_under_block() {
+    assert!(matches!(busy_topic_bears_the_loss(BLOCK), (1.., 0)));
+}
+
+#[test]
+fn a_single_topic_and_an_outage_may_use_the_spool_up_to_its_reserve() {
+    const QUOTA_MIB: u64 = 32;
+    let scene = Scene::new(DROP_NEWEST, QUOTA_MIB);
+    let options = format!("{}&name=single", scene.options);
+    let single = scene.site.url_of_topic(BLOCKED, &[scene.receiver.address], &options);
+    for url in [single, scene.site.url(&[lasting_address()], &scene.options)] {
+        let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
+        let mut source = Source::new(&client, BLOCKED);
+        while source.refused == 0 {
+            source.log(Severity::Info, BURST);
+            wait::until("it is stored", || client.stats().sender.stored == source.accepted);
+        }
+        assert!(source.accepted > QUOTA_MIB * MIB_RECORDS * 8 / 10, "{}: {url}", source.accepted);
+        client.close(Duration::ZERO).unwrap_err();
+    }
+}
+
+#[test]
+fn a_blocked_topic_is_named_with_its_cause_until_it_is_delivered() {
+    const CAUSE: &str = "KAFKA_STORAGE_ERROR";
+    let scene = Scene::new("warnings=true", 16);
+    let (sender, warnings) = mpsc::channel();
+    let mut config = Config::from_url(&scene.url()).unwrap();
+    config.on_warning(move |warning| drop(sender.send(warning.clone())));
+    let client = Client::start(&config).unwrap();
+    Source::new(&client, BLOCKED).log(Severity::Info, 1);
+    deliver_burst(&client, &mut Source::new(&client, HEALTHY));
+    let rings = scene.site.ring_dir().display().to_string();
+    let line_of = |command: &str, marker: &str| {
+        let text = String::from_utf8(logdrive(&[command, "--dir", &rings]).stdout).unwrap();
+        assert!(!text.is_empty(), "{command} prints nothing");
+        text.lines().find(|line| line.contains(marker)).map(str::to_owned)
+    };
+    let lines =
+        || [line_of("top", "BLOCKED"), line_of("metrics", "logdrive_queue_blocked_seconds{")];
+    let is_named = |text: &str| text.contains(BLOCKED) && text.contains(CAUSE);
+    // A slow receiver can cause other warnings.
+    let await_warning = |kind: WarningKind, is_wanted: &dyn Fn(&str) -> bool| {
+        wait::until(&format!("a warning of kind {kind:?}"), || {
+            warnings.try_iter().any(|it| it.kind == kind && is_wanted(&it.message))
+        });
+    };
+
+    await_warning(WarningKind::Outage, &|text| {
+        text.starts_with("cannot deliver to topic") && is_named(text)
+    });
+    wait::until("the tools name it", || {
+        lines().iter().all(|it| it.as_deref().is_some_and(is_named))
+    });
+    scene.unblock();
+    await_warning(WarningKind::Resumed, &|message| message.contains(BLOCKED));
+    wait::until("the tools no longer show it", || lines() == [None, None]);
+    client.close(PATIENCE).unwrap();
+    assert_eq!(scene.stored(BLOCKED), [0]);
+}
