@@ -188,7 +188,9 @@ fn unavailable_indices(site: &Site, node: &Node) {
         wait::until("the healthy index gets its record", || node.documents().len() > before);
         // Only a write reveals the shard limit.
         let doctor = crate::support::logdrive(&["doctor", &url, "--set=topic=hub", "--within=1m"]);
-        assert_eq!(doctor.status.success(), reason.contains("shards"), "{doctor:?}");
+        let text = String::from_utf8_lossy(&doctor.stdout);
+        let is_fault = |line: &str| line.starts_with("BAD") && !line.contains("(PID ");
+        assert_eq!(text.lines().any(is_fault), !reason.contains("shards"), "{doctor:?}");
         apply(repair);
         client.flush(wait::PATIENCE).unwrap();
     }

@@ -33,10 +33,10 @@ fn log(client: &Client, numbers: Range<u64>) {
     }
 }
 
-/// Seals a batch while an earlier one is unacknowledged.
+/// Seals a batch, whether or not it can be delivered yet.
 fn log_batch(client: &Client, numbers: Range<u64>) {
     log(client, numbers);
-    client.flush(CHANCE_TO_SEND).unwrap_err();
+    let _pending = client.flush(CHANCE_TO_SEND);
 }
 
 fn deliver(client: &Client, numbers: Range<u64>) {

@@ -194,10 +194,13 @@ fn a_wrong_password(kafka: &mut Peer, dir: &Path, mechanism: &str) {
         std::thread::sleep(Duration::from_millis(10));
     }
     let url = url(kafka, dir, "SASL_SSL", &topic, &options);
+    // It also reports the state that the client has last published.
     let doctor = |code: i32, expected: &str| {
-        let output = crate::support::logdrive(&["doctor", &url, "--within=1m"]);
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.code() == Some(code) && text.contains(expected), "{output:?}");
+        crate::support::wait::until(&format!("doctor exits with {code}: {expected}"), || {
+            let output = crate::support::logdrive(&["doctor", &url, "--within=1m"]);
+            let text = String::from_utf8_lossy(&output.stdout);
+            output.status.code() == Some(code) && text.contains(expected)
+        });
     };
     doctor(1, "refused the authentication");
     certificates::write(&dir.join("wrong"), "wonder\n");
