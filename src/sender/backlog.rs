@@ -42,6 +42,9 @@ pub(super) struct SpoolId {
 /// The spool of this process, which is the newest.
 pub(super) const OWN: SpoolId = SpoolId { created_ms: i64::MAX, instance: InstanceId([0xff; 16]) };
 
+#[cfg(test)]
+pub(super) const ADOPTED: SpoolId = SpoolId { created_ms: 0, ..OWN };
+
 /// A record's place in the backlog.
 pub(super) type Position = (SpoolId, u64);
 
@@ -326,6 +329,12 @@ impl Backlog {
             self.handover.note_adopted_removed();
         }
         true
+    }
+
+    /// Whether a parked spool has room to be opened again.
+    pub(super) fn awaits_recall(&self) -> bool {
+        let open = self.open_spools().len();
+        open < self.spools.len() && open - 1 < self.slots_max
     }
 
     /// Has the oldest `count` parked spools that are `wanted` adopted again.

@@ -23,6 +23,7 @@ use crate::sender::producer::{Idempotence, ProducerIdManager, Sequence};
 use crate::sender::retry::Verdict;
 use crate::sender::retry::breakers::{Attempt, Breakers, Probe};
 use crate::sender::retry::unnumbered::{Evaluation, History, Progress};
+use crate::sender::router;
 use crate::spool::{Binding, DropReason, Entry, Part, QueueKey, Resolution};
 use crate::stats::blocked::BlockedQueue;
 
@@ -138,7 +139,7 @@ impl BalancedRouter {
             exchange: None,
             producer: ProducerIdManager::new(settings),
             next_sequence: None,
-            limits_reordering: is_ordered && scheme.dated.is_none(),
+            limits_reordering: router::keeps_order(settings),
             was_catching_up: false,
         }
     }

@@ -48,13 +48,12 @@ use std::time::Duration;
 use crate::batch::{RecordView, Unpacked};
 use crate::common::ids::{LaneId, Moment};
 use crate::common::loss;
-use crate::config::{Settings, SpoolOrder};
+use crate::config::Settings;
 use crate::links::gate::Gate;
 use crate::links::handover::{Handover, Moved, Source};
 use crate::links::notifier::Notifier;
 use crate::links::placement::Placement;
 use crate::links::topic_loads::TopicLoads;
-use crate::outputs::session::Routing;
 use crate::ring::Arena;
 use crate::slots::Roots;
 use crate::spool::{DropReason, Ended, Resolution};
@@ -130,7 +129,7 @@ pub(crate) struct Sender {
     announcer: Announcer,
     /// Whether all orphans were handed over.
     is_adoption_done: bool,
-    /// Nothing is sent to Kafka before the spools of earlier runs are known, to keep keys in order.
+    /// Where order matters, nothing is sent before the spools of earlier runs are known.
     awaits_adoption: bool,
     /// The owner of the slot's files.
     user: u32,
@@ -184,8 +183,7 @@ impl Sender {
             counters,
             announcer: Announcer::new(notifier),
             is_adoption_done: false,
-            awaits_adoption: settings.target.scheme.routing == Routing::Partitions
-                && settings.spool.order == SpoolOrder::Strict,
+            awaits_adoption: router::keeps_order(&settings),
             user: file::effective_user(),
             repair_at: Moment(0),
             expire_at: Moment(0),

@@ -105,7 +105,10 @@ pub(super) fn make_space(backlog: &mut Backlog) {
             break;
         }
     }
-    if let Some((id, segment, records)) = segments.into_iter().next() {
+    // Parked spools are older than ours, and will be open in a moment.
+    let spares_own = can_compact && backlog.awaits_recall();
+    let oldest = segments.into_iter().next().filter(|(id, ..)| *id != OWN || !spares_own);
+    if let Some((id, segment, records)) = oldest {
         drop_segment(backlog, id, segment, records);
     }
 }

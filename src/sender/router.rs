@@ -2,6 +2,7 @@
 
 use crate::common::ids::{LaneId, Moment};
 use crate::config::Settings;
+use crate::config::SpoolOrder;
 use crate::outputs::session::{Event, Routing};
 use crate::sender::balanced::BalancedRouter;
 use crate::sender::context::Context;
@@ -116,4 +117,11 @@ impl Router {
     pub(super) fn regressions(&self) -> u64 {
         if let Self::Partitioned(router) = self { router.regressions } else { 0 }
     }
+}
+
+/// Whether older records must be sent first: for the order of keys, or for a store's time window.
+pub(super) fn keeps_order(settings: &Settings) -> bool {
+    let scheme = settings.target.scheme;
+    settings.spool.order == SpoolOrder::Strict
+        && (scheme.routing == Routing::Partitions || scheme.is_serial && scheme.dated.is_none())
 }

@@ -38,6 +38,9 @@ const CREATION_TIME: Duration = Duration::from_secs(1);
 /// A leader that has not responded for this long may have been replaced, and must not hold the
 /// window for the others.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
+/// A leader whose oldest request is this old gives up its share of a full window to faster ones,
+/// until its next response.
+const SLOW_AFTER: Duration = Duration::from_millis(100);
 /// Responses that a broker is not the leader, which the metadata contradicts, after which its
 /// connection is replaced. The address may have led to another broker.
 const MISDIRECTIONS_MAX: u32 = 3;
@@ -59,6 +62,7 @@ struct Leader {
     endpoint: EndpointId,
     lane: LaneId,
     is_silent: bool,
+    is_yielding: bool,
     is_full: bool,
 }
 
@@ -74,6 +78,8 @@ pub(super) struct PartitionedRouter {
     leaders: Vec<Leader>,
     /// When each lane last responded to a batch.
     responded_at: BTreeMap<LaneId, Moment>,
+    /// The lanes that have given up their share of the window.
+    yielding: BTreeSet<LaneId>,
     /// Whether records wait for a leader, as the last dispatch found.
     needs_metadata: bool,
     /// Whether batches were restored or a topic has changed, so that numbers may be foreign.
@@ -95,6 +101,7 @@ impl PartitionedRouter {
             in_flight: HashMap::new(),
             leaders: Vec::new(),
             responded_at: BTreeMap::new(),
+            yielding: BTreeSet::new(),
             needs_metadata: false,
             checks_origins: false,
             regressions: 0,
@@ -246,6 +253,7 @@ impl PartitionedRouter {
             return;
         }
         self.find_leaders(cx);
+        self.find_yielding(cx);
         // Taken out, so that a topic can be borrowed beside the rest of the router.
         let mut topics = std::mem::take(&mut self.topics);
         if std::mem::take(&mut self.checks_origins) {
@@ -290,8 +298,29 @@ impl PartitionedRouter {
                 endpoint: target.endpoint,
                 lane: view.id,
                 is_silent,
+                is_yielding: false,
                 is_full: false,
             });
+        }
+    }
+
+    /// Keeps a slow broker from setting the pace of the others' keyed records.
+    fn find_yielding(&mut self, cx: &mut Context) {
+        let ages: Vec<Duration> =
+            self.leaders.iter().map(|it| cx.lanes.fleet.oldest_age(cx.now, it.lane)).collect();
+        let has_work = |leader: &Leader| {
+            let topics = self.topics.values().filter(|topic| topic.has_unread);
+            topics
+                .flat_map(|it| it.partitions.values())
+                .any(|it| it.leader == Some(leader.endpoint))
+        };
+        let is_contended = cx.payloads.window_bytes() >= WINDOW_BYTES_MAX
+            && self.leaders.iter().zip(&ages).any(|(it, age)| *age < SLOW_AFTER && has_work(it));
+        let yielded = std::mem::take(&mut self.yielding);
+        for (leader, age) in self.leaders.iter_mut().zip(ages).filter(|(_, age)| !age.is_zero()) {
+            leader.is_yielding = yielded.contains(&leader.lane)
+                || is_contended && cx.is_due(cx.now.after(SLOW_AFTER.saturating_sub(age)));
+            self.yielding.extend(leader.is_yielding.then_some(leader.lane));
         }
     }
 
@@ -304,7 +333,8 @@ impl PartitionedRouter {
             let leader = self.leaders.iter().find(|it| Some(it.endpoint) == partition.leader);
             let is_reachable = leader.is_some_and(|leader| !leader.is_silent);
             is_led |= is_reachable;
-            partition.is_accepting = is_reachable && !is_denied && !partition.is_retrying();
+            let is_open = is_reachable && !is_denied && leader.is_some_and(|it| !it.is_yielding);
+            partition.is_accepting = is_open && !partition.is_retrying();
             if !partition.has_records() {
                 continue;
             }
@@ -314,7 +344,7 @@ impl PartitionedRouter {
                 let cause = if partition.leader.is_none() { NO_LEADER } else { LEADER_UNREACHABLE };
                 set_failure(&mut partition.failure, cx.now, cause);
             }
-            if !cx.is_due(partition.retry_at) || !is_reachable || is_denied {
+            if !cx.is_due(partition.retry_at) || !is_open {
                 partition.release_queued(&mut cx.backlog, &keyed);
             }
             // Nothing goes to a new leader before the batches on the old connection have ended.
@@ -471,7 +501,8 @@ impl PartitionedRouter {
         let (name, origin, state) =
             (Arc::clone(&topic.name), topic.origin, self.idempotence(topic));
         let partition = topic.partition(index);
-        let mut payload = build(cx, partition, batch, unpacked);
+        let may_send = !partition.follows_other_spool(batch);
+        let mut payload = may_send.then(|| build(cx, partition, batch, unpacked)).flatten();
         if payload.is_some()
             && partition.batch(batch).sequence().is_none()
             && let Idempotence::Enabled(producer) = state
@@ -660,6 +691,7 @@ impl PartitionedRouter {
         let partition = topic.partition(index);
         let Some(batch) = partition.land(token) else { return };
         self.responded_at.insert(lane, cx.now);
+        self.yielding.remove(&lane);
         let pending = partition.batch(batch);
         cx.report_answer(lane, &pending.batch, &answer);
         let is_in_doubt = pending.is_in_doubt();

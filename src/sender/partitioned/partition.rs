@@ -7,6 +7,7 @@
 //! 2. A broker that does not know the producer accepts any sequence, so a refused batch could be
 //!    overtaken. Batches are therefore pipelined only on one connection, shortly after it has
 //!    acknowledged recent records. Otherwise, and for every retry, one batch travels alone.
+//!    Pipelined batches are all from one spool, so that whoever recovers one has the others too.
 //! 3. A batch is split, rewritten, renumbered or dropped only after it has failed alone.
 //! 4. A batch counts as delivered only if the broker says so or its responses prove it; see
 //!    [`Evidence`]. In any other case its records are sent again under new numbers.
@@ -219,6 +220,7 @@ impl Partition {
         let may_send = match (self.lane(), state) {
             (None, Idempotence::Pending) => has_numbers,
             (None, _) => true,
+            _ if index.is_some_and(|index| self.follows_other_spool(index)) => false,
             _ if has_numbers || earlier >= window || self.in_flight() != earlier => false,
             (Some(used), Idempotence::Disabled) => {
                 used == lane && self.batches.iter().all(|it| it.numbers.is_none())
@@ -238,6 +240,12 @@ impl Partition {
             (Some(_), Idempotence::Pending) => false,
         };
         (may_send && now >= self.retry_at).then_some(turn)
+    }
+
+    /// Whether a batch of another spool is in flight, which this one must wait for.
+    pub(super) fn follows_other_spool(&self, index: usize) -> bool {
+        let spool = self.batches[index].batch.selection.spool;
+        self.batches.iter().any(|it| it.flight.is_some() && it.batch.selection.spool != spool)
     }
 
     /// Adds a batch after all others, and returns its index.
@@ -544,5 +552,27 @@ impl Partition {
 
     pub(super) fn fall_behind(&mut self, position: Position) {
         self.behind = Some(self.behind.map_or(position, |behind| behind.min(position)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sender::backlog::{ADOPTED, OWN};
+
+    #[test]
+    fn batches_of_two_spools_are_never_in_flight_together() {
+        let (queue, lane) =
+            (QueueKey { topic: "lines".into(), class: QueueClass::Plain }, LaneId(0));
+        for (second, expected) in [(ADOPTED, true), (OWN, false)] {
+            let mut partition = Partition::new(0, 0);
+            for (spool, records) in [(ADOPTED, 0..1), (second, 1..2)] {
+                let selection = Selection { spool, queue: queue.clone(), ranges: vec![records] };
+                partition.push(Batch::new(selection));
+            }
+            partition.set_in_flight(0, lane, 1);
+            let turn = partition.turn(Moment(0), lane, Idempotence::Disabled, 5);
+            assert_eq!(turn == Some(Turn::Waiting(1)), expected);
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::outputs::SCHEMES;
+use crate::outputs::session::Routing;
 
 const LINGER: Duration = Duration::from_millis(20);
 

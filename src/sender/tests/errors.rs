@@ -271,6 +271,20 @@ fn a_restart_continues_after_the_records_that_have_ended() {
 
 #[cfg(feature = "http")]
 #[test]
+fn new_records_wait_for_the_spools_of_earlier_runs() {
+    let mut site = Site::quiet("http", "");
+    let mut expected = site.log("earlier", ["good"]);
+    let mut site = site.restart();
+    expected.extend(site.log(TOPIC, ["good"]));
+    site.advance(SECOND);
+    assert_eq!(site.stored(), [""; 0]);
+    site.adopt();
+    site.drain();
+    assert_eq!(site.stored(), expected);
+}
+
+#[cfg(feature = "http")]
+#[test]
 fn a_repeated_429_delays_only_its_topic() {
     let mut site = Site::quiet("http", "");
     site.outdoors.lock().script.status = Some("429 x\r\nRetry-After: 30");
