@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Stdio};
 
 use crate::Host;
 
@@ -31,4 +33,30 @@ fn a_normal_stop_leaves_an_unterminated_line_to_the_next_run() {
     let mut host = Host::new();
     assert_eq!(terminate_after(&mut host, &["--set=close.deadline=60s"], "half"), Some(0));
     assert_eq!(host.texts(0), ["started"]);
+}
+
+#[test]
+fn a_drain_fails_if_one_of_the_files_cannot_be_read() {
+    let mut host = Host::new();
+    let private = host.log("b.log");
+    fs::write(host.log("a.log"), "readable\n").unwrap();
+    fs::write(&private, "private\n").unwrap();
+    fs::set_permissions(&private, fs::Permissions::from_mode(0o000)).unwrap();
+    let mut command =
+        host.command(&["--tail", &host.pattern(), "--start=beginning", "--drain-on-exit"]);
+    // Root ignores permissions unless it loses these capabilities.
+    if fs::File::open(&private).is_ok() {
+        let mut limited = Command::new("setpriv");
+        limited.args(["--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"]);
+        limited.arg(command.get_program()).args(command.get_args());
+        command = limited;
+    }
+    host.sidecar = Some(command.stderr(Stdio::piped()).spawn().unwrap());
+    host.record("readable");
+    host.signal("-TERM");
+    let output = host.sidecar.take().unwrap().wait_with_output().unwrap();
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{log}");
+    let expected = format!("cannot drain the files: {}: cannot read", private.display());
+    assert!(log.contains(&expected), "{log}");
 }

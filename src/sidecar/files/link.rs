@@ -90,7 +90,8 @@ impl Link {
             Some(if unterminated { Finish::Everything } else { Finish::CompleteLines });
     }
 
-    /// Whether everything that [`Link::finish`] asked for is in the spool.
+    /// Whether everything that [`Link::finish`] asked for is in the spool, except what
+    /// [`Link::problem`] reports.
     pub(crate) fn is_finished(&self) -> bool {
         !self.has_rules() || self.status.lock().is_finished
     }
@@ -100,7 +101,7 @@ impl Link {
         self.commands.lock().is_stopped = true;
     }
 
-    /// Why the source cannot work, if it cannot.
+    /// Why some or all of the files are not being shipped.
     pub(crate) fn problem(&self) -> Option<String> {
         self.has_rules().then(|| self.status.lock().problem.clone())?
     }

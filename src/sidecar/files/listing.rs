@@ -59,6 +59,8 @@ pub(crate) struct Listing {
     pub(crate) warnings: Vec<(PathBuf, String)>,
     /// Set if a glob matches nothing because of an error.
     pub(crate) problem: Option<String>,
+    /// The paths that a glob reaches and that cannot be examined, with the reason.
+    pub(crate) unreadable: BTreeMap<PathBuf, String>,
     /// The directories that changed while they were listed, so that files may be missing.
     pub(crate) torn: BTreeSet<PathBuf>,
 }
@@ -188,6 +190,10 @@ impl Scan<'_> {
         let warned = self.listing.warnings.len();
         for (path, error) in &walk.errors {
             self.warn(path, unreadable(error));
+            // Only root can read this directory of a volume, and it holds no logs.
+            if path.iter().all(|name| name != "lost+found") {
+                self.listing.unreadable.insert(path.clone(), unreadable(error));
+            }
         }
         if glob.is_dir() {
             self.warn(

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io, mem};
@@ -63,6 +63,8 @@ pub(crate) struct Tailer {
     /// At shutdown: the offset up to which each generation has yet to be committed.
     goals: Option<BTreeMap<u32, u64>>,
     store_problem: Option<String>,
+    /// The generations whose last read failed, with the reason.
+    read_failures: BTreeMap<u32, String>,
     polled_at: Moment,
     ticked_at: Moment,
 }
@@ -77,7 +79,10 @@ struct Scans {
     /// The wall time of the last scan that left nothing pending.
     settled_at: Option<u64>,
     copies: Vec<(Arc<Path>, Stamp)>,
+    /// Why a glob yields no file.
     problem: Option<String>,
+    /// The paths whose content is not shipped because they cannot be read, with the reason.
+    unreadable: BTreeMap<PathBuf, String>,
 }
 
 impl Scans {
@@ -125,6 +130,7 @@ impl Tailer {
             advanced,
             goals,
             store_problem,
+            read_failures: BTreeMap::new(),
             polled_at,
             ticked_at,
         }
@@ -220,6 +226,7 @@ impl Tailer {
     fn end_turn(&mut self, known: &Generation, turn: Turn, now: Now) {
         let (number, path) =
             (known.saved.number, known.location.as_ref().unwrap_or(&known.saved.path));
+        self.read_failures.remove(&number);
         match turn {
             Turn::More => self.queue.push(number),
             Turn::End => {
@@ -244,6 +251,7 @@ impl Tailer {
                 // The descriptor may be stale, as on NFS. The next scan tries again.
                 self.reader.handles.close(known.saved.id);
                 self.link.warn(path, &unreadable(&error));
+                self.read_failures.insert(number, unreadable(&error));
             }
         }
     }
@@ -362,16 +370,26 @@ impl Tailer {
         failures
     }
 
-    /// Warns about unreadable paths. The source has a problem if that leaves a glob without files.
+    /// Warns about unreadable paths, and notes those that keep content from being shipped.
     fn report<'a>(&mut self, listing: &Listing, failure: impl Fn(FileId) -> Option<&'a String>) {
         listing.warnings.iter().for_each(|(path, text)| self.link.warn(path, text));
         let (mut working, mut failing) = (BTreeSet::new(), Vec::new());
+        self.scans.unreadable.clone_from(&listing.unreadable);
+        let behind =
+            self.table.iter().filter(|known| known.is_followed() && known.unread_bytes() > 0);
+        let behind: HashSet<FileId> = behind.map(|known| known.saved.id).collect();
         for file in &listing.files {
             let rule = file.target.as_ref().map(|target| Arc::as_ptr(&target.rule));
             match failure(file.id) {
                 None => working.extend(rule),
-                Some(text) if rule.is_some() || !file.origins.is_empty() => {
+                Some(text)
+                    if rule.is_some() || !file.origins.is_empty() || behind.contains(&file.id) =>
+                {
                     self.link.warn(&file.path, text);
+                    // A rotation creates an empty file before it sets the permissions.
+                    if rule.is_some() && file.stamp.size > 0 || behind.contains(&file.id) {
+                        self.scans.unreadable.insert(file.path.to_path_buf(), text.clone());
+                    }
                     failing.extend(rule.map(|rule| (rule, &file.path, text)));
                 }
                 Some(_) => {}
@@ -380,6 +398,20 @@ impl Tailer {
         let failed = failing.into_iter().find(|(rule, ..)| !working.contains(rule));
         let problem = failed.map(|(_, path, text)| format!("{}: {text}", path.display()));
         self.scans.problem = listing.problem.clone().or(problem);
+    }
+
+    /// Why some or all of the files are not being shipped.
+    fn problem(&self) -> Option<String> {
+        let failed = self.read_failures.iter().filter_map(|(number, text)| {
+            Some((self.table.get(*number)?.location.as_deref()?, text))
+        });
+        let unreadable = self.scans.unreadable.iter().map(|(path, text)| (path.as_path(), text));
+        let paths: BTreeMap<&Path, &String> = unreadable.chain(failed).collect();
+        let unreadable = paths.first_key_value().map(|(path, text)| match paths.len() {
+            1 => format!("{}: {text}", path.display()),
+            count => format!("{}: {text} (1 of {count} unreadable paths)", path.display()),
+        });
+        self.store_problem.clone().or(unreadable).or_else(|| self.scans.problem.clone())
     }
 
     fn poll_where(&mut self, now: Now, is_due: impl Fn(&Path) -> bool) {
@@ -444,9 +476,15 @@ impl Tailer {
         let largest = behind.iter().take(LARGEST_MAX);
         unread.largest =
             largest.map(|known| (known.saved.path.to_path_buf(), known.unread_bytes())).collect();
+        self.read_failures.retain(|number, _| {
+            self.table
+                .get(*number)
+                .is_some_and(|known| known.is_followed() && known.unread_bytes() > 0)
+        });
+        let problem = self.problem();
         self.link.update(|status| {
             (status.unread, status.metrics.deleted_bytes) = (unread, deleted.bytes);
-            status.problem = self.store_problem.clone().or_else(|| self.scans.problem.clone());
+            status.problem = problem;
         });
     }
 

@@ -148,7 +148,7 @@ impl Pipeline {
         }
     }
 
-    /// Reads files to their end for a limited time. Returns false if a drain was cut short.
+    /// Reads files to their end for a limited time. Returns false if a drain is incomplete.
     fn finish_files(&self, drains: bool) -> bool {
         let timeout = if drains { self.close_deadline } else { FINISH_TIMEOUT };
         let deadline = self.clock.moment().after(timeout);
@@ -166,7 +166,11 @@ impl Pipeline {
                  the destination or raise close.deadline"
             ));
         }
-        !is_cut_short
+        let problem = self.files.problem().filter(|_| drains);
+        if let Some(problem) = &problem {
+            service::error(&format!("cannot drain the files: {problem}"));
+        }
+        !is_cut_short && problem.is_none()
     }
 
     /// Stops the sources and flushes. Returns whether everything was delivered.

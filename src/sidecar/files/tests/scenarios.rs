@@ -283,6 +283,17 @@ fn a_path_that_cannot_work_is_a_problem_but_a_missing_file_is_not() {
 }
 
 #[test]
+fn an_unreadable_path_beside_a_readable_one_is_a_problem_while_it_lasts() {
+    let mut rig = following("*.log", "");
+    symlink("loop.log", rig.path("loop.log")).unwrap();
+    rig.run(11);
+    assert!(rig.link.problem().unwrap().contains("loop.log: cannot read"));
+    rig.remove("loop.log");
+    rig.run(11);
+    assert_eq!(rig.link.problem(), None);
+}
+
+#[test]
 fn deleted_checkpoints_are_written_again() {
     let mut rig = following("*.log", "");
     fs::remove_dir_all(rig.checkpoints().parent().unwrap()).unwrap();
