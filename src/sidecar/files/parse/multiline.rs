@@ -40,6 +40,9 @@ const GO_CONTINUATIONS: [&str; 5] =
 const PYTHON_GROUP: &[u8] = b"  + Exception Group Traceback (most recent call last)";
 /// What PostgreSQL's drivers add to an exception's message.
 const PYTHON_DETAILS: [&str; 4] = ["LINE ", "DETAIL:  ", "HINT:  ", "CONTEXT:  "];
+/// The unindented lines after `Fatal Python error:`.
+const PYTHON_FATAL_DETAILS: [&str; 4] =
+    ["Python runtime state: ", "Current thread 0x", "Thread 0x", "Extension modules: "];
 const PYTHON_CHAINS: [&str; 2] = ["During handling of the above", "The above exception was"];
 
 /// The `records` option.
@@ -142,6 +145,9 @@ impl Trace {
             }
             (Self::Chained, _) if line.starts_with(PYTHON_GROUP) => Some(Self::Frames),
             _ if line.starts_with(PYTHON_GROUP) => None,
+            (Self::Log | Self::Raised, Some(b' ')) if is_syntax_error_location(line) => {
+                (state == Self::Log && is_warning(record)).then_some(Self::Python)
+            }
             (_, Some(b' ' | b'\t')) => Some(state),
             // loguru marks the frame that caught the exception.
             (Self::Python, _) if line.starts_with(b"> File \"") => Some(state),
@@ -170,6 +176,7 @@ impl Trace {
                 (header.is_some() || !is_log_line(line)).then_some(next)
             }
             (Self::Raised, None) => starts_with_any(line, &PYTHON_DETAILS).then_some(self),
+            (Self::Frames, None) => starts_with_any(line, &PYTHON_FATAL_DETAILS).then_some(self),
             (Self::Fields, None) => (!line.contains(&b' ') && !is_log_line(line)).then_some(self),
             (Self::Chained, header) => header.or(line.starts_with(b"^").then_some(self)),
             // An uncaught exception must not hide in an unrelated INFO record. Java and .NET mark
@@ -219,11 +226,26 @@ fn crash(line: &[u8]) -> Option<Trace> {
     if starts_with_any(line, &["panic: ", "fatal error: ", "SIGQUIT: "]) || is_goroutine(line) {
         return Some(Trace::Go);
     }
+    if line.starts_with(b"Fatal Python error: ") {
+        return Some(Trace::Frames);
+    }
+    if is_syntax_error_location(line) {
+        return Some(Trace::Python);
+    }
     let is_location = starts_with_any(line, &["/", "file://", "node:", "[eval]"])
         && !line.contains(&b' ')
         && line.last().is_some_and(u8::is_ascii_digit)
         && line.iter().rfind(|byte| !byte.is_ascii_digit()) == Some(&b':');
     is_location.then_some(Trace::Source)
+}
+
+/// `  File "a.py", line 1`. Unlike a frame, it names no function, and needs no `Traceback` line.
+fn is_syntax_error_location(line: &[u8]) -> bool {
+    line.starts_with(b"  File \"")
+        && line
+            .iter()
+            .rposition(|byte| !byte.is_ascii_digit())
+            .is_some_and(|at| line[..=at].ends_with(b"\", line "))
 }
 
 /// The state after a line that names an exception, such as `java.io.IOException: reset`.
