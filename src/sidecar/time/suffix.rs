@@ -20,6 +20,7 @@ const AREAS: [&str; 16] = [
     "Africa", "America", "Antarctica", "Arctic", "Asia", "Atlantic", "Australia", "Brazil",
     "Canada", "Chile", "Etc", "Europe", "Indian", "Mexico", "Pacific", "US",
 ];
+const LEVELS: [&str; 8] = ["TRACE", "DEBUG", "INFO", "WARN", "WARNING", "ERROR", "FATAL", "LOG"];
 const NAME_BYTES_MAX: usize = 40;
 /// How spelled-out names such as `Pacific Standard Time` end.
 const NAME_ENDINGS: [&str; 5] =
@@ -31,6 +32,8 @@ pub(crate) enum Stated<'a> {
     #[default]
     None,
     Offset(Offset),
+    /// An offset that may as well be a number of the message, as in `-10 credits`.
+    Number(Offset),
     /// An IANA name.
     Name(&'a str),
     Abbreviation(&'a str),
@@ -49,7 +52,10 @@ impl<'a> Stated<'a> {
             (_, [open @ (b'[' | b'('), rest @ ..]) => Self::bare(rest).and_then(|(zone, rest)| {
                 Some((zone, rest.strip_prefix(if *open == b'[' { b"]" } else { b")" })?))
             }),
-            (_, rest) => Self::bare(rest),
+            (_, bare) => Self::bare(bare).map(|(zone, rest)| match zone {
+                Self::Offset(offset) if may_be_number(text, rest) => (Self::Number(offset), rest),
+                _ => (zone, rest),
+            }),
         };
         found.unwrap_or((Self::None, text))
     }
@@ -122,6 +128,35 @@ impl<'a> Stated<'a> {
         let offset = Offset::from_seconds(sign * (hours * 3600 + minutes * 60) as i32).ok();
         let offset = offset.filter(|_| hours < 24 && minutes < 60);
         Some((offset.map_or(Self::Unknown, Self::Offset), rest))
+    }
+}
+
+/// Whether the offset between the start of `text` and `rest` could be an ordinary number. One with
+/// a colon or a leading zero cannot, nor can one that ends a field or that more header follows.
+#[inline]
+fn may_be_number(text: &[u8], rest: &[u8]) -> bool {
+    let written = &text[..text.len() - rest.len()];
+    let is_plain = matches!(
+        skip_spaces(written),
+        [b'+' | b'-', b'1', _] | [b'+' | b'-', b'1', _, b'0'..=b'9', _]
+    );
+    match (written, rest) {
+        _ if !is_plain => false,
+        ([b'+', ..], _) | (_, [] | [b'"', ..]) => false,
+        // In `10:00:00,123-11-INFO`, the dash separates a line number.
+        ([b'-', ..], _) => true,
+        (_, [b']' | b')' | b'\t' | b'|', ..] | [b' ', b'[' | b'|', ..]) => false,
+        // PostgreSQL's `csvlog` and its prefix with colons.
+        (_, [b',' | b':', next, ..]) => *next == b' ' || rest[0] == b',' && next.is_ascii_digit(),
+        (_, [b' ', next @ ..]) => {
+            let word = next.split(|byte| matches!(byte, b' ' | b':' | b']')).next().unwrap_or(next);
+            let is_year = matches!(word, [b'2', b'0', b'0'..=b'9', b'0'..=b'9']);
+            let is_name = LEVELS.iter().chain(&ABBREVIATIONS).any(|name| name.as_bytes() == word);
+            // Go repeats the offset of a zone without an abbreviation.
+            let is_repeated = word.len() >= 3 && skip_spaces(written).starts_with(word);
+            !(is_year || is_name || is_repeated)
+        }
+        _ => true,
     }
 }
 

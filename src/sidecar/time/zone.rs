@@ -42,6 +42,11 @@ impl Zone {
         };
         let reading = match written.zone {
             Stated::Offset(offset) => Reading::Stated(instant(time, offset)?),
+            Stated::Number(offset) => {
+                let nanos = instant(time, offset)?;
+                let at = Timestamp::from_second((nanos / SECOND).cast_signed()).ok()?;
+                (self.0.to_offset(at) == offset).then_some(Reading::Stated(nanos))?
+            }
             Stated::None => local(&self.0, time)?,
             Stated::Name(name) => named(name, time)?,
             Stated::Abbreviation(name) => self.abbreviated(time, name)?,

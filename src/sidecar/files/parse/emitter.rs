@@ -9,12 +9,12 @@ use crate::record::Structured;
 use crate::record::value::{self, FieldsBuf, Kind};
 use crate::sidecar::files::parse::Format;
 use crate::sidecar::files::parse::json;
-use crate::sidecar::files::parse::json::Members;
 use crate::sidecar::files::parse::json::Value;
+use crate::sidecar::files::parse::json::{Member, Members};
 use crate::sidecar::files::parse::multiline;
 use crate::sidecar::files::parse::severity;
 use crate::sidecar::files::parse::severity::Level;
-use crate::sidecar::files::parse::timestamp::Timestamps;
+use crate::sidecar::files::parse::timestamp::{Rank, Timestamps};
 use crate::sidecar::time::Previous;
 use crate::sidecar::time::Reading;
 
@@ -69,7 +69,7 @@ pub(crate) struct Heading {
 #[derive(Default)]
 struct Special<'a> {
     message: Option<Value<'a>>,
-    level: Level,
+    severity: Option<Severity>,
     time: Option<u64>,
     has_time_field: bool,
 }
@@ -113,8 +113,8 @@ struct Name {
     /// Whether any of the following holds.
     is_special: bool,
     is_message: bool,
-    is_level: bool,
-    is_time: bool,
+    level: Option<u8>,
+    time: Option<Rank>,
     is_time_object: bool,
 }
 
@@ -198,7 +198,7 @@ impl<'a> Emitter<'a> {
             let mut special = Special::default();
             is_json = self.parse_json(raw, &mut special).is_some();
             if is_json {
-                (heading.severity, heading.time) = (special.level.severity, special.time);
+                (heading.severity, heading.time) = (special.severity, special.time);
                 (message, has_time_field) = (special.message, special.has_time_field);
             } else {
                 self.start_fields(raw);
@@ -267,6 +267,7 @@ impl<'a> Emitter<'a> {
     #[inline(never)]
     fn parse_json<'r>(&mut self, raw: &Raw<'r>, special: &mut Special<'r>) -> Option<()> {
         let mut members = Members::of(raw.text)?;
+        let (mut level, mut time) = (Level::default(), None);
         for index in 0.. {
             let known = self.scratch.names.get(index).filter(|known| known.is_valid);
             if !known.and_then(|known| known.key.as_ref()).is_some_and(|key| members.skip_key(key))
@@ -278,30 +279,34 @@ impl<'a> Emitter<'a> {
             }
             let value = members.next_value()?;
             let name = &self.scratch.names[index];
-            let is_taken = if !name.is_special {
-                false
+            let member = Member { index, value };
+            let unused = if !name.is_special {
+                Some(member)
             } else if name.is_message
                 && special.message.is_none()
                 && !matches!(value, Value::Other(_))
             {
                 special.message = Some(value);
-                true
-            } else if name.is_level {
-                special.level.take(value, raw.text, self.format.severity)
-            } else if (name.is_time || name.is_time_object && value.is_object())
-                && special.time.is_none()
-            {
-                let timestamps = self.format.timestamps.as_ref()?;
-                let reading = timestamps.of_field(value, self.now);
-                special.time = reading.and_then(|reading| self.resolve(reading, raw));
+                None
+            } else if let Some(rank) = name.level {
+                level.offer(rank, member, raw.text)
+            } else if name.time.is_some() || name.is_time_object && value.is_object() {
                 special.has_time_field = true;
-                special.time.is_some()
+                let rank = name.time.unwrap_or(Rank::Logger);
+                self.format.timestamps.as_ref()?.offer(&mut time, rank, member, raw.text, self.now)
             } else {
-                false
+                Some(member)
             };
-            if !is_taken {
+            if let Some(Member { index, value }) = unused {
                 self.add_field(index, value)?;
             }
+        }
+        let (severity, unused_level) = level.decide(raw.text, self.format.severity);
+        special.severity = severity;
+        special.time = time.and_then(|time| self.resolve(time.reading?, raw));
+        let unused_time = time.filter(|_| special.time.is_none()).map(|time| time.member);
+        for Member { index, value } in unused_level.into_iter().chain(unused_time) {
+            self.add_field(index, value)?;
         }
         // Without a message field the line is the message, if it fits beside its fields.
         if special.message.is_none() && raw.text.len() > self.bytes_max / 2 {
@@ -320,14 +325,22 @@ impl<'a> Emitter<'a> {
         let known = &mut names[index];
         escaped.clone_into(&mut known.raw);
         (known.is_valid, known.key) = (true, json::Key::new(escaped));
-        known.is_message = is_named(escaped, format.message_field.as_deref(), is_message_field);
-        known.is_level = format.detects_severity
-            && is_named(escaped, format.level_field.as_deref(), severity::is_field);
-        known.is_time = format.timestamps.as_ref().is_some_and(|it| it.is_field(escaped));
+        known.is_message = match &format.message_field {
+            Some(field) => field.as_bytes() == escaped,
+            None => is_message_field(escaped),
+        };
+        known.level = match &format.level_field {
+            _ if !format.detects_severity => None,
+            Some(field) => (field.as_bytes() == escaped).then_some(0),
+            None => severity::rank(escaped),
+        };
+        known.time = format.timestamps.as_ref().and_then(|it| it.rank(escaped));
         known.is_time_object =
             format.timestamps.as_ref().is_some_and(|it| it.is_object_field(escaped));
-        known.is_special =
-            known.is_message || known.is_level || known.is_time || known.is_time_object;
+        known.is_special = known.is_message
+            || known.level.is_some()
+            || known.time.is_some()
+            || known.is_time_object;
         let name = &mut known.attribute;
         name.clear();
         json::unescape(escaped, name);
@@ -360,10 +373,6 @@ impl<'a> Emitter<'a> {
         }
         Some(())
     }
-}
-
-fn is_named(name: &[u8], configured: Option<&str>, is_usual: impl Fn(&[u8]) -> bool) -> bool {
-    configured.map_or_else(|| is_usual(name), |configured| configured.as_bytes() == name)
 }
 
 fn is_message_field(name: &[u8]) -> bool {

@@ -3,6 +3,8 @@
 //! Remote users write parts of messages: user names, URLs, search terms. A time or a level counts
 //! only in the header, which consists of numbers, qualified names, columns and bracketed fields.
 
+use std::net::{IpAddr, SocketAddr};
+
 use crate::sidecar::time::skip_spaces;
 
 /// The bytes that belong to a token.
@@ -129,4 +131,10 @@ fn after_value(text: &[u8]) -> &[u8] {
 
 pub(super) fn is_weekday(word: &[u8]) -> bool {
     str::from_utf8(word).is_ok_and(|word| word.parse::<chrono::Weekday>().is_ok())
+}
+
+pub(super) fn is_address(text: &[u8]) -> bool {
+    let parses = |text: &str| text.parse::<IpAddr>().is_ok() || text.parse::<SocketAddr>().is_ok();
+    text.iter().filter(|byte| matches!(byte, b'.' | b':')).count() > 1
+        && str::from_utf8(text).is_ok_and(parses)
 }

@@ -47,6 +47,13 @@ impl<'a> Value<'a> {
     }
 }
 
+/// A value and its position in the object.
+#[derive(Clone, Copy)]
+pub(crate) struct Member<'a> {
+    pub(crate) index: usize,
+    pub(crate) value: Value<'a>,
+}
+
 /// Appends a [`Value::Other`] with its type, or as a string if it is invalid or nested too deeply.
 pub(crate) fn push_typed(out: &mut FieldsBuf, name: &[u8], raw: &[u8]) {
     let value = match raw {

@@ -16,6 +16,7 @@ use crate::sidecar::files::Now;
 use crate::sidecar::time::Previous;
 use crate::sidecar::wanted::Wanted;
 
+mod access;
 pub(crate) mod containers;
 pub(crate) mod emitter;
 pub(crate) mod encoding;

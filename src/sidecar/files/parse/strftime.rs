@@ -42,6 +42,9 @@ impl Strftime {
         if let Some(items) = &self.after_zone {
             let (stated, length) = match Stated::parse(rest.as_bytes()) {
                 (Stated::None, _) => (Stated::Unknown, rest.find(|it: char| !it.is_alphanumeric())),
+                (Stated::Number(offset), after) => {
+                    (Stated::Offset(offset), Some(rest.len() - after.len()))
+                }
                 (stated, after) => (stated, Some(rest.len() - after.len())),
             };
             let after = rest.get(length.unwrap_or(rest.len())..)?;

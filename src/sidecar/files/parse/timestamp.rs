@@ -1,7 +1,8 @@
 //! Finds the event time of a log line or a JSON object.
 
+use crate::sidecar::files::parse::access::AccessLog;
 use crate::sidecar::files::parse::header::{self, Tokens};
-use crate::sidecar::files::parse::json::{self, Members, Value};
+use crate::sidecar::files::parse::json::{self, Member, Members, Value};
 use crate::sidecar::files::parse::severity;
 use crate::sidecar::files::parse::strftime::Strftime;
 use crate::sidecar::time::{Reading, SECOND, SKEW_MAX, Written, Zone};
@@ -11,10 +12,51 @@ const SEARCH_BYTES: usize = 160;
 /// The length of a current Unix time in nanoseconds.
 const NANOS_DIGITS: usize = 19;
 /// Names of the time field in JSON and logfmt.
-const FIELDS: [&str; 8] =
-    ["time", "timestamp", "@timestamp", "ts", "@t", "asctime", "datetime", "timeMillis"];
+const FIELDS: [(&str, Rank); 8] = [
+    ("time", Rank::Short),
+    ("timestamp", Rank::Timestamp),
+    ("@timestamp", Rank::Logger),
+    ("ts", Rank::Short),
+    ("@t", Rank::Logger),
+    ("asctime", Rank::Logger),
+    ("datetime", Rank::Datetime),
+    ("timeMillis", Rank::Logger),
+];
 /// Names that JSON also uses for other things. They hold a time only in an object.
 const OBJECT_FIELDS: [&[u8]; 2] = [b"instant", b"t"];
+
+/// Of several time fields, the first with the lowest rank is the logger's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rank {
+    /// Configured, or a name or position that only loggers use.
+    Logger,
+    Timestamp,
+    /// `time` and `ts`.
+    Short,
+    Datetime,
+}
+
+impl Rank {
+    /// Loggers that call the message `msg` (pino, Bunyan, slog, zap, logrus) use a short name.
+    #[cold]
+    fn precedes(self, earlier: Self, line: &[u8]) -> bool {
+        let has_msg = || Members::of(line).is_some_and(|mut it| it.any(|(name, _)| name == b"msg"));
+        match (self, earlier) {
+            (Self::Short, Self::Timestamp) => has_msg(),
+            (Self::Timestamp, Self::Short) => !has_msg(),
+            _ => self < earlier,
+        }
+    }
+}
+
+/// The best time field of a JSON object so far.
+#[derive(Clone, Copy)]
+pub(crate) struct TimeField<'a> {
+    rank: Rank,
+    pub(crate) member: Member<'a>,
+    /// `None` if it is uncertain. An application's field is no substitute then.
+    pub(crate) reading: Option<Reading>,
+}
 
 /// The `timestamp`, `timezone` and `timestamp_field` options.
 #[derive(Clone, Debug)]
@@ -49,11 +91,14 @@ impl Timestamps {
         })
     }
 
-    /// Whether `name` is the configured or a usual name of the time field.
-    pub(crate) fn is_field(&self, name: &[u8]) -> bool {
+    /// The rank of the configured or a usual name of the time field.
+    pub(crate) fn rank(&self, name: &[u8]) -> Option<Rank> {
         match &self.field {
-            Some(field) => field.as_bytes() == name,
-            None => FIELDS.iter().any(|field| field.as_bytes().eq_ignore_ascii_case(name)),
+            Some(field) => (field.as_bytes() == name).then_some(Rank::Logger),
+            None => FIELDS
+                .iter()
+                .find(|(field, _)| field.as_bytes().eq_ignore_ascii_case(name))
+                .map(|(_, rank)| *rank),
         }
     }
 
@@ -65,19 +110,46 @@ impl Timestamps {
     /// The time of a text line or of a JSON object. `now` is the read time.
     #[inline]
     pub(crate) fn of_line(&self, line: &[u8], now: u64) -> Option<Reading> {
-        match Members::of(line) {
-            Some(members) => members
-                .filter(|(name, value)| {
-                    self.is_field(name) || value.is_object() && self.is_object_field(name)
-                })
-                .find_map(|(_, value)| self.of_field(value, now)),
-            None => self.of_text(line, now),
+        let Some(members) = Members::of(line) else { return self.of_text(line, now) };
+        let mut best = None;
+        for (index, (name, value)) in members.enumerate() {
+            let is_object = value.is_object() && self.is_object_field(name);
+            if let Some(rank) = self.rank(name).or(is_object.then_some(Rank::Logger)) {
+                self.offer(&mut best, rank, Member { index, value }, line, now);
+                if best.is_some_and(|best| best.rank == Rank::Logger) {
+                    break;
+                }
+            }
         }
+        best?.reading
+    }
+
+    /// Returns the member that will not be used: this one, or the `best` that it replaces.
+    #[inline(always)]
+    pub(crate) fn offer<'a>(
+        &self,
+        best: &mut Option<TimeField<'a>>,
+        rank: Rank,
+        member: Member<'a>,
+        line: &[u8],
+        now: u64,
+    ) -> Option<Member<'a>> {
+        // pino and zap start with the level and the time.
+        let is_leading = member.index == 1 && line.starts_with(br#"{"level":"#);
+        let rank = if is_leading && rank == Rank::Short { Rank::Logger } else { rank };
+        if best.is_some_and(|best| !rank.precedes(best.rank, line)) {
+            return Some(member);
+        }
+        let reading = self.of_field(member.value, now);
+        if reading.is_none() && (self.format.is_some() || parse(member.value.raw()).is_none()) {
+            return Some(member);
+        }
+        best.replace(TimeField { rank, member, reading }).map(|earlier| earlier.member)
     }
 
     /// The time in a JSON field, which may also be a number of seconds to nanoseconds.
     #[inline]
-    pub(crate) fn of_field(&self, value: Value<'_>, now: u64) -> Option<Reading> {
+    fn of_field(&self, value: Value<'_>, now: u64) -> Option<Reading> {
         match value {
             Value::Plain(text) => self.of_scalar(text, now),
             Value::Escaped(raw) => self.of_escaped(raw, now),
@@ -146,12 +218,18 @@ impl Timestamps {
         // An `m` ends an ANSI colour sequence.
         let is_separator = |it: char| it.is_whitespace() || "m[(\"=|,;>".contains(it);
         let starts = text.match_indices(is_separator).map(|(at, found)| at + found.len());
+        let user = std::cell::LazyCell::new(|| AccessLog::of(line).map_or(0..0, |log| log.user));
+        let starts = starts.filter(|at| !user.contains(at));
         std::iter::once(0).chain(starts).find_map(|at| format.read(&text[at..], &self.zone, now))?
     }
 
     #[inline(never)]
     fn in_header(&self, line: &[u8], now: u64) -> Option<Reading> {
-        self.zone.read(&parse(line).or_else(|| self.search(line))?, now)
+        let written = parse(line).or_else(|| match AccessLog::of(line) {
+            Some(log) => self.search(&line[..log.user.start]).or(Some(log.time)),
+            None => self.search(line),
+        });
+        self.zone.read(&written?, now)
     }
 
     /// The timestamp before the first word of the message.
@@ -160,7 +238,7 @@ impl Timestamps {
         for token in Tokens::of(line).take_while(|it| line.len() - it.onward.len() < SEARCH_BYTES) {
             is_in_remark &= token.is_bracketed && !token.gap.contains(&b']');
             if let Some(value) = token.value() {
-                if self.is_field(token.text) || token.text == b"t" {
+                if self.rank(token.text).is_some() || token.text == b"t" {
                     return parse(value);
                 }
             } else if is_in_remark {
@@ -176,7 +254,7 @@ impl Timestamps {
                 && !(header::is_weekday(word) || severity::of_name(word).is_some())
             {
                 if !token.is_bracketed {
-                    return in_access_log(line);
+                    return None;
                 }
                 is_in_remark = true;
             }
@@ -188,15 +266,6 @@ impl Timestamps {
 #[inline]
 fn parse(text: &[u8]) -> Option<Written<'_>> {
     Written::parse(text).map(|(written, _)| written)
-}
-
-/// `HOST - USER [23/Dec/2026:10:00:00 +0000] "REQUEST"`, whose host and user may be words.
-fn in_access_log(line: &[u8]) -> Option<Written<'_>> {
-    let line = &line[..line.len().min(2 * SEARCH_BYTES)];
-    let header = &line[..memchr::memchr(b'"', line)?];
-    let (names, time) = header.split_at(memchr::memrchr(b'[', header)? + 1);
-    let has_identity = names.windows(3).any(|text| text == b" - ");
-    parse(time).filter(|_| has_identity && time.get(2) == Some(&b'/'))
 }
 
 /// The magnitude gives the unit. Other magnitudes are durations rather than dates.

@@ -10,37 +10,50 @@ use memchr::memmem::find;
 
 use crate::record::Severity;
 use crate::sidecar::fields::severity_of_priority;
-use crate::sidecar::files::parse::json::{Members, Value};
+use crate::sidecar::files::parse::access::AccessLog;
+use crate::sidecar::files::parse::json::{Member, Members, Value};
 
-/// Names of the level field in JSON and logfmt.
-const FIELDS: [&str; 12] = [
-    "level",
-    "severity",
-    "lvl",
-    "log.level",
-    "levelname",
-    "level_name",
-    "loglevel",
-    "log_level",
-    "severity_text",
-    "@l",
-    "@level",
-    "error_severity",
+/// Names of the level field in JSON and logfmt, with their ranks. Of several fields, the first with
+/// the lowest rank is the logger's, because applications also use the other names.
+const FIELDS: [(&str, u8); 12] = [
+    ("level", 0),
+    ("log.level", 0),
+    ("levelname", 0),
+    ("level_name", 0),
+    ("severity_text", 0),
+    ("@l", 0),
+    ("@level", 0),
+    ("lvl", 1),
+    ("severity", 2),
+    ("loglevel", 3),
+    ("log_level", 3),
+    ("error_severity", 4),
 ];
+const NESTED_RANK: u8 = 5;
 
 /// The severity that a text or JSON line states. `default` is that of lines without one.
 #[inline]
 pub(crate) fn of(line: &[u8], default: Severity) -> Option<Severity> {
     match Members::of(line) {
         Some(members) => of_object(members, line, default),
-        None => formats::of(line, default).or_else(|| text::of(line, default)),
+        None => formats::of(line, default).or_else(|| of_text(line, default)),
     }
+}
+
+#[inline]
+fn of_text(line: &[u8], default: Severity) -> Option<Severity> {
+    let severity = text::of(line, default)?;
+    let Some(log) = (severity != default).then(|| AccessLog::of(line)).flatten() else {
+        return Some(severity);
+    };
+    let severity = text::of(&line[..log.user.start], default)?;
+    Some(if log.has_address { severity } else { severity.max(default) })
 }
 
 #[inline(never)]
 fn of_object(members: Members<'_>, line: &[u8], default: Severity) -> Option<Severity> {
     let mut level = Level::default();
-    for (name, value) in members {
+    for (index, (name, value)) in members.enumerate() {
         match (name, value) {
             // ECS may nest it, and loguru does.
             (b"log" | b"record", Value::Other(object)) => {
@@ -48,59 +61,94 @@ fn of_object(members: Members<'_>, line: &[u8], default: Severity) -> Option<Sev
                 for (_, value) in members.filter(|(name, _)| is_field(name)) {
                     let named =
                         Members::of(value.raw()).and_then(|mut it| it.find(|it| it.0 == b"name"));
-                    level.take(named.map_or(value, |(_, name)| name), line, default);
+                    let value = named.map_or(value, |(_, name)| name);
+                    level.offer(NESTED_RANK, Member { index, value }, line);
                 }
             }
             (b"s", Value::Plain(letter)) if line.starts_with(br#"{"t":{"$date":"#) => {
                 return formats::mongodb(letter);
             }
-            _ if is_field(name) => _ = level.take(value, line, default),
-            _ => {}
-        }
-        if level.is_named {
-            break;
-        }
-    }
-    level.severity
-}
-
-/// Whether `name` is a usual name of the level field.
-pub(crate) fn is_field(name: &[u8]) -> bool {
-    FIELDS.iter().any(|field| field.as_bytes().eq_ignore_ascii_case(name))
-}
-
-/// Combines the level fields of one JSON object.
-#[derive(Default)]
-pub(crate) struct Level {
-    pub(crate) severity: Option<Severity>,
-    /// What a number means at least.
-    floor: Option<Severity>,
-    is_named: bool,
-}
-
-impl Level {
-    /// Returns whether `value` is the first valid level of `line`.
-    ///
-    /// Numbers are read on pino's scale, which is the lowest: Python's 40 is ERROR, and pino's is
-    /// WARN. A name beside the number can therefore only raise it.
-    #[inline(always)]
-    pub(crate) fn take(&mut self, value: Value<'_>, line: &[u8], default: Severity) -> bool {
-        let is_first = self.severity.is_none();
-        match value.raw() {
-            _ if self.is_named => {}
-            [b'0'..=b'9', ..] if !is_first => {}
-            digits @ [b'0'..=b'9', ..] => {
-                self.floor = of_number(digits, line);
-                let lowers = |floor: &Severity| *floor >= default || is_known_scale(line);
-                self.severity = self.floor.filter(lowers).or(self.floor.and(Some(default)));
-            }
-            name => {
-                if let Some(named) = of_value(name.trim_ascii()) {
-                    (self.severity, self.is_named) = (self.floor.max(Some(named)), true);
+            _ => {
+                if let Some(rank) = rank(name) {
+                    level.offer(rank, Member { index, value }, line);
                 }
             }
         }
-        is_first && self.severity.is_some()
+        if level.name.is_some_and(|name| name.rank == 0) {
+            break;
+        }
+    }
+    level.decide(line, default).0
+}
+
+/// The rank of a usual name of the level field.
+pub(crate) fn rank(name: &[u8]) -> Option<u8> {
+    let field = FIELDS.iter().find(|(field, _)| field.as_bytes().eq_ignore_ascii_case(name));
+    field.map(|(_, rank)| *rank)
+}
+
+fn is_field(name: &[u8]) -> bool {
+    rank(name).is_some()
+}
+
+/// Chooses among the level fields of one JSON object.
+#[derive(Default)]
+pub(crate) struct Level<'a> {
+    name: Option<Candidate<'a>>,
+    number: Option<Candidate<'a>>,
+}
+
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    rank: u8,
+    member: Member<'a>,
+    severity: Severity,
+}
+
+impl<'a> Level<'a> {
+    /// Returns the member that will not be used: this one, or an earlier one that it outranks.
+    #[inline(always)]
+    pub(crate) fn offer(
+        &mut self,
+        rank: u8,
+        member: Member<'a>,
+        line: &[u8],
+    ) -> Option<Member<'a>> {
+        let (best, severity) = match member.value.raw() {
+            digits @ [b'0'..=b'9', ..] => (&mut self.number, of_number(digits, line)),
+            name => (&mut self.name, of_value(name.trim_ascii())),
+        };
+        match severity {
+            Some(severity) if best.is_none_or(|best| rank < best.rank) => {
+                best.replace(Candidate { rank, member, severity }).map(|earlier| earlier.member)
+            }
+            _ => Some(member),
+        }
+    }
+
+    /// Returns the severity, and a remaining member that was not used.
+    ///
+    /// Numbers are read on pino's scale, which is the lowest: Python's 40 is ERROR, and pino's is
+    /// WARN. A name beside a number of an unknown scale can therefore raise it.
+    #[inline(always)]
+    pub(crate) fn decide(
+        &self,
+        line: &[u8],
+        default: Severity,
+    ) -> (Option<Severity>, Option<Member<'a>>) {
+        match (self.name, self.number) {
+            (name, None) => (name.map(|name| name.severity), None),
+            (None, Some(Candidate { severity, .. })) => {
+                let is_certain = severity >= default || is_known_scale(line);
+                (Some(if is_certain { severity } else { default }), None)
+            }
+            (Some(name), Some(number)) => {
+                let is_named = (name.rank, name.member.index) < (number.rank, number.member.index)
+                    || name.severity >= number.severity && !is_known_scale(line);
+                let (used, unused) = if is_named { (name, number) } else { (number, name) };
+                (Some(used.severity), Some(unused.member))
+            }
+        }
     }
 }
 

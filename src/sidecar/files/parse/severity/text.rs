@@ -1,15 +1,14 @@
 //! Finds a level's name in the header of a text line, or in the level field of logfmt.
 
-use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::sync::LazyLock;
 
 use aho_corasick::packed::Searcher;
 
 use super::formats::after_iso_time;
-use super::{is_field, of_name, of_object, of_value};
+use super::{is_field, of_name, of_object, of_value, rank};
 use crate::record::Severity;
-use crate::sidecar::files::parse::header::{Token, Tokens, is_weekday};
+use crate::sidecar::files::parse::header::{Token, Tokens, is_address, is_weekday};
 use crate::sidecar::files::parse::json::Members;
 use crate::sidecar::time::{Stated, Written, split_digits};
 
@@ -237,7 +236,7 @@ fn judge_by_tokens(
     (header.words <= words_max).then_some(if is_certain { severity } else { severity.max(default) })
 }
 
-/// The first level field outside the values of other fields.
+/// The level field outside the values of other fields.
 #[inline(never)]
 fn of_logfmt(line: &[u8], limit: usize, default: Severity) -> Option<Severity> {
     let mut has_only_pairs = true;
@@ -248,11 +247,17 @@ fn of_logfmt(line: &[u8], limit: usize, default: Severity) -> Option<Severity> {
         value.filter(|_| is_field(token.text)).map(|value| (token, value))
     })?;
     let is_name = |byte: &&u8| is_word(**byte) || matches!(byte, b'+' | b'-');
-    let severity = of_value(&value[..value.iter().take_while(is_name).count()])?;
-    match has_only_pairs {
-        true => Some(severity),
-        false => judge(line, line.len() - key.onward.len(), Mark::Field, severity, default),
+    let level = |value: &[u8]| of_value(&value[..value.iter().take_while(is_name).count()]);
+    if !has_only_pairs {
+        return judge(line, line.len() - key.onward.len(), Mark::Field, level(value)?, default);
     }
+    let first = rank(key.text).zip(level(value));
+    if let Some((0, severity)) = first {
+        return Some(severity);
+    }
+    let pairs = tokens.map_while(|token| Some((token.text, token.value()?)));
+    let later = pairs.filter_map(|(name, value)| Some((rank(name)?, level(value)?)));
+    first.into_iter().chain(later).min_by_key(|(rank, _)| *rank).map(|(_, severity)| severity)
 }
 
 /// The level of a JSON object that follows a header, and has a level field at `level`.
@@ -331,10 +336,4 @@ fn is_tag(token: &Token<'_>) -> bool {
         (_, [b'[', rest @ ..]) => split_digits(rest).1.starts_with(b"]:"),
         _ => false,
     }
-}
-
-fn is_address(text: &[u8]) -> bool {
-    let parses = |text: &str| text.parse::<IpAddr>().is_ok() || text.parse::<SocketAddr>().is_ok();
-    text.iter().filter(|byte| matches!(byte, b'.' | b':')).count() > 1
-        && str::from_utf8(text).is_ok_and(parses)
 }

@@ -68,6 +68,38 @@ fn a_doubtful_level_never_gives_less_than_the_default() {
 }
 
 #[test]
+fn the_level_field_of_the_logger_wins_and_the_others_stay() {
+    for (line, expected) in [
+        (r#"{"log_level":"debug","level":"error"}"#, "ERROR 0 log_level=debug"),
+        (r#"{"severity":"info","level":"error"}"#, "ERROR 0 _severity=info"),
+        (r#"{"severity":"fatal","level":"debug"}"#, "DEBUG 0 _severity=fatal"),
+        (r#"{"log_level":"debug","level":50}"#, "ERROR 0 log_level=debug"),
+        (r#"{"level":"info","level":50}"#, "INFO 0 level=Signed(50)"),
+        (r#"{"level":40,"levelname":"ERROR"}"#, "ERROR 0 level=Signed(40)"),
+        (r#"{"level":30,"time":1700000000,"lvl":"fatal"}"#, "INFO 1700000000 lvl=fatal"),
+    ] {
+        assert_eq!(parse("parse = 'json'", 999, line).details, [expected]);
+        assert!(expected.starts_with(severity_of(line)), "{line}");
+    }
+    assert_eq!(severity_of(r#"{"record":{"level":"debug"},"level":"error"}"#), "ERROR");
+    assert_eq!(severity_of("log_level=debug event=x level=error"), "ERROR");
+}
+
+#[test]
+fn the_user_name_of_an_access_log_is_no_level() {
+    let request = r#"[23/Dec/2026:10:00:00 +0000] "GET / HTTP/1.1" 401"#;
+    for host in ["", "-", "unix:", "localhost", "pc7.example.net", "10.0.0.1", "shop:80 ::1"] {
+        for user in ["DEBUG", "FATAL", "[error]", "level=trace", "TRACE - x", r#"TRACE \""#] {
+            let line = format!("{host} - {user} {request}");
+            assert_eq!(severity_of(&line), "INFO", "{line}");
+        }
+    }
+    for header in ["ERROR - ::1 - - ", "shop - ERROR - cannot parse "] {
+        assert_eq!(severity_of(&format!("{header}{request}")), "ERROR", "{header}");
+    }
+}
+
+#[test]
 fn a_split_line_gets_a_level_and_a_time_from_its_later_parts() {
     let line = format!(r#"{{"msg":"{}","level":"error","ts":1700000000}}"#, "x".repeat(99));
     let mut feed = Feed::new("parse = 'json'\nseverity_min = 'warn'", 80);

@@ -34,7 +34,16 @@ fn usual_and_custom_formats_are_read_in_the_zone_that_they_state() {
         ("auto", "2026-12-23\u{a0}12:00:00\u{a0}+02:00 x", 0),
         ("auto", "x=1\u{a0}2 [Dec\u{a0}23\u{202f}10:00:00\u{202f}UTC] x", 0),
         ("auto", "2026-12-23 07:00:00\u{202f}PM Asia/Tokyo x", 0),
-        ("auto", "2026-12-23 12:00:00 AM -10 x", 0),
+        ("auto", "2026-12-23 12:00:00 AM -10 [7] x", 0),
+        ("auto", "2026-12-23 20:00:00 +1000 INFO x", 0),
+        ("auto", "2026-12-23 21:00:00 +1100 +11 x", 0),
+        ("auto", "2026-12-23T20:00:00+1000 x", 0),
+        ("auto", "2026-12-23 21:00:00 +11,\"ann\",", 0),
+        ("auto", "Wed Dec 23 21:00:00 +11 2026", 0),
+        ("%F %T %Z", "2026-12-23 21:00:00 +11 x", 0),
+        ("auto", "::1 - 2001-01-01T00:00:00Z [23/Dec/2026:20:00:00 +1000] \"GET /", 0),
+        ("auto", " - [01/Jan/2001:00:00:00 +0000] [23/Dec/2026:10:00:00 +0000] \"GET /", 0),
+        ("%d/%b/%Y:%T %z", "::1 - 01/Jan/2001:00:00:00 +0000 [23/Dec/2026:10:00:00 +0000] \"", 0),
         ("auto", "::1 - - [23/Dec/2026:12:00:00 +0200] \"GET /?t=2020-01-01T00:00:00Z", 0),
         ("auto", "localhost - ann [23/Dec/2026:12:00:00 +0200] \"GET /", 0),
         ("auto", "23-Dec-2026 11:00:00.003 INFO x", 3),
@@ -78,6 +87,11 @@ fn an_uncertain_time_is_counted_and_not_used() {
         ("auto", "2026-12-23 10:00:00 PST 2020-01-01T00:00:00Z"),
         ("auto", "2026-12-23 10:00:00 CEST in winter"),
         ("auto", "2026-12-23 10:00:00 EST+5"),
+        ("auto", "2026-12-23 10:00:00,343-11-ERROR-failed"),
+        ("auto", "2026-12-23 10:00:00,343-1200 ERROR failed"),
+        ("auto", "2026-12-23 10:00:00,343 -10 credits"),
+        ("auto", "2026-12-23 10:00:00,343 +1000 XP"),
+        ("auto", r#"{"ts":1503435956,"timestamp":"2026-12-23 10:00:00 PST"}"#),
         ("auto", "2026-12-23 10:00:00 Europe/Atlantis"),
         ("auto", "2026-12-23T10:00:00+25:00"),
         ("auto", "imported customer 7, created 2017-07-21T02:40:00Z"),
@@ -100,6 +114,35 @@ fn a_json_time_that_is_not_used_is_counted_and_stays_an_attribute() {
     feed.add("{\"time\":\"soon\"}\n{\"t\":1}\n", AT_END, 0);
     assert_eq!(feed.out.details, ["INFO 0 time=soon", "INFO 0 t=Signed(1)"]);
     assert_eq!(feed.parser.counts.unparsed, 1);
+}
+
+#[test]
+fn a_number_after_the_time_is_an_offset_if_the_zone_has_it() {
+    let out = read_at(NOW, "timezone = 'Australia/Brisbane'", "2026-12-23 20:00:00 +1000 started");
+    assert_eq!(out.times, [Some(nanos(TIME))]);
+}
+
+#[test]
+fn the_time_field_of_the_logger_wins_and_the_others_stay() {
+    for (line, kept) in [
+        (r#"{"ts":"OTHER","event":"structlog","level":"info","timestamp":"OWN"}"#, "ts"),
+        (
+            r#"{"datetime":"OTHER","level":"info","message":"winston","timestamp":"OWN"}"#,
+            "datetime",
+        ),
+        (r#"{"level":"info","message":"winston","time":"OTHER","timestamp":"OWN"}"#, "time"),
+        (r#"{"level":30,"time":"OWN","timestamp":"OTHER","message":"pino"}"#, "timestamp"),
+        (r#"{"level":"info","ts":"OWN","msg":"zap","time":"OTHER"}"#, "time"),
+        (r#"{"time":"OWN","level":"INFO","msg":"slog","timestamp":"OTHER"}"#, "timestamp"),
+        (r#"{"timestamp":"OTHER","msg":"Bunyan","time":"OWN","v":0}"#, "timestamp"),
+        (r#"{"timestamp":"OTHER","@timestamp":"OWN"}"#, "timestamp"),
+    ] {
+        let line = line.replace("OWN", TIME).replace("OTHER", "1503435956");
+        let [text, json] =
+            ["timestamp = 'auto'", "parse = 'json'"].map(|it| read_at(NOW, it, &line));
+        assert_eq!([text.times[0], json.times[0]], [Some(nanos(TIME)); 2], "{line}");
+        assert!(json.details[0].contains(&format!(" {kept}=1503435956")), "{:?}", json.details);
+    }
 }
 
 /// The hours and minutes in UTC of local times on the night when summer time ended.
