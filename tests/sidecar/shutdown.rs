@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::Host;
@@ -35,8 +36,8 @@ fn a_normal_stop_leaves_an_unterminated_line_to_the_next_run() {
     assert_eq!(host.texts(0), ["started"]);
 }
 
-#[test]
-fn a_drain_fails_if_one_of_the_files_cannot_be_read() {
+/// Drains a readable file and the unreadable `b.log` after `change`, and returns the error.
+fn failed_drain(change: impl FnOnce(&Path)) -> String {
     let mut host = Host::new();
     let private = host.log("b.log");
     fs::write(host.log("a.log"), "readable\n").unwrap();
@@ -53,10 +54,23 @@ fn a_drain_fails_if_one_of_the_files_cannot_be_read() {
     }
     host.sidecar = Some(command.stderr(Stdio::piped()).spawn().unwrap());
     host.record("readable");
+    change(&private);
     host.signal("-TERM");
     let output = host.sidecar.take().unwrap().wait_with_output().unwrap();
     let log = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{log}");
-    let expected = format!("cannot drain the files: {}: cannot read", private.display());
-    assert!(log.contains(&expected), "{log}");
+    log.lines().find(|line| line.contains("cannot drain the files: ")).unwrap().to_owned()
+}
+
+#[test]
+fn a_drain_fails_if_one_of_the_files_cannot_be_read() {
+    assert!(failed_drain(|_| {}).contains("b.log: cannot read"));
+}
+
+#[test]
+fn a_drain_fails_if_an_unreadable_file_was_rotated_or_deleted() {
+    let error = failed_drain(|path| fs::rename(path, path.with_extension("log.1")).unwrap());
+    assert!(error.contains("b.log.1: "), "{error}");
+    let error = failed_drain(|path| fs::remove_file(path).unwrap());
+    assert!(error.contains("at least 8 bytes were lost"), "{error}");
 }

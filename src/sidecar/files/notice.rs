@@ -14,6 +14,10 @@ pub(crate) enum Notice {
         offset: u64,
         bytes: u64,
     },
+    /// A matched file of this size is gone, and could not be read while it existed.
+    NeverRead {
+        bytes: u64,
+    },
     /// An archive that is the only copy of its content ends early.
     Damaged {
         offset: u64,
@@ -32,7 +36,7 @@ impl Notice {
     /// If this is a loss, the bytes that are known to be lost.
     pub(crate) fn lost_bytes(&self) -> Option<u64> {
         match self {
-            Self::Lost { bytes, .. } => Some(*bytes),
+            Self::Lost { bytes, .. } | Self::NeverRead { bytes } => Some(*bytes),
             Self::Damaged { .. } => Some(0),
             _ => None,
         }
@@ -51,6 +55,9 @@ impl fmt::Display for Notice {
                     ": the file was deleted or truncated and no rotated copy was found; keep \
                      rotated files longer, or name their directory with --archives",
                 )
+            }
+            Self::NeverRead { bytes } => {
+                write!(f, "lost {bytes} bytes: the file was removed before it could be read")
             }
             Self::Damaged { offset, cause } => {
                 write!(f, "lost the lines after offset {offset}: the archive is damaged: {cause}")

@@ -16,7 +16,7 @@ use crate::sidecar::files::contents::{Disk, Inspector};
 use crate::sidecar::files::fingerprint::Mark;
 use crate::sidecar::files::link::{Finish, Link};
 use crate::sidecar::files::listing::{self, Found, Listing};
-use crate::sidecar::files::notice::unreadable;
+use crate::sidecar::files::notice::{Notice, unreadable};
 use crate::sidecar::files::parse::emitter::Sink;
 use crate::sidecar::files::queue::Queue;
 use crate::sidecar::files::reader::{Reader, Turn};
@@ -83,6 +83,8 @@ struct Scans {
     problem: Option<String>,
     /// The paths whose content is not shipped because they cannot be read, with the reason.
     unreadable: BTreeMap<PathBuf, String>,
+    /// The matched files that have no generation because they cannot be read, with their sizes.
+    never_read: BTreeMap<FileId, (Arc<Path>, u64)>,
 }
 
 impl Scans {
@@ -285,6 +287,7 @@ impl Tailer {
         outcome.notices.iter().for_each(|(path, notice)| self.link.notify(path, notice));
         failures.extend(self.open_and_queue());
         self.report(&listing, |id| failures.get(&id));
+        self.track_never_read(&listing, &failures);
         self.scans.pause =
             SCAN_PAUSE_PER_ENTRY * (listing.files.len() + listing.directories.len()) as u32;
         // A file may have appeared in a directory before its watch began.
@@ -398,6 +401,38 @@ impl Tailer {
         let failed = failing.into_iter().find(|(rule, ..)| !working.contains(rule));
         let problem = failed.map(|(_, path, text)| format!("{}: {text}", path.display()));
         self.scans.problem = listing.problem.clone().or(problem);
+    }
+
+    /// Keeps a file that was never read a problem after its rotation, and counts its disappearance
+    /// as a loss. No generation would do that for it.
+    fn track_never_read(&mut self, listing: &Listing, failures: &BTreeMap<FileId, String>) {
+        let Scans { never_read, unreadable, .. } = &mut self.scans;
+        for file in &listing.files {
+            if file.target.is_some() && file.stamp.size > 0 && failures.contains_key(&file.id)
+                || never_read.contains_key(&file.id)
+            {
+                never_read.insert(file.id, (file.path.clone(), file.stamp.size));
+            }
+        }
+        if never_read.is_empty() {
+            return;
+        }
+        self.table.iter().for_each(|known| drop(never_read.remove(&known.saved.id)));
+        never_read.retain(|id, (path, bytes)| {
+            if !listing.by_id.contains_key(id) && !listing.is_torn_at(path) {
+                // If it is still there, the configuration no longer matches it.
+                if fs::metadata(&**path).map_or_else(
+                    |error| error.kind() == io::ErrorKind::NotFound,
+                    |now| FileId::of(&now) != *id,
+                ) {
+                    self.link.notify(path, &Notice::NeverRead { bytes: *bytes });
+                }
+                return false;
+            }
+            let cause = failures.get(id).map_or("has not been read", String::as_str);
+            unreadable.insert(path.to_path_buf(), cause.to_owned());
+            true
+        });
     }
 
     /// Why some or all of the files are not being shipped.

@@ -166,7 +166,10 @@ impl Pipeline {
                  the destination or raise close.deadline"
             ));
         }
-        let problem = self.files.problem().filter(|_| drains);
+        let lost = self.files.metrics().lost_bytes;
+        let loss =
+            (lost > 0).then(|| format!("at least {lost} bytes were lost before they were read"));
+        let problem = self.files.problem().or(loss).filter(|_| drains);
         if let Some(problem) = &problem {
             service::error(&format!("cannot drain the files: {problem}"));
         }
