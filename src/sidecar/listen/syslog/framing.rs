@@ -109,7 +109,9 @@ impl Deframer {
     fn take_octet_count(&mut self, input: &mut &[u8]) -> Option<usize> {
         let (length, rest) = octet_count(input)?;
         let has_priority = matches!(rest, [b'<', b'0'..=b'9', ..]);
-        self.uses_counts |= has_priority || !self.has_started && is_counted(length, rest);
+        // `1 o` may be the start of RELP's `1 open`.
+        let is_first_count = || !b"open".starts_with(rest) && is_counted(length, rest);
+        self.uses_counts |= has_priority || !self.has_started && is_first_count();
         self.uses_counts.then(|| {
             *input = rest;
             length
@@ -214,6 +216,13 @@ mod tests {
             let acknowledged = responses.matches(" rsp 6 200 OK\n").count();
             prop_assert_eq!(acknowledged, if framing == 3 { messages.len() } else { 0 });
             prop_assert_eq!(found, messages);
+        }
+    }
+
+    #[test]
+    fn a_split_relp_greeting_is_not_an_octet_count() {
+        for step in 1..OPEN.len() {
+            assert_eq!(deframe(&format!("{OPEN}2 syslog 4 <14>\n"), step).unwrap().0, ["<14>"]);
         }
     }
 
