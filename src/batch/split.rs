@@ -96,7 +96,7 @@ pub enum SplitError {
     Seal(#[from] SealError),
 }
 
-/// Splits a batch that [`Builder::seal`] made into two of half its records each; the first gets the
+/// Splits a batch that `Builder::seal` made into two of half its records each; the first gets the
 /// odd one. `None` if it has only one record.
 ///
 /// The halves are compressed with `compressor`, whatever the codec of the batch. For rare cases:
@@ -117,7 +117,7 @@ pub fn split(
     Ok(Some([first, second]))
 }
 
-/// The part of a batch that [`Builder::seal`] made which holds these records, at least one; they
+/// The part of a batch that `Builder::seal` made which holds these records, at least one; they
 /// are counted from 0.
 ///
 /// Compressed with `compressor`, whatever the codec of the batch. For rare cases, as [`split`].

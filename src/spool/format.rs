@@ -271,7 +271,7 @@ pub struct FrameHeader {
     pub first_record: u64,
     /// How many records.
     pub record_count: u32,
-    /// The partition: -1 for any, a key hash below that, or [`MIXED_KEYS`].
+    /// The partition: -1 for any, a key hash below that, or `MIXED_KEYS`.
     pub partition: i32,
     /// Latest timestamp in milliseconds.
     pub max_timestamp: i64,

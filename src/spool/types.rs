@@ -57,7 +57,7 @@ pub struct Headroom {
 pub struct Batch<'a> {
     /// The topic, at most 65,535 bytes.
     pub topic: &'a str,
-    /// -1 for any partition, a key hash below that, or [`MIXED_KEYS`](super::format::MIXED_KEYS).
+    /// -1 for any partition, a key hash below that, or `MIXED_KEYS`.
     pub partition: i32,
     /// The highest severity of its records.
     pub severity_max: u8,
