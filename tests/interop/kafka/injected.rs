@@ -34,8 +34,8 @@ const TABLE: &[(i16, u32, Effect)] = &[
     (6, 2, Delivered),
     (7, 2, Delivered),
     (10, 1, Delivered),
-    // Each refusal halves the size limit, and so can leave a quarter of the records.
-    (10, 4, Delivered),
+    // Each refusal halves the size limit. A few more would reach a single record, and drop it.
+    (10, 2, Delivered),
     (13, 2, Delivered),
     (14, 3, Delivered),
     (15, 4, Delivered),
