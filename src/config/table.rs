@@ -191,7 +191,7 @@ options! {
         /// Each process can always use two segments.
         bytes_max: Option<u64> = ("spool.bytes_max", "0", Accepts::or_unset(
             Kind::Bytes(16 * MIB, 1024 * GIB),
-            "automatic: 1 GiB on disk; up to 64 MiB on tmpfs",
+            "automatic: 3/4 of the available disk space, up to 1 GiB; up to 64 MiB on tmpfs",
         ));
         /// Size of a preallocated segment file, the unit in which space is freed. At most half of
         /// `spool.bytes_max`. The default shrinks on a small tmpfs, to 512 KiB on 64 MiB.

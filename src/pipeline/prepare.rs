@@ -14,6 +14,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::common::ids::InstanceId;
 use crate::config::Settings;
 use crate::config::SpoolStore;
 use crate::links::placement::Placement;
@@ -23,6 +24,7 @@ use crate::record;
 use crate::ring;
 use crate::ring::Arena;
 use crate::slots;
+use crate::slots::Roots;
 use crate::slots::Slot;
 use crate::spool;
 use crate::sys::file::FileSystem;
@@ -43,8 +45,8 @@ const SEGMENT_BYTES_MIN: u64 = 512 * KIB;
 const OTHERS_BYTES_MAX: u64 = 256 * MIB;
 /// So many processes get an arena even where that takes of what others should have.
 const PROCESSES_SURE: u64 = 16;
-/// The spool by default, on a disk.
-const DISK_SPOOL_BYTES: u64 = 1024 * MIB;
+/// The largest spool by default, on a disk.
+pub(crate) const DISK_SPOOL_BYTES: u64 = 1024 * MIB;
 /// The smallest segment that can be asked for, and the default: less of it on a small tmpfs.
 const SEGMENT_BYTES_LEAST: u64 = 4 * MIB;
 /// Segments in memory by default, while the disk refuses files: max(16 MiB, two segments).
@@ -98,7 +100,13 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
         (SEGMENT_BYTES_LEAST, Some(share)) => share.segment_bytes(SEGMENT_BYTES_LEAST),
         (bytes, Some(_) | None) => bytes,
     };
-    let automatic_bytes = || share.map_or(DISK_SPOOL_BYTES, |share| share.spool_bytes());
+    let automatic_bytes = || match (share, FileSystem::of(slot.spool_dir())) {
+        (Some(share), _) => share.spool_bytes(),
+        (None, Ok(system)) if system.free_bytes < 2 * DISK_SPOOL_BYTES => {
+            Volume::new(&system, settings).spool_bytes(segment_bytes)
+        }
+        (None, _ample_or_unknown) => DISK_SPOOL_BYTES,
+    };
     let headroom = share.filter(|_| settings.spool.bytes_max.is_none());
     spool::Options {
         segment_bytes,
@@ -114,6 +122,35 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
             let limit_bytes = memory::limit_bytes().unwrap_or(u64::MAX);
             MEMORY_MODE_BYTES.min(limit_bytes / MEMORY_MODE_DIVISOR).max(2 * segment_bytes)
         }),
+    }
+}
+
+/// The space that a file system has for the spools that share a quota.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Volume {
+    /// `u64::MAX` if the file system reports no size.
+    pub total_bytes: u64,
+    /// The free space, plus what these spools occupy, so that a restart does not evict its backlog.
+    pub available_bytes: u64,
+}
+
+impl Volume {
+    /// Measures `system`, which holds the spools of `settings`.
+    pub(crate) fn new(system: &FileSystem, settings: &Settings) -> Self {
+        if system.total_bytes == 0 {
+            return Self { total_bytes: u64::MAX, available_bytes: u64::MAX };
+        }
+        let occupied_bytes = Roots::of(settings).bytes_beside(InstanceId([0; 16]));
+        let available_bytes = system.free_bytes.saturating_add(occupied_bytes);
+        Self { total_bytes: system.total_bytes, available_bytes }
+    }
+
+    /// The automatic quota on a disk. A quarter is left for dead letters and for other files.
+    pub(crate) fn spool_bytes(&self, segment_bytes: u64) -> u64 {
+        // No quota fits a full volume, and this one must still be useful once space is freed.
+        let is_full = self.available_bytes < 2 * segment_bytes;
+        let bytes = if is_full { self.total_bytes } else { self.available_bytes };
+        DISK_SPOOL_BYTES.min(bytes / 4 * 3)
     }
 }
 
@@ -205,6 +242,35 @@ mod tests {
 
     fn share(total_bytes: u64, limit_bytes: u64) -> Share {
         Share { total_bytes, free_bytes: total_bytes, limit_bytes, slots: 1 }
+    }
+
+    #[test]
+    fn the_disk_quota_fits_the_volume() {
+        let quota = |total: u64, available: u64| {
+            let volume = Volume { total_bytes: total * MIB, available_bytes: available * MIB };
+            volume.spool_bytes(4 * MIB) / MIB
+        };
+        assert_eq!(quota(80, 68), 51);
+        assert_eq!(quota(100_000, 400), 300);
+        assert_eq!(quota(100_000, 2000), 1024);
+        assert_eq!((quota(80, 0), quota(100_000, 1)), (60, 1024), "full at startup");
+    }
+
+    #[test]
+    fn a_backlog_counts_as_available_to_its_quota() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().display();
+        let url = format!("receivers://127.0.0.1:1/t?ring.dir={path}/ring&spool.dir={path}/spool");
+        let settings = crate::config::Config::from_url(&url).unwrap().settings().unwrap();
+        let slot = Roots::of(&settings).create().unwrap();
+        let options = spool_options(&slot, &settings);
+        let (mut writer, _) = spool::create(slot.spool_dir(), slot.instance(), &options).unwrap();
+        writer.reserve().unwrap();
+        let occupied_bytes = spool::occupied_bytes(slot.spool_dir());
+        assert!(occupied_bytes > 0);
+        let system =
+            FileSystem { kind: FileSystemKind::Ext, free_bytes: MIB, total_bytes: 1 << 30 };
+        assert_eq!(Volume::new(&system, &settings).available_bytes, MIB + occupied_bytes);
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::common::clock::Clock;
 use crate::config::Settings;
 use crate::config::{Api, Config, Destination};
 use crate::pipeline::intake::Silence;
+use crate::pipeline::prepare::{DISK_SPOOL_BYTES, Volume};
 use crate::record::line;
 use crate::slots::{self, Roots};
 use crate::stats::problem::{Problem, ProblemKind};
@@ -238,20 +239,49 @@ fn look_at_places(findings: &mut Findings, settings: &Settings) {
         )),
     }
     match &settings.spool.dir {
-        None => findings.note(
-            "the spool is in memory: records survive kill -9 but not a reboot; set spool.dir to \
-             keep them on disk",
-        ),
-        Some(dir) => match file_system(dir) {
-            Some(system) => {
-                let free = system.free_bytes / MEBIBYTE;
-                findings.good(format!("spool in {}: {free} MiB free", dir.display()));
+        None => {
+            findings.note(
+                "the spool is in memory: records survive kill -9 but not a reboot; set spool.dir \
+                 to keep them on disk",
+            );
+            if settings.spool.bytes_max.is_some() {
+                compare_quota(findings, settings, &rings, &system);
             }
+        }
+        Some(dir) => match file_system(dir) {
+            Some(system) => compare_quota(findings, settings, dir, &system),
             None => findings.bad(format!(
                 "cannot access {}; set spool.dir to another directory",
                 dir.display()
             )),
         },
+    }
+}
+
+/// A spool that fills its volume continues in memory, where a crash loses the newest records.
+fn compare_quota(findings: &mut Findings, settings: &Settings, dir: &Path, system: &FileSystem) {
+    let place = format!("spool in {}: {} MiB free", dir.display(), system.free_bytes / MEBIBYTE);
+    let volume = Volume::new(system, settings);
+    let quota = match settings.spool.bytes_max {
+        Some(bytes) => bytes,
+        // On tmpfs the automatic quota follows the free space at run time.
+        None if system.is_tmpfs() => return findings.good(place),
+        None => volume.spool_bytes(settings.spool.segment_bytes),
+    };
+    let text = format!("{place}, quota {} MiB", quota / MEBIBYTE);
+    if quota > volume.total_bytes {
+        let size = volume.total_bytes / MEBIBYTE;
+        findings.bad(format!(
+            "{text}, but the volume has only {size} MiB; lower spool.bytes_max or enlarge it"
+        ));
+    } else if quota > volume.available_bytes {
+        findings.note(format!(
+            "{text}: an outage can fill the volume; free some space or lower spool.bytes_max"
+        ));
+    } else if settings.spool.bytes_max.is_none() && quota < DISK_SPOOL_BYTES {
+        findings.note(format!("{text}, limited by the volume; enlarge it for longer outages"));
+    } else {
+        findings.good(text);
     }
 }
 
@@ -309,5 +339,30 @@ fn send(findings: &mut Findings, client: &Client, timeout: Duration, is_stopping
             let cause = cause.as_deref().unwrap_or("no response; try a longer --within");
             findings.bad(format!("the test record was not acknowledged in {timeout:?}: {cause}"));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sys::file::FileSystemKind;
+
+    #[test]
+    fn the_quota_is_compared_with_the_volume() {
+        let dir = tempfile::tempdir().unwrap();
+        let finding = |quota: &str| {
+            let url =
+                format!("{NOWHERE}?spool.dir={}&spool.bytes_max={quota}", dir.path().display());
+            let settings = Config::from_url(&url).unwrap().settings().unwrap();
+            let (free_bytes, total_bytes) = (40 * MEBIBYTE, 80 * MEBIBYTE);
+            let system = FileSystem { kind: FileSystemKind::Ext, free_bytes, total_bytes };
+            let mut findings = Findings::default();
+            compare_quota(&mut findings, &settings, Path::new("d"), &system);
+            findings.text
+        };
+        assert_eq!(finding("32MiB"), "good  spool in d: 40 MiB free, quota 32 MiB\n");
+        assert!(finding("0").starts_with("note  spool in d: 40 MiB free, quota 30 MiB, limited"));
+        assert!(finding("64MiB").starts_with("note  spool in d: 40 MiB free, quota 64 MiB: an"));
+        assert!(finding("1GiB").starts_with("BAD   spool in d: 40 MiB free, quota 1024 MiB, but"));
     }
 }
