@@ -134,12 +134,12 @@ impl Mapping {
 
     /// Replaces the whole mapping with private zero pages. The file is unchanged and no longer
     /// referenced, while pointers into the mapping stay valid.
+    ///
+    /// If the system refuses the memory, the mapping stays as it is.
     pub(crate) fn detach(&self) {
-        let protection = libc::PROT_READ | libc::PROT_WRITE;
-        let flags = libc::MAP_FIXED | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
         // SAFETY: replaces exactly the range that `self.map` owns and later unmaps. A `&Mapping`
         // gives access only through atomics and raw pointers, which tolerate changing bytes.
-        unsafe { libc::mmap(self.as_ptr().cast(), self.len(), protection, flags, -1, 0) };
+        let _still_mapped = unsafe { os::replace_with_zeros(self.as_ptr(), self.len()) };
     }
 
     /// The length in bytes.

@@ -76,3 +76,14 @@ fn bounds_and_alignment_are_checked() {
     panics(&|| mapping.read_into(4090, &mut [0; 7]));
     panics(&|| mapping.populate(0..4097).unwrap());
 }
+
+#[test]
+fn a_detached_mapping_is_writable_zeros_and_leaves_the_file_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("file");
+    let mapping = Mapping::create(&path, 8200).unwrap();
+    mapping.atomic_u64(8192).store(7, Ordering::Relaxed);
+    mapping.detach();
+    assert_eq!(mapping.atomic_u64(8192).swap(9, Ordering::Relaxed), 0);
+    assert_eq!(fs::read(&path).unwrap()[8192], 7);
+}

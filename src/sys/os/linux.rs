@@ -6,6 +6,7 @@ use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use libc::{c_int, off_t};
+use memmap2::MmapOptions;
 use socket2::Socket;
 
 use crate::sys::os::Advice;
@@ -36,6 +37,26 @@ pub(crate) unsafe fn advise(start: *mut u8, bytes: usize, advice: Advice) -> io:
     };
     // SAFETY: populating changes no byte, and the caller vouches for the other requests.
     result(unsafe { libc::madvise(start.cast(), bytes, advice) })
+}
+
+/// Replaces a mapped range with private zero pages. On failure the range stays mapped.
+///
+/// `mmap(MAP_FIXED)` can unmap the range and then fail under strict overcommit, so the new pages
+/// are obtained first and then moved.
+///
+/// # Safety
+/// The caller owns the range and expects it to become zeros.
+pub(crate) unsafe fn replace_with_zeros(start: *mut u8, bytes: usize) -> io::Result<()> {
+    let mut zeros = MmapOptions::new().len(bytes).no_reserve_swap().map_anon()?;
+    let flags = libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED;
+    // SAFETY: the source is the mapping above, and the caller vouches for the target.
+    if unsafe { libc::mremap(zeros.as_mut_ptr().cast(), bytes, bytes, flags, start) }
+        == libc::MAP_FAILED
+    {
+        return Err(io::Error::last_os_error());
+    }
+    std::mem::forget(zeros);
+    Ok(())
 }
 
 /// The errors with which `Advice::PopulateRead` reports that a read would raise SIGBUS.

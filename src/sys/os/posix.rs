@@ -28,6 +28,20 @@ pub(crate) unsafe fn advise(_start: *mut u8, _bytes: usize, _advice: Advice) -> 
     Err(io::Error::from_raw_os_error(libc::EINVAL))
 }
 
+/// Darwin replaces a mapping atomically.
+///
+/// # Safety
+/// The caller owns the range and expects it to become zeros.
+pub(crate) unsafe fn replace_with_zeros(start: *mut u8, bytes: usize) -> io::Result<()> {
+    let protection = libc::PROT_READ | libc::PROT_WRITE;
+    let flags = libc::MAP_FIXED | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
+    // SAFETY: the caller vouches for the range.
+    match unsafe { libc::mmap(start.cast(), bytes, protection, flags, -1, 0) } {
+        libc::MAP_FAILED => Err(io::Error::last_os_error()),
+        _ => Ok(()),
+    }
+}
+
 pub(crate) const UNREADABLE: &[c_int] = &[];
 
 pub(crate) fn scheduling_policy() -> c_int {
