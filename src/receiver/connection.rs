@@ -235,7 +235,7 @@ mod tests {
             panic!("a request to append")
         };
         let reply = ProduceReply { reply_to: append.reply_to, topics: Vec::new() };
-        let socket = Socket::accepted(stream).unwrap();
+        let socket = Socket::accepted(stream);
         let mut connection = Connection::new((socket, address.ip()), broker, 1 << 20, Moment(0));
         connection.replies.push(reply, true).unwrap();
         assert!(!connection.input.room().is_empty());

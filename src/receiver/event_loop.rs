@@ -290,7 +290,7 @@ impl EventLoop {
     }
 
     fn add(&mut self, stream: TcpStream, address: IpAddr, now: Moment) -> io::Result<()> {
-        let mut socket = Socket::accepted(stream)?;
+        let mut socket = Socket::accepted(stream);
         self.guard.encrypt(&mut socket)?;
         let (host, port) = match self.options.advertise.clone() {
             Some(advertised) => advertised,

@@ -56,6 +56,7 @@ pub(crate) fn install() {
     if IS_INSTALLED.load(Ordering::Acquire) {
         return;
     }
+    super::module::pin();
     // Relaxed: the handler that reads it is installed below, by a system call.
     PAGE_BYTES.store(super::mapping::page_bytes(), Ordering::Relaxed);
     let mut previous = MaybeUninit::<libc::sigaction>::uninit();

@@ -19,6 +19,7 @@ pub(crate) mod local;
 pub(crate) mod lock;
 pub(crate) mod mapping;
 pub(crate) mod memory;
+mod module;
 pub(crate) mod mutex;
 pub(crate) mod os;
 pub(crate) mod per_process;

@@ -82,6 +82,7 @@ pub(crate) fn start<T: Send + 'static>(
     name: &str,
     body: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<Thread<T>> {
+    super::module::pin();
     let end = Mutex::new(End { has_come: false, result: None });
     let shared = Arc::new(Shared { end, ended: Condvar::default(), handle: OnceLock::new() });
     let theirs = shared.clone();

@@ -11,8 +11,7 @@ use crate::sys::set_once::SetOnce;
 
 static KEY: SetOnce<libc::pthread_key_t> = SetOnce::new();
 
-/// The hook where the system has no key left. Its destructor also tells glibc that the thread needs
-/// this library, which may be a plugin: else it could be unloaded before the thread ends.
+/// The hook where the system has no key left.
 struct Early(Cell<Option<fn()>>);
 
 impl Drop for Early {
@@ -41,8 +40,9 @@ pub(crate) fn call_at_end(hook: fn()) {
 
 /// No `Once` here: a child that is forked while another thread is in it would wait for ever.
 fn create_key() -> Option<libc::pthread_key_t> {
+    super::module::pin();
     let mut key = 0;
-    // SAFETY: `key` has room, and `end` lives as long as this library.
+    // SAFETY: `key` has room, and `end` is never unloaded.
     if unsafe { libc::pthread_key_create(&raw mut key, Some(end)) } != 0 {
         return None;
     }

@@ -58,11 +58,9 @@ impl Socket {
     pub(crate) fn connect(address: SocketAddr, options: &SocketOptions) -> io::Result<Self> {
         let socket =
             socket2::Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-        socket.set_tcp_nodelay(true)?;
         socket.set_nonblocking(true)?;
-        os::set_user_timeout(&socket, options.user_timeout)?;
-        socket.set_tcp_keepalive(&keepalive())?;
-        os::set_unsent_limit(&socket, NOT_SENT_LOW_WATER_BYTES)?;
+        tune(&socket, options.user_timeout);
+        let _optional = os::set_unsent_limit(&socket, NOT_SENT_LOW_WATER_BYTES);
         match socket.connect(&address.into()) {
             Ok(()) => {}
             Err(error) if error.raw_os_error() == Some(libc::EINPROGRESS) => {}
@@ -73,12 +71,9 @@ impl Socket {
 
     /// Takes over a connection that a listener accepted: small answers leave at once, and a peer
     /// that vanished is noticed after about 20 s, whether it is silent or has an answer on its way.
-    pub(crate) fn accepted(stream: TcpStream) -> io::Result<Self> {
-        let socket = SockRef::from(&stream);
-        socket.set_tcp_nodelay(true)?;
-        os::set_user_timeout(&socket, ACCEPTED_USER_TIMEOUT)?;
-        socket.set_tcp_keepalive(&keepalive())?;
-        Ok(Self::new(stream))
+    pub(crate) fn accepted(stream: TcpStream) -> Self {
+        tune(&SockRef::from(&stream), ACCEPTED_USER_TIMEOUT);
+        Self::new(stream)
     }
 
     fn new(stream: TcpStream) -> Self {
@@ -213,11 +208,16 @@ pub(super) fn send(stream: &TcpStream, pieces: &[IoSlice<'_>]) -> io::Result<usi
     SockRef::from(stream).send_vectored_with_flags(pieces, libc::MSG_NOSIGNAL)
 }
 
-fn keepalive() -> TcpKeepalive {
-    TcpKeepalive::new()
+/// Sets the options that the kernel accepts; WSL 1, for example, lacks `TCP_USER_TIMEOUT`. The
+/// protocols' own deadlines still detect a dead peer.
+fn tune(socket: &socket2::Socket, user_timeout: Duration) {
+    let keepalive = TcpKeepalive::new()
         .with_time(KEEPALIVE_IDLE)
         .with_interval(KEEPALIVE_INTERVAL)
-        .with_retries(KEEPALIVE_PROBES)
+        .with_retries(KEEPALIVE_PROBES);
+    let _optional = socket.set_tcp_nodelay(true);
+    let _optional = socket.set_tcp_keepalive(&keepalive);
+    let _optional = os::set_user_timeout(socket, user_timeout);
 }
 
 /// `None` where the call would block; interrupted ones are made again.
@@ -284,7 +284,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let _peer = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (stream, _) = listener.accept().unwrap();
-        let socket = Socket::accepted(TcpStream::from_std(stream)).unwrap();
+        let socket = Socket::accepted(TcpStream::from_std(stream));
         let timeout = SockRef::from(&socket.stream).tcp_user_timeout().unwrap();
         assert_eq!(timeout, Some(ACCEPTED_USER_TIMEOUT));
     }

@@ -151,6 +151,29 @@ fn threads_that_logged_end_after_the_library_was_closed() {
 }
 
 #[test]
+fn a_plugin_with_the_static_library_leaves_no_dangling_handler() {
+    let receiver = Receiver::start();
+    let plugin = receiver.path().join("plugin.so");
+    let mut linker = Command::new("gcc");
+    linker.args(["-shared", "-Wl,--gc-sections,--strip-debug", "-o"]).arg(&plugin);
+    linker.args(["open_url", "stream", "log", "close"].map(|name| format!("-ulogdrive_{name}")));
+    linker.arg("-Wl,--version-script").arg(support::package().join("tests/c/plugin.map"));
+    support::succeed(linker.arg(support::library().with_extension("a")).args(["-lm", "-ldl"]));
+    // The program takes nothing from the shared library.
+    let program = support::compile("c/unload_plugin.c", &["-Wl,--as-needed"], receiver.path());
+    support::succeed(Command::new(program).arg(plugin).arg(receiver.url()));
+    assert_eq!(receiver.verified(), 1);
+}
+
+#[test]
+fn refused_socket_options_do_not_stop_delivery() {
+    let receiver = Receiver::start();
+    let program = support::compile("c/refused_options.c", &[], receiver.path());
+    support::succeed(Command::new(program).arg(receiver.url()));
+    assert_eq!(receiver.verified(), 1);
+}
+
+#[test]
 fn children_of_a_fork_end_and_the_parent_loses_nothing() {
     let receiver = Receiver::start();
     let program = support::compile("c/fork.c", &[], receiver.path());

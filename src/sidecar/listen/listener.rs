@@ -165,8 +165,8 @@ impl Listener {
         socket.set_reuseaddr(true)?;
         // Accepted sockets inherit these options. A zero linger turns every close into a reset,
         // also after a crash, until `serve` has confirmed that a clean close is true.
-        socket.set_nodelay(true)?;
-        SockRef::from(&socket).set_tcp_keepalive(&KEEPALIVE)?;
+        let _optional = socket.set_nodelay(true);
+        let _optional = SockRef::from(&socket).set_tcp_keepalive(&KEEPALIVE);
         if self.config.protocol == Protocol::Syslog {
             SockRef::from(&socket).set_linger(Some(Duration::ZERO))?;
         }

@@ -71,7 +71,7 @@ fn pair_of(ours: &Material, theirs: &Material, name: &str) -> io::Result<(Socket
     client.encrypt(Connector::new(ours, false).unwrap().start(name).unwrap());
     let (accepted, _) = listener.accept().unwrap();
     accepted.set_nonblocking(true).unwrap();
-    let mut server = Socket::accepted(mio::net::TcpStream::from_std(accepted)).unwrap();
+    let mut server = Socket::accepted(mio::net::TcpStream::from_std(accepted));
     server.encrypt(Acceptor::new(theirs).unwrap().start().unwrap());
     let (mut client_stands, mut server_stands) = (false, false);
     while !(client_stands && server_stands) {

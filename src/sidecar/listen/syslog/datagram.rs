@@ -33,7 +33,7 @@ pub(in crate::sidecar::listen) enum Datagrams {
 impl Datagrams {
     pub(crate) fn udp(address: SocketAddr) -> io::Result<Self> {
         let socket = std::net::UdpSocket::bind(address)?;
-        SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
+        let _optional = SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
         socket.set_nonblocking(true)?;
         UdpSocket::from_std(socket).map(Self::Udp)
     }
