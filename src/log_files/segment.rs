@@ -22,6 +22,7 @@ use std::path::PathBuf;
 use crate::batch;
 use crate::batch::HEADER_BYTES;
 use crate::log_files::layout;
+use crate::sys::descriptor::Descriptor;
 use crate::sys::file;
 
 /// Why a batch is refused whose segment has lost its name.
@@ -34,7 +35,7 @@ pub(crate) struct Segment {
     path: PathBuf,
     base_offset: u64,
     bytes: u64,
-    file: Option<File>,
+    file: Option<Descriptor<File>>,
     /// Offsets that were appended since the last sync.
     unsynced: Option<Range<u64>>,
 }
@@ -47,7 +48,7 @@ impl Segment {
     pub(crate) fn create(dir: &Path, base_offset: u64) -> io::Result<Self> {
         let path = dir.join(layout::segment_name(base_offset));
         let file = open_private(&path, OpenOptions::new().write(true).create_new(true))?;
-        Ok(Self { path, base_offset, bytes: 0, file: Some(file), unsynced: None })
+        Ok(Self { path, base_offset, bytes: 0, file: Some(Descriptor::new(file)), unsynced: None })
     }
 
     /// A segment of an earlier run that holds `bytes` of whole batches; it stays closed until used.
@@ -125,7 +126,7 @@ impl Segment {
         if self.bytes == 0 {
             return self.is_in_place() && std::fs::remove_file(&self.path).is_ok();
         }
-        file.set_len(self.bytes).is_ok()
+        file.get().and_then(|file| file.set_len(self.bytes)).is_ok()
     }
 
     /// Offset of its first record.
@@ -151,20 +152,21 @@ impl Segment {
     /// Whether the file that is open has its name still: somebody may have deleted or renamed it.
     pub(crate) fn is_in_place(&self) -> bool {
         let identity = |file: Metadata| (file.dev(), file.ino());
-        let ours = self.file.as_ref().and_then(|file| file.metadata().ok()).map(identity);
+        let ours =
+            self.file.as_ref().and_then(|file| file.get().ok()?.metadata().ok()).map(identity);
         ours.is_some() && ours == std::fs::symlink_metadata(&self.path).ok().map(identity)
     }
 
-    fn open(&mut self) -> io::Result<&mut File> {
+    fn open(&mut self) -> io::Result<&File> {
         let file = match self.file.take() {
             Some(file) => file,
             None => {
                 let mut file = open_private(&self.path, OpenOptions::new().write(true))?;
                 file.seek(SeekFrom::Start(self.bytes))?;
-                file
+                Descriptor::new(file)
             }
         };
-        Ok(self.file.insert(file))
+        self.file.insert(file).get()
     }
 }
 
@@ -179,7 +181,7 @@ pub(crate) fn open_private(path: &Path, options: &mut OpenOptions) -> io::Result
 }
 
 /// Writes `head` then `rest` at the file's position without joining them in memory.
-fn write_all(file: &mut File, head: &[u8], rest: &[u8]) -> io::Result<()> {
+fn write_all(mut file: &File, head: &[u8], rest: &[u8]) -> io::Result<()> {
     let mut slices = [IoSlice::new(head), IoSlice::new(rest)];
     let mut slices = slices.as_mut_slice();
     while !slices.is_empty() {

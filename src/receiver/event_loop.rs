@@ -44,6 +44,7 @@ use crate::receiver::stats;
 use crate::receiver::stats::Counters;
 use crate::receiver::stats::Refusal;
 use crate::receiver::store::StoreError;
+use crate::transport;
 use crate::transport::Socket;
 
 mod refused;
@@ -300,8 +301,7 @@ impl EventLoop {
             }
         };
         let token = Token(FIRST_CONNECTION + self.connections.vacant_key());
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        self.poll.registry().register(socket.source(), token, interest)?;
+        transport::socket::register(self.poll.registry(), socket.source(), token)?;
         let broker = self.guard.admit(Broker::new(host, port, names::is_topic));
         let bytes_max = self.options.connection_bytes_max;
         self.connections.insert(Connection::new((socket, address), broker, bytes_max, now));

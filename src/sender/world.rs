@@ -10,10 +10,14 @@ use std::time::Duration;
 use crate::common::clock::Clock;
 use crate::common::ids::LaneId;
 use crate::common::ids::Moment;
+use crate::sys::lock;
 use crate::transport::Poller;
 use crate::transport::Socket;
 use crate::transport::SocketOptions;
 use crate::transport::tls;
+
+/// How often the locks and the poller are checked, in case the host has closed their descriptors.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// See the module's head.
 pub(crate) trait World: Send {
@@ -67,12 +71,13 @@ pub(crate) trait Stream: Send {
 pub(crate) struct Outside {
     clock: Clock,
     poller: Poller,
+    check_at: Moment,
 }
 
 impl Outside {
     /// By this clock, and with this poller.
     pub(crate) fn new(clock: Clock, poller: Poller) -> Self {
-        Self { clock, poller }
+        Self { clock, poller, check_at: Moment(0) }
     }
 }
 
@@ -91,8 +96,8 @@ impl World for Outside {
         address: SocketAddr,
         options: &SocketOptions,
     ) -> io::Result<Box<dyn Stream>> {
-        let mut socket = Socket::connect(address, options)?;
-        self.poller.register(&mut socket, lane.0 as usize)?;
+        let socket = Socket::connect(address, options)?;
+        self.poller.register(&socket, lane.0 as usize)?;
         Ok(Box::new(socket))
     }
 
@@ -106,7 +111,13 @@ impl World for Outside {
     fn wait(&mut self, timeout: Option<Duration>) -> io::Result<Vec<(LaneId, bool)>> {
         let mut ready = Vec::new();
         let note = |index: usize, readable| (LaneId(index as u32), readable);
-        self.poller.wait(timeout, |event| ready.push(note(event.index, event.readable)))?;
+        let timeout = timeout.map_or(CHECK_INTERVAL, |timeout| timeout.min(CHECK_INTERVAL));
+        self.poller.wait(Some(timeout), |event| ready.push(note(event.index, event.readable)))?;
+        let now = self.now();
+        if self.poller.take_reopened() || now >= self.check_at {
+            self.check_at = now.after(CHECK_INTERVAL);
+            lock::restore();
+        }
         Ok(ready)
     }
 }

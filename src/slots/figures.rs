@@ -23,6 +23,7 @@ use std::path::PathBuf;
 use crate::common::checksum::crc32c;
 use crate::common::ids::InstanceId;
 use crate::slots::Roots;
+use crate::sys::descriptor::Descriptor;
 use crate::sys::file;
 use crate::sys::file::open_private;
 
@@ -41,7 +42,7 @@ const TEXT_BYTES_MAX: usize = HALF_BYTES as usize - HEAD_BYTES;
 #[derive(Debug)]
 pub(crate) struct FiguresWriter {
     path: PathBuf,
-    file: Option<File>,
+    file: Option<Descriptor<File>>,
     writes: u64,
 }
 
@@ -60,13 +61,16 @@ impl FiguresWriter {
         if text.len() > TEXT_BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        let is_there = |file: &File| file.metadata().is_ok_and(|metadata| metadata.nlink() > 0);
+        let is_there = |file: &Descriptor<File>| {
+            file.get().and_then(File::metadata).is_ok_and(|metadata| metadata.nlink() > 0)
+        };
         let file = match self.file.take().filter(is_there) {
             Some(file) => file,
-            None => create(&self.path)?,
+            None => Descriptor::new(create(&self.path)?),
         };
         self.writes += 1;
-        let written = file.write_all_at(&half(self.writes, text), self.writes % 2 * HALF_BYTES);
+        let (bytes, offset) = (half(self.writes, text), self.writes % 2 * HALF_BYTES);
+        let written = file.get()?.write_all_at(&bytes, offset);
         self.file = Some(file);
         written
     }

@@ -21,6 +21,7 @@ use crate::sys::allocate;
 use crate::sys::file;
 use crate::sys::file::FileSystem;
 use crate::sys::mapping::Mapping;
+use crate::sys::reopen::ReopeningFile;
 
 /// A file system.
 pub(crate) trait Disk: Debug + Send + std::marker::Sync {
@@ -112,15 +113,15 @@ impl Disk for SystemDisk {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(true).mode(0o600);
         let file = options.custom_flags(libc::O_NOFOLLOW | libc::O_CLOEXEC).open(path)?;
-        Ok(Box::new(file))
+        Ok(Box::new(ReopeningFile::new(file, path)))
     }
 
     fn allocate(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(allocate::create_allocated(path, bytes)?))
+        Ok(Box::new(ReopeningFile::new(allocate::create_allocated(path, bytes)?, path)))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(file::open_own_file(path)?))
+        Ok(Box::new(ReopeningFile::new(file::open_own_file(path)?, path)))
     }
 
     fn map(&self, path: &Path) -> io::Result<Mapping> {
@@ -135,6 +136,16 @@ impl DiskFile for File {
 
     fn sync(&self) -> io::Result<()> {
         self.sync_data()
+    }
+}
+
+impl DiskFile for ReopeningFile {
+    fn bytes_len(&self) -> io::Result<u64> {
+        self.with(File::bytes_len)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.with(File::sync)
     }
 }
 

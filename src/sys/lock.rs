@@ -5,7 +5,7 @@
 //! at most once at a time. A forked child does not inherit the lock, and its copy of the descriptor
 //! cannot release it (`flock` and OFD locks would stay held by the child).
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs;
 use std::fs::File;
 use std::fs::OpenOptions;
@@ -13,12 +13,16 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::path::PathBuf;
 use std::sync::MutexGuard;
 
+use crate::sys::descriptor::Descriptor;
 use crate::sys::file::check_own_file;
 use crate::sys::file::open_private;
+use crate::sys::file_id::FileId;
 use crate::sys::fork;
 use crate::sys::mutex::Mutex;
+use crate::sys::reopen;
 use crate::sys::set_once::SetOnce;
 
 /// The name of the lock file in a slot's directory.
@@ -27,12 +31,19 @@ pub(crate) const LOCK_FILE: &str = "lock";
 /// Device and inode of a slot's directory.
 type DirectoryId = (u64, u64);
 
+/// A lock file, and what is needed to find its directory after a rename.
+struct Held {
+    dir: PathBuf,
+    dir_id: FileId,
+    file: Descriptor<File>,
+}
+
 /// What one process holds; a forked child starts with an empty list of its own, since record locks
 /// are not inherited, and since the parent's list may have been locked by another thread at that
 /// moment.
 struct Process {
     generation: u64,
-    held: Mutex<BTreeSet<DirectoryId>>,
+    held: Mutex<BTreeMap<DirectoryId, Held>>,
     child: SetOnce<Process>,
 }
 
@@ -42,7 +53,6 @@ static FIRST: SetOnce<Process> = SetOnce::new();
 #[derive(Debug)]
 pub(crate) struct SlotLock {
     directory: DirectoryId,
-    file: Option<File>,
 }
 
 impl SlotLock {
@@ -56,20 +66,15 @@ impl SlotLock {
     /// What `stat`, `open` or `fcntl` say; `PermissionDenied` when the lock file is not a regular
     /// file of ours.
     pub(crate) fn acquire(dir: &Path) -> io::Result<Option<SlotLock>> {
-        let directory = directory_id(dir)?;
+        let metadata = fs::metadata(dir)?;
+        let directory = (metadata.dev(), metadata.ino());
         let mut held = held();
-        if held.contains(&directory) {
+        if held.contains_key(&directory) {
             return Ok(None);
         }
-        let path = dir.join(LOCK_FILE);
-        let options = &mut OpenOptions::new();
-        let file = open_private(&path, options.read(true).write(true).create(true))?;
-        check_own_file(&file, &path)?;
-        if !try_lock(&file)? || !is_still_at(&file, &path)? {
-            return Ok(None);
-        }
-        held.insert(directory);
-        Ok(Some(SlotLock { directory, file: Some(file) }))
+        let Some(file) = lock_file(dir, OpenOptions::new().create(true))? else { return Ok(None) };
+        held.insert(directory, Held { dir: dir.to_owned(), dir_id: FileId::of(&metadata), file });
+        Ok(Some(SlotLock { directory }))
     }
 
     /// Whether a living process, this one included, holds the lock of `dir`; takes nothing.
@@ -81,7 +86,7 @@ impl SlotLock {
         let directory = directory_id(dir)?;
         // Held over the open and close below: closing a second descriptor would drop our own lock.
         let held = held();
-        if held.contains(&directory) {
+        if held.contains_key(&directory) {
             return Ok(true);
         }
         match open_private(&dir.join(LOCK_FILE), OpenOptions::new().read(true)) {
@@ -95,13 +100,33 @@ impl SlotLock {
 impl Drop for SlotLock {
     fn drop(&mut self) {
         let mut held = held();
-        drop(self.file.take());
-        held.remove(&self.directory);
+        // Closed under the mutex, or it could release a lock that another thread has just taken.
+        drop(held.remove(&self.directory));
     }
 }
 
+/// Takes the locks again that the host has released by closing their descriptors.
+pub(crate) fn restore() {
+    for lock in held().values_mut().filter(|lock| lock.file.is_lost()) {
+        let dir = reopen::find(&lock.dir, lock.dir_id);
+        // The next call tries again after a failure.
+        if let Ok(Some(file)) = dir.and_then(|dir| lock_file(&dir, &mut OpenOptions::new())) {
+            lock.file = file;
+        }
+    }
+}
+
+/// Opens and locks the lock file of `dir`. `None` if another process holds it or has removed it.
+fn lock_file(dir: &Path, options: &mut OpenOptions) -> io::Result<Option<Descriptor<File>>> {
+    let path = dir.join(LOCK_FILE);
+    let descriptor = Descriptor::new(open_private(&path, options.read(true).write(true))?);
+    let file = descriptor.get()?;
+    check_own_file(file, &path)?;
+    Ok((try_lock(file)? && is_still_at(file, &path)?).then_some(descriptor))
+}
+
 /// Directories whose lock this process holds; also serialises every opening of a lock file.
-fn held() -> MutexGuard<'static, BTreeSet<DirectoryId>> {
+fn held() -> MutexGuard<'static, BTreeMap<DirectoryId, Held>> {
     let generation = fork::generation();
     let mut place = &FIRST;
     loop {
@@ -196,6 +221,24 @@ mod tests {
         assert!(!SlotLock::probe(dir.path()).unwrap());
         assert!(child_can_lock(dir.path()));
         assert!(SlotLock::acquire(dir.path()).unwrap().is_some());
+    }
+
+    #[test]
+    fn a_lock_that_the_host_has_closed_is_restored_after_a_rename() {
+        let root = tempfile::tempdir().unwrap();
+        let [fresh, dir] = ["fresh", "slot"].map(|name| root.path().join(name));
+        fs::create_dir(&fresh).unwrap();
+        let lock = SlotLock::acquire(&fresh).unwrap().unwrap();
+        fs::rename(&fresh, &dir).unwrap();
+        // Keeps the senders of parallel tests from restoring it yet.
+        let list = held();
+        let _hosts = crate::sys::descriptor::tests::take_over(list[&lock.directory].file.number());
+        assert!(child_can_lock(&dir));
+        drop(list);
+        restore();
+        assert!(!child_can_lock(&dir));
+        drop(lock);
+        assert!(child_can_lock(&dir));
     }
 
     #[test]

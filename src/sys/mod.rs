@@ -7,6 +7,7 @@
 pub(crate) mod allocate;
 pub(crate) mod append;
 pub(crate) mod cancel;
+pub(crate) mod descriptor;
 pub(crate) mod downcast;
 pub(crate) mod errno;
 pub(crate) mod faults;
@@ -24,6 +25,7 @@ pub(crate) mod mutex;
 pub(crate) mod os;
 pub(crate) mod per_process;
 pub(crate) mod process;
+pub(crate) mod reopen;
 pub(crate) mod set_once;
 pub(crate) mod signals;
 pub(crate) mod stderr;

@@ -1,31 +1,40 @@
-//! Readiness: which of our sockets can be read or written, or did somebody wake us.
+//! Socket readiness and wake-ups: a thin layer over mio that keeps its types out of the stages.
 //!
-//! A thin layer over mio that keeps its types out of the stages. One thread's; wakers may be
-//! shared.
+//! The host may close our descriptors at any time. The poller then opens new ones, and reports the
+//! sockets that were closed as ready, so that their owner gets an error and reconnects.
 
-use std::io;
-use std::sync::Arc;
+use std::io::{self, Read};
+use std::mem::ManuallyDrop;
+use std::os::fd::AsRawFd;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use mio::Events;
-use mio::Poll;
-use mio::Token;
+use mio::net::TcpStream;
+use mio::unix::SourceFd;
+use mio::{Events, Interest, Poll, Token};
+use socket2::{Domain, Type};
 
-use crate::transport::socket::Socket;
+use crate::sys::descriptor::{self, Descriptor};
+use crate::sys::mutex::Mutex;
+use crate::transport::socket::{self, Socket};
 
 const EVENTS_MAX: usize = 256;
 const WAKER: Token = Token(usize::MAX);
 
-/// Wakes a [`Poller`] from any thread: one write to an eventfd, about 200 ns. Cheap to clone.
+/// One end of the wake-up socket pair. Unlike an eventfd, a socket has an inode that identifies it,
+/// and closing one end wakes the thread that waits on the other.
+type End = Descriptor<socket2::Socket>;
+
+/// Wakes a [`Poller`] from any thread, with two system calls. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Waker(Arc<mio::Waker>);
+pub(crate) struct Waker(Arc<Mutex<End>>);
 
 impl Waker {
     /// Makes the poller's current or next wait return.
     pub(crate) fn wake(&self) {
-        // Fails only where the eventfd's counter is at its maximum, that is, when a wake-up is
-        // pending anyway.
-        let _pending = self.0.wake();
+        // If the socket is full or closed, the wait returns anyway.
+        let _pending =
+            self.0.lock().get().and_then(|end| end.send_with_flags(&[0], libc::MSG_NOSIGNAL));
     }
 }
 
@@ -38,19 +47,73 @@ pub(crate) struct Ready {
     pub readable: bool,
 }
 
-/// See the module's head.
+/// The kernel's event queue, with the receiving end of the waker registered in it.
+struct Queue {
+    poll: ManuallyDrop<Poll>,
+    woken: End,
+}
+
+impl Queue {
+    /// Also returns the sending end of the waker.
+    fn open() -> io::Result<(Self, End)> {
+        let ends: [_; 2] = socket2::Socket::pair(Domain::UNIX, Type::STREAM, None)?.into();
+        let [waker, woken] = ends.map(Descriptor::new);
+        waker.get()?.set_nonblocking(true)?;
+        woken.get()?.set_nonblocking(true)?;
+        let poll = Poll::new()?;
+        poll.registry().register(&mut SourceFd(&woken.number()), WAKER, Interest::READABLE)?;
+        Ok((Self { poll: ManuallyDrop::new(poll), woken }, waker))
+    }
+
+    /// All epoll instances share one inode, but only ours contains `woken`.
+    fn is_lost(&self) -> bool {
+        let Ok(woken) = self.woken.get() else { return true };
+        let registry = self.poll.registry();
+        let found =
+            registry.reregister(&mut SourceFd(&woken.as_raw_fd()), WAKER, Interest::READABLE);
+        found.is_err_and(|error| {
+            matches!(error.raw_os_error(), Some(libc::EBADF | libc::EINVAL | libc::ENOENT))
+        })
+    }
+
+    /// Closes the descriptors that are still ours.
+    fn close(self) {
+        if !self.is_lost() {
+            drop(ManuallyDrop::into_inner(self.poll));
+        }
+    }
+
+    fn discard_wake_ups(&self) {
+        let mut bytes = [0; 512];
+        let mut read = || self.woken.get().and_then(|mut end| end.read(&mut bytes));
+        while read().is_ok_and(|count| count == 512) {}
+    }
+}
+
+/// Waits for sockets and wake-ups. It belongs to one thread; its wakers may be shared.
 pub(crate) struct Poller {
-    poll: Poll,
+    /// `None` from the loss of a queue until another could be opened.
+    queue: Option<Queue>,
     events: Events,
     waker: Waker,
+    sockets: Vec<(Weak<Descriptor<TcpStream>>, usize)>,
+    /// The indices of closed sockets, which the next wait reports.
+    closed: Vec<usize>,
+    is_reopened: bool,
 }
 
 impl Poller {
-    /// A poller with its waker; two file descriptors, close-on-exec.
+    /// A poller with its waker; three file descriptors, close-on-exec.
     pub(crate) fn new() -> io::Result<Self> {
-        let poll = Poll::new()?;
-        let waker = Waker(Arc::new(mio::Waker::new(poll.registry(), WAKER)?));
-        Ok(Self { poll, events: Events::with_capacity(EVENTS_MAX), waker })
+        let (queue, waker) = Queue::open()?;
+        Ok(Self {
+            queue: Some(queue),
+            events: Events::with_capacity(EVENTS_MAX),
+            waker: Waker(Arc::new(Mutex::new(waker))),
+            sockets: Vec::new(),
+            closed: Vec::new(),
+            is_reopened: false,
+        })
     }
 
     /// A waker for other threads.
@@ -58,36 +121,134 @@ impl Poller {
         self.waker.clone()
     }
 
+    /// Returns whether the host has closed the poller's descriptors since the last call.
+    pub(crate) fn take_reopened(&mut self) -> bool {
+        std::mem::take(&mut self.is_reopened)
+    }
+
     /// Watches `socket` for reading and writing under `index`. Readiness is edge-triggered: read
     /// and write until nothing is taken.
-    pub(crate) fn register(&self, socket: &mut Socket, index: usize) -> io::Result<()> {
-        let interest = mio::Interest::READABLE | mio::Interest::WRITABLE;
-        self.poll.registry().register(socket.source(), Token(index), interest)
+    pub(crate) fn register(&mut self, socket: &Socket, index: usize) -> io::Result<()> {
+        socket::register(self.queue()?.poll.registry(), socket.source(), Token(index))?;
+        self.sockets.retain(|(stream, _)| stream.strong_count() > 0);
+        self.sockets.push((Arc::downgrade(socket.source()), index));
+        Ok(())
     }
 
     /// Stops watching `socket`; to be called before it is dropped.
-    pub(crate) fn deregister(&self, socket: &mut Socket) -> io::Result<()> {
-        self.poll.registry().deregister(socket.source())
+    pub(crate) fn deregister(&mut self, socket: &Socket) -> io::Result<()> {
+        let number = socket.source().get()?.as_raw_fd();
+        self.queue()?.poll.registry().deregister(&mut SourceFd(&number))
     }
 
     /// Waits until something is ready, somebody wakes us or `timeout` passes, then calls `handle`
-    /// for each ready socket. An interrupted wait returns early.
+    /// for each ready socket. It may return early.
+    ///
+    /// If a forked child holds copies of descriptors that the host closes, only `timeout` ends it.
     pub(crate) fn wait(
         &mut self,
         timeout: Option<Duration>,
         mut handle: impl FnMut(Ready),
     ) -> io::Result<()> {
-        match self.poll.poll(&mut self.events, timeout) {
+        match self.collect(timeout) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
             Err(error) => return Err(error),
         }
-        for event in self.events.iter().filter(|event| event.token() != WAKER) {
-            handle(Ready {
-                index: event.token().0,
-                readable: event.is_readable() || event.is_read_closed() || event.is_error(),
-            });
+        self.closed.drain(..).for_each(|index| handle(Ready { index, readable: true }));
+        for event in &self.events {
+            match event.token() {
+                WAKER => self.queue.iter().for_each(Queue::discard_wake_ups),
+                Token(index) => handle(Ready {
+                    index,
+                    readable: event.is_readable() || event.is_read_closed() || event.is_error(),
+                }),
+            }
         }
         Ok(())
+    }
+
+    fn collect(&mut self, timeout: Option<Duration>) -> io::Result<()> {
+        let timeout_ms = timeout.map_or(-1, |timeout| {
+            timeout.as_nanos().div_ceil(1_000_000).try_into().unwrap_or(libc::c_int::MAX)
+        });
+        // `epoll_wait` would not notice a close, because epoll forgets a closed descriptor.
+        if let Some(queue) = self.queue.as_ref().filter(|_| timeout_ms != 0) {
+            descriptor::wait_readable([queue.woken.number(), queue.poll.as_raw_fd()], timeout_ms)?;
+        }
+        self.queue()?;
+        let Self { queue, events, .. } = self;
+        queue.iter_mut().try_for_each(|queue| queue.poll.poll(events, Some(Duration::ZERO)))
+    }
+
+    /// Returns the queue for immediate use, after replacing it if it was closed.
+    fn queue(&mut self) -> io::Result<&Queue> {
+        let queue = match self.queue.take() {
+            Some(queue) if !queue.is_lost() && !self.waker.0.lock().is_lost() => queue,
+            lost => {
+                lost.into_iter().for_each(Queue::close);
+                self.reopen()?
+            }
+        };
+        Ok(self.queue.insert(queue))
+    }
+
+    fn reopen(&mut self) -> io::Result<Queue> {
+        let (queue, waker) = Queue::open()?;
+        *self.waker.0.lock() = waker;
+        // Replaces the wake-ups that were lost.
+        self.waker.wake();
+        self.is_reopened = true;
+        for (stream, index) in &self.sockets {
+            let Some(stream) = stream.upgrade() else { continue };
+            if socket::register(queue.poll.registry(), &stream, Token(*index)).is_err() {
+                self.closed.push(*index);
+            }
+        }
+        Ok(queue)
+    }
+}
+
+impl Drop for Poller {
+    fn drop(&mut self) {
+        self.queue.take().into_iter().for_each(Queue::close);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sys::descriptor::tests::take_over;
+    use crate::transport::SocketOptions;
+    use std::io::Write;
+    use std::net::TcpListener;
+
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    fn readable(poller: &mut Poller) -> Vec<usize> {
+        let mut indices = Vec::new();
+        let note = |ready: Ready| indices.extend(ready.readable.then_some(ready.index));
+        poller.wait(Some(PATIENCE), note).unwrap();
+        indices
+    }
+
+    #[test]
+    fn after_a_close_lost_sockets_are_reported_and_the_others_are_still_watched() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let options = SocketOptions { user_timeout: PATIENCE };
+        let connect = || Socket::connect(listener.local_addr().unwrap(), &options).unwrap();
+        let (mut poller, kept) = (Poller::new().unwrap(), connect());
+        let (mut peer, _) = listener.accept().unwrap();
+        let mut lost = connect();
+        poller.register(&kept, 0).unwrap();
+        poller.register(&lost, 1).unwrap();
+        let queue = poller.queue.as_ref().unwrap().poll.as_raw_fd();
+        let hosts = [queue, lost.source().number()].map(take_over);
+        assert_eq!(readable(&mut poller), [1]);
+        assert!(poller.take_reopened() && lost.receive(&mut [0]).is_err());
+        peer.write_all(b"x").unwrap();
+        assert_eq!(readable(&mut poller), [0]);
+        drop((poller, lost));
+        assert!(hosts.iter().all(|file| file.metadata().unwrap().is_file()));
     }
 }

@@ -10,15 +10,20 @@ use std::io::IoSlice;
 use std::io::Read;
 use std::net::Shutdown;
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
+use std::sync::Arc;
 use std::time::Duration;
 
 use mio::net::TcpStream;
+use mio::unix::SourceFd;
+use mio::{Interest, Registry, Token};
 use socket2::Domain;
 use socket2::Protocol;
 use socket2::SockRef;
 use socket2::TcpKeepalive;
 use socket2::Type;
 
+use crate::sys::descriptor::Descriptor;
 use crate::sys::os;
 #[cfg(feature = "http")]
 use crate::transport::proxy::Tunnel;
@@ -43,7 +48,7 @@ pub(crate) struct SocketOptions {
 
 /// A connecting or connected socket. Dropping it closes the descriptor and writes nothing.
 pub(crate) struct Socket {
-    stream: TcpStream,
+    stream: Arc<Descriptor<TcpStream>>,
     tls: Option<Box<tls::Session>>,
     /// Present until the proxy has connected.
     #[cfg(feature = "http")]
@@ -58,6 +63,8 @@ impl Socket {
     pub(crate) fn connect(address: SocketAddr, options: &SocketOptions) -> io::Result<Self> {
         let socket =
             socket2::Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
+        let stream = Descriptor::new(TcpStream::from_std(socket.into()));
+        let socket = SockRef::from(stream.get()?);
         socket.set_nonblocking(true)?;
         tune(&socket, options.user_timeout);
         let _optional = os::set_unsent_limit(&socket, NOT_SENT_LOW_WATER_BYTES);
@@ -66,19 +73,19 @@ impl Socket {
             Err(error) if error.raw_os_error() == Some(libc::EINPROGRESS) => {}
             Err(error) => return Err(with_fix(error)),
         }
-        Ok(Self::new(TcpStream::from_std(socket.into())))
+        Ok(Self::new(stream))
     }
 
     /// Takes over a connection that a listener accepted: small answers leave at once, and a peer
     /// that vanished is noticed after about 20 s, whether it is silent or has an answer on its way.
     pub(crate) fn accepted(stream: TcpStream) -> Self {
         tune(&SockRef::from(&stream), ACCEPTED_USER_TIMEOUT);
-        Self::new(stream)
+        Self::new(Descriptor::new(stream))
     }
 
-    fn new(stream: TcpStream) -> Self {
+    fn new(stream: Descriptor<TcpStream>) -> Self {
         Self {
-            stream,
+            stream: Arc::new(stream),
             tls: None,
             #[cfg(feature = "http")]
             tunnel: None,
@@ -95,12 +102,12 @@ impl Socket {
     fn handshake(&mut self) -> io::Result<bool> {
         #[cfg(feature = "http")]
         if let Some(tunnel) = &mut self.tunnel {
-            if !tunnel.open(&self.stream)? {
+            if !tunnel.open(self.stream.get()?)? {
                 return Ok(false);
             }
             self.tunnel = None;
         }
-        self.tls.as_mut().map_or(Ok(true), |tls| tls.handshake(&self.stream))
+        self.tls.as_mut().map_or(Ok(true), |tls| tls.handshake(self.stream.get()?))
     }
 
     /// Encrypts all that is sent and received from now on; before the first byte of either.
@@ -110,16 +117,17 @@ impl Socket {
 
     /// Our own address.
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.stream.local_addr()
+        self.stream.get()?.local_addr()
     }
 
     /// Whether the connection stands, with TLS's handshake where there is one: `Ok(false)` while it
     /// is undecided, an error when it failed. To be asked again whenever the socket is ready.
     pub(crate) fn connected(&mut self) -> io::Result<bool> {
-        if let Some(error) = self.stream.take_error()? {
+        let stream = self.stream.get()?;
+        if let Some(error) = stream.take_error()? {
             return Err(with_fix(error));
         }
-        match self.stream.peer_addr() {
+        match stream.peer_addr() {
             Ok(_) => self.handshake(),
             Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(false),
             Err(error) => Err(error),
@@ -129,17 +137,19 @@ impl Socket {
     /// Writes as much of `pieces` as the kernel takes now; `Ok(None)` where it takes nothing. Then
     /// the next call must begin with the same bytes: TLS may have encrypted them already.
     pub(crate) fn send(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<Option<usize>> {
+        let stream = self.stream.get()?;
         match &mut self.tls {
-            Some(tls) => tls.send(&self.stream, pieces),
-            None => retry(|| send(&self.stream, pieces)),
+            Some(tls) => tls.send(stream, pieces),
+            None => retry(|| send(stream, pieces)),
         }
     }
 
     /// Reads what is there; `Ok(None)` where nothing is, `Ok(Some(0))` at the peer's end. With TLS
     /// an end that the peer did not announce is an error.
     pub(crate) fn receive(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        let Some(tls) = &mut self.tls else { return retry(|| (&self.stream).read(buffer)) };
-        let received = tls.receive(&self.stream, buffer);
+        let mut stream = self.stream.get()?;
+        let Some(tls) = &mut self.tls else { return retry(|| stream.read(buffer)) };
+        let received = tls.receive(stream, buffer);
         let has_ended = match &received {
             Ok(count) => *count == Some(0),
             Err(error) => error.kind() == io::ErrorKind::UnexpectedEof,
@@ -147,7 +157,7 @@ impl Socket {
         // A TLS peer responds to our close_notify, which precedes our FIN, and its own
         // close_notify precedes its FIN. `took_all` needs the outcome of both FINs, and the socket
         // becomes readable again when that is known.
-        if has_ended && self.is_finished && self.stream.peer_addr().is_ok() {
+        if has_ended && self.is_finished && stream.peer_addr().is_ok() {
             return Ok(None);
         }
         received
@@ -161,7 +171,7 @@ impl Socket {
             return Ok(());
         }
         match &mut self.tls {
-            Some(tls) => tls.flush(&self.stream).map(drop),
+            Some(tls) => tls.flush(self.stream.get()?).map(drop),
             None => Ok(()),
         }
     }
@@ -170,19 +180,20 @@ impl Socket {
     pub(crate) fn close(&mut self) {
         if let Some(tls) = &mut self.tls {
             // The connection ends either way; without it the peer takes it for a broken one.
-            let _ended_anyway = tls.close(&self.stream);
+            let _ended_anyway = self.stream.get().and_then(|stream| tls.close(stream));
         }
     }
 
     /// Ends our side: nothing more comes, and the peer's last words can still be read. False while
     /// the kernel does not take TLS's own farewell; then it is to be called again.
     pub(crate) fn finish(&mut self) -> io::Result<bool> {
+        let stream = self.stream.get()?;
         if let Some(tls) = &mut self.tls
-            && !tls.close(&self.stream)?
+            && !tls.close(stream)?
         {
             return Ok(false);
         }
-        self.stream.shutdown(Shutdown::Write)?;
+        stream.shutdown(Shutdown::Write)?;
         self.is_finished = true;
         Ok(true)
     }
@@ -190,17 +201,28 @@ impl Socket {
     /// Whether both sides have ended in good order: the peer's kernel has acknowledged our end,
     /// and with it every byte before, and the peer has ended after that.
     pub(crate) fn took_all(&self) -> bool {
+        let Ok(stream) = self.stream.get() else { return false };
         // Linux names no peer of a connection that is closed on both sides. One that the peer
         // closed first still waits for its acknowledgement, and has a peer.
-        let has_peer = self.stream.peer_addr();
-        matches!(self.stream.take_error(), Ok(None))
+        let has_peer = stream.peer_addr();
+        matches!(stream.take_error(), Ok(None))
             && has_peer.is_err_and(|error| error.kind() == io::ErrorKind::NotConnected)
     }
 
     /// What readiness is watched on.
-    pub(crate) fn source(&mut self) -> &mut TcpStream {
-        &mut self.stream
+    pub(crate) fn source(&self) -> &Arc<Descriptor<TcpStream>> {
+        &self.stream
     }
+}
+
+/// Watches `stream` for reading and writing, edge-triggered.
+pub(crate) fn register(
+    registry: &Registry,
+    stream: &Descriptor<TcpStream>,
+    token: Token,
+) -> io::Result<()> {
+    let interest = Interest::READABLE | Interest::WRITABLE;
+    registry.register(&mut SourceFd(&stream.get()?.as_raw_fd()), token, interest)
 }
 
 /// One `sendmsg`, which raises no signal.
@@ -285,7 +307,7 @@ mod tests {
         let _peer = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (stream, _) = listener.accept().unwrap();
         let socket = Socket::accepted(TcpStream::from_std(stream));
-        let timeout = SockRef::from(&socket.stream).tcp_user_timeout().unwrap();
+        let timeout = SockRef::from(socket.stream.get().unwrap()).tcp_user_timeout().unwrap();
         assert_eq!(timeout, Some(ACCEPTED_USER_TIMEOUT));
     }
 

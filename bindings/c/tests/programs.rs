@@ -173,6 +173,32 @@ fn refused_socket_options_do_not_stop_delivery() {
     assert_eq!(receiver.verified(), 1);
 }
 
+/// The number of record locks that a process holds.
+fn locks_of(pid: u32) -> usize {
+    let locks = std::fs::read_to_string("/proc/locks").unwrap();
+    locks.lines().filter(|line| line.split_whitespace().nth(4) == Some(&pid.to_string())).count()
+}
+
+#[test]
+fn a_daemon_that_closes_all_descriptors_keeps_its_files_and_loses_nothing() {
+    for (store, before, after) in [("mmap", 200, 200), ("file", 200, 200), ("file", 0, 200)] {
+        let receiver = Receiver::start();
+        let program = support::compile("c/close_descriptors.c", &[], receiver.path());
+        let mut command = Command::new(program);
+        command.arg(format!("{}&spool.store={store}", receiver.url()));
+        command.args([before.to_string(), after.to_string()]);
+        let mut daemon = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut line = String::new();
+        BufReader::new(daemon.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        assert_eq!(line, "resumed\n");
+        support::wait_until("the ring and spool locks", || locks_of(daemon.id()) == 2);
+        assert!(daemon.wait().unwrap().success());
+        let expected: String = (0..before + after).map(|number| format!("{number}\n")).collect();
+        assert_eq!(receiver.lines(&[]), expected);
+        assert_eq!(receiver.verified(), before + after);
+    }
+}
+
 #[test]
 fn children_of_a_fork_end_and_the_parent_loses_nothing() {
     let receiver = Receiver::start();

@@ -28,8 +28,8 @@ pub(super) struct Probe<'a> {
 impl Probe<'_> {
     pub(super) fn connect(&self) -> Result<Connection> {
         let options = SocketOptions { user_timeout: self.settings.transport.tcp_user_timeout };
-        let (poller, mut socket) = (Poller::new()?, Socket::connect(self.address, &options)?);
-        poller.register(&mut socket, 0)?;
+        let (mut poller, mut socket) = (Poller::new()?, Socket::connect(self.address, &options)?);
+        poller.register(&socket, 0)?;
         self.keyring.prepare(self.settings, &mut socket, self.server)?;
         let clock = Clock::start();
         let deadline = clock.moment().after(self.timeout);

@@ -1,0 +1,100 @@
+//! A file that is opened again if the host closes its descriptor.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::sys::descriptor::Descriptor;
+use crate::sys::file::open_own_file;
+use crate::sys::file_id::FileId;
+use crate::sys::mutex::Mutex;
+
+/// A file for positional reads and writes. It may be renamed within its directory.
+#[derive(Debug)]
+pub(crate) struct ReopeningFile {
+    path: PathBuf,
+    file: Mutex<Arc<Descriptor<File>>>,
+}
+
+impl ReopeningFile {
+    /// Takes `file`, which was opened at `path`.
+    pub(crate) fn new(file: File, path: &Path) -> Self {
+        Self { path: path.to_owned(), file: Mutex::new(Arc::new(Descriptor::new(file))) }
+    }
+
+    /// Runs `operation`, which must be repeatable.
+    ///
+    /// # Errors
+    ///
+    /// Its own, or those of reopening the file.
+    pub(crate) fn with<R>(
+        &self,
+        mut operation: impl FnMut(&File) -> io::Result<R>,
+    ) -> io::Result<R> {
+        let file = self.file.lock().clone();
+        match file.get().and_then(&mut operation) {
+            Err(_) if file.is_lost() => operation(self.reopen()?.get()?),
+            result => result,
+        }
+    }
+
+    fn reopen(&self) -> io::Result<Arc<Descriptor<File>>> {
+        let mut file = self.file.lock();
+        if file.is_lost() {
+            let id = file.id().ok_or(io::ErrorKind::NotFound)?;
+            let found = Descriptor::new(open_own_file(&find(&self.path, id)?)?);
+            if found.id() != Some(id) {
+                return Err(io::ErrorKind::NotFound.into());
+            }
+            *file = Arc::new(found);
+        }
+        Ok(file.clone())
+    }
+}
+
+impl FileExt for ReopeningFile {
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.with(|file| file.read_at(buffer, offset))
+    }
+
+    fn write_at(&self, buffer: &[u8], offset: u64) -> io::Result<usize> {
+        self.with(|file| file.write_at(buffer, offset))
+    }
+}
+
+/// Returns the present name of the file or directory `id`, which was at `path` or beside it.
+pub(super) fn find(path: &Path, id: FileId) -> io::Result<PathBuf> {
+    let is_it = |path: &Path| fs::symlink_metadata(path).is_ok_and(|it| FileId::of(&it) == id);
+    if is_it(path) {
+        return Ok(path.to_owned());
+    }
+    let siblings = fs::read_dir(path.parent().unwrap_or(path))?.flatten();
+    let found = siblings.map(|entry| entry.path()).find(|path| is_it(path));
+    found.ok_or_else(|| io::ErrorKind::NotFound.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sys::descriptor::tests::take_over;
+
+    #[test]
+    fn a_renamed_file_is_found_and_its_successor_is_left_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let [path, renamed] = ["path", "renamed"].map(|name| dir.path().join(name));
+        let file = ReopeningFile::new(File::create(&path).unwrap(), &path);
+        fs::rename(&path, &renamed).unwrap();
+        fs::write(&path, "other").unwrap();
+        let hosts = take_over(file.file.lock().number());
+        file.write_all_at(b"ours", 0).unwrap();
+        assert_eq!(fs::read(&renamed).unwrap(), b"ours");
+        assert_eq!(hosts.metadata().unwrap().len(), 0);
+
+        fs::remove_file(&renamed).unwrap();
+        let _hosts = take_over(file.file.lock().number());
+        assert!(file.write_all_at(b"ours", 0).is_err());
+        assert_eq!(fs::read(&path).unwrap(), b"other");
+    }
+}
