@@ -92,21 +92,22 @@ options! {
         /// client opens. Must differ from `spool.dir`.
         dir: Option<PathBuf> =
             ("ring.dir", "", Accepts::or_unset(Kind::Path, "a private directory on tmpfs"));
-        /// Ring capacity, shared by all threads. Raise it to absorb larger bursts: 1 MiB holds
-        /// about 4,000 records of 200 bytes.
+        /// Ring capacity, shared by all threads. Each MiB holds a burst of about 3,800 records of
+        /// 200 bytes. If set, it is allocated at opening, and no log call allocates.
         bytes_max: Option<u64> = ("ring.bytes_max", "0", Accepts::or_unset(
             Kind::Bytes(MIB, 4 * GIB),
-            "automatic: 16 MiB; less with a tmpfs under 1 GiB, a memory limit or many processes",
+            "automatic: grows to 64 MiB; less with little memory or many processes",
         ));
-        /// Maximum number of logging threads; further threads get `TOO_MANY_THREADS`. Beyond about
-        /// 50 threads per MiB of `ring.bytes_max`, new threads share one locked ring.
+        /// Maximum number of logging threads; further threads get `TOO_MANY_THREADS`. Threads beyond
+        /// 30 to 50 per MiB of ring capacity share one locked ring, and do not count.
         threads_max: u32 = ("ring.threads_max", "4096", count(1, 65_536));
         /// Backpressure policy of a log call when the rings are full: `refuse` returns `RING_FULL`
         /// immediately, `block` waits up to `ring.full_deadline`.
         full: RingFull = ("ring.full", "refuse", choice(RingFull::NAMES));
         /// How long a log call waits with `ring.full=block` before it refuses the record.
         full_deadline: Duration = ("ring.full_deadline", "1s", duration(1, 3_600_000));
-        /// Percentage of the ring capacity reserved for WARN and above.
+        /// Percentage of the ring capacity reserved for WARN and above. Half of it is for threads
+        /// that have no backlog.
         reserve_percent: u32 = ("ring.reserve", "10", count(0, 90));
         /// Maximum uncompressed record size: message, key (plus 4 bytes) and attributes (plus 6
         /// each). Larger records get `RECORD_TOO_LARGE`. At most 90% of `batch.bytes_max` and, with

@@ -11,6 +11,8 @@
 //!
 //! Invariant: what is mapped or allowed here is all that a client ever takes.
 
+use std::fs;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -33,8 +35,10 @@ use crate::sys::memory;
 
 const MIB: u64 = 1 << 20;
 const KIB: u64 = 1 << 10;
-/// The largest arena by default.
+/// The largest arena by default that is allocated as a whole.
 pub(crate) const ARENA_BYTES_MAX: u64 = 16 * MIB;
+/// The largest arena by default that grows with its use.
+const SPARSE_ARENA_BYTES_MAX: u64 = 64 * MIB;
 /// Below this an arena is of no use.
 const ARENA_BYTES_MIN: u64 = MIB;
 /// The largest spool by default, where it lies in memory.
@@ -61,18 +65,53 @@ pub(crate) fn make_arena(
 ) -> Result<(Arena, ring::Options), StartError> {
     let path = slot.arena_path();
     let share = Share::of(path.parent().unwrap_or(&path));
-    let automatic = share.map_or(Some(ARENA_BYTES_MAX), |share| share.arena_bytes());
     // Two of the largest records, as where the user says it.
     let least = (2 * settings.ring.record_bytes_max).next_multiple_of(MIB);
-    let bytes = settings.ring.bytes_max.or(automatic.map(|bytes| bytes.max(least)));
-    let options = ring_options(settings, bytes.unwrap_or(least));
-    // Where there is no room for a file it is private memory, which shows in the statistics.
-    let map = |size| match bytes {
-        Some(_) => Mapping::create(&path, size).or_else(|_refused| Mapping::anonymous(size)),
-        None => Mapping::anonymous(size),
+    let automatic = share.map_or(Some(ARENA_BYTES_MAX), |share| share.arena_bytes());
+    let create = |bytes: u64, is_sparse| {
+        let options = ring_options(settings, bytes.max(least));
+        let arena = create_arena(&path, slot.instance(), &options, is_sparse, |_| Ok(()));
+        Some((arena.ok()?, options))
     };
-    let arena = Arena::create(slot.instance(), &options, map);
+    // Only tmpfs allocates through a mapping reliably, and only there does a file cost memory.
+    let sparse = automatic.filter(|_| share.is_some() && settings.ring.bytes_max.is_none());
+    let whole = settings.ring.bytes_max.or(automatic.map(|bytes| bytes.min(ARENA_BYTES_MAX)));
+    if let Some(made) = sparse.and_then(|it| create(it, true)).or_else(|| create(whole?, false)) {
+        return Ok(made);
+    }
+    // Where there is no room for a file it is private memory, which shows in the statistics.
+    let options = ring_options(settings, whole.unwrap_or(0).max(least));
+    let arena = Arena::create(slot.instance(), &options, Mapping::anonymous);
     Ok((arena.map_err(StartError::io("map the rings"))?, options))
+}
+
+/// Creates an arena in a new file and passes it to `prepare`. A failure leaves no file.
+pub(crate) fn create_arena(
+    path: &Path,
+    instance: InstanceId,
+    options: &ring::Options,
+    is_sparse: bool,
+    prepare: impl FnOnce(&Arena) -> io::Result<()>,
+) -> io::Result<Arena> {
+    let create = if is_sparse { Mapping::create_sparse } else { Mapping::create };
+    let mut is_created = false;
+    let map = |bytes| create(path, bytes).inspect(|_| is_created = true);
+    let arena = Arena::create(instance, options, map).and_then(|it| prepare(&it).map(|()| it));
+    if arena.is_err() && is_created {
+        // Recovery removes a file that stays, since it has no records.
+        let _removed = fs::remove_file(path);
+    }
+    arena
+}
+
+/// Whether the arena at `path` must stop growing, because many processes share its tmpfs and the
+/// rest of that is for other programs.
+pub(crate) fn is_left_to_others(path: &Path) -> bool {
+    let dir = path.parent().unwrap_or(path);
+    let Ok(system) = FileSystem::of(dir) else { return false };
+    let share = Share::in_place(&system, None, 1);
+    // Counting slots lists directories, so it comes last.
+    share.free_bytes < share.others_bytes() && slots::count_beside(dir) > PROCESSES_SURE
 }
 
 /// Where keyed records go; keys decide that in Kafka alone.
@@ -199,8 +238,8 @@ impl Share {
     /// The arena; none where there are too many processes for one more.
     pub(crate) fn arena_bytes(&self) -> Option<u64> {
         let own = self.common_bytes() / 8 / self.slots;
-        let bytes = ARENA_BYTES_MAX.min(own).min(self.free_bytes / 4).max(ARENA_BYTES_MIN);
-        let is_crowded = self.is_crowded() && self.free_bytes < self.others_bytes() + bytes;
+        let bytes = SPARSE_ARENA_BYTES_MAX.min(own).min(self.free_bytes / 4).max(ARENA_BYTES_MIN);
+        let is_crowded = self.is_crowded() && self.free_bytes <= self.others_bytes();
         (!is_crowded).then_some(bytes)
     }
 
@@ -298,8 +337,9 @@ mod tests {
         // What the system says of a tmpfs without a limit.
         let unlimited = FileSystem { kind: FileSystemKind::Tmpfs, free_bytes: 0, total_bytes: 0 };
         for share in [share(8 << 30, u64::MAX), Share::in_place(&unlimited, None, 1)] {
+            assert_eq!(share.arena_bytes(), Some(SPARSE_ARENA_BYTES_MAX));
             let share = Share { slots: 32, ..share };
-            assert_eq!(share.arena_bytes(), Some(ARENA_BYTES_MAX));
+            assert!(share.arena_bytes() >= Some(ARENA_BYTES_MAX));
             assert_eq!(share.segment_bytes(4 * MIB), 4 * MIB);
             assert_eq!(share.spool_bytes(), SPOOL_BYTES_MAX);
         }

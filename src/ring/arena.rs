@@ -13,6 +13,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
+use std::sync::atomic::fence;
 use std::thread::Thread;
 
 use thiserror::Error;
@@ -35,10 +36,12 @@ use crate::sys::file_id::FileId;
 use crate::sys::mapping::Mapping;
 use crate::sys::set_once::SetOnce;
 
+mod growth;
 mod sites;
 mod streams;
 mod succession;
 
+use crate::ring::arena::growth::Prefix;
 pub(crate) use crate::ring::arena::streams::{StreamSet, Streams};
 
 /// How an arena is cut.
@@ -82,7 +85,7 @@ pub struct Arena {
     is_closed: AtomicBool,
     memory: Memory,
     description: Description,
-    reserve_chunks: u32,
+    reserve_percent: u32,
     record_bytes_max: usize,
     /// The [`StreamSet`] of which only WARN and above are admitted. The fast path never reads it.
     limited: AtomicU64,
@@ -118,6 +121,14 @@ const CHUNKS_MIN: u32 = 2;
 /// One of so many chunks is no quiet thread's to keep.
 const MOVING_CHUNKS: u32 = 8;
 
+/// A ring with at most this backlog, in chunks, is quiet.
+const QUIET_CHUNKS: u32 = 1;
+/// A ring must leave this many chunks free for each further chunk of backlog, up to the headroom.
+const HEADROOM_PER_CHUNK: u32 = 8;
+/// Busy rings leave one in this many chunks to quiet ones, and as much of their own backlog to
+/// rings with a smaller one.
+const HEADROOM_DIVISOR: u32 = 32;
+
 /// An arena is backed up with one in so many chunks.
 const BACKED_UP_CHUNKS: u32 = 4;
 
@@ -143,6 +154,9 @@ impl Arena {
         let mapping = map(description.arena_bytes() as u64)?;
         let description = Description { file: mapping.file_id(), ..description };
         let arena = Self::over(Memory::new(mapping), description, options);
+        if arena.is_sparse() {
+            arena.allocate_start()?;
+        }
         arena.memory.write(layout::DESCRIPTION_AT, &description.encode());
         arena.memory.word(layout::MAGIC_AT).store_release(layout::MAGIC);
         arena.accept_statements(true);
@@ -171,19 +185,16 @@ impl Arena {
         let streams = Arc::new(Streams::read(&memory));
         let mut arena = Self { streams, ..Self::over(memory, description, options) };
         arena.is_copy = description.file != file;
-        // Relaxed: no other thread has the arena yet.
-        arena.rings_used.store(description.ring_count, Ordering::Relaxed);
+        *arena.rings_used.get_mut() = (arena.allocated(Prefix::Rings) / layout::RING_BYTES) as u32;
         Ok(arena)
     }
 
     fn over(memory: Memory, description: Description, options: &Options) -> Self {
-        let chunks = u64::from(description.chunk_count);
-        let reserve_chunks = (chunks * u64::from(options.reserve_percent.min(100)) / 100) as u32;
         Self {
             memory,
             description,
             pool: ChunkPool::new(description.chunk_count),
-            reserve_chunks,
+            reserve_percent: options.reserve_percent.min(100),
             record_bytes_max: options.record_bytes_max,
             unchecked_bytes_max: AtomicUsize::new(options.record_bytes_max),
             statement_bytes_max: AtomicUsize::new(0),
@@ -226,8 +237,8 @@ impl Arena {
 
     /// Share of the chunks in use, 0.0 to 1.0; another thread may change it at once.
     pub fn used_share(&self) -> f64 {
-        let count = self.pool.count();
-        f64::from(count - self.pool.free().min(count)) / f64::from(count)
+        let count = self.pool.count().max(1);
+        f64::from(self.pool.used().min(count)) / f64::from(count)
     }
 
     /// Records refused so far for `reason`, over all rings.
@@ -290,25 +301,17 @@ impl Arena {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Touches chunks that were never used, until `chunks` of them wait in the pool or none is
-    /// left.
-    ///
-    /// So a busy thread does not take the page faults. The consumer calls it, off the call path.
-    pub fn populate_ahead(&self, chunks: u32) {
-        self.pool.warm(chunks, |chunk| {
-            self.memory.populate(self.description.chunk_at(chunk), layout::CHUNK_BYTES);
-        });
-    }
-
     /// The consumer's thread says whether it sleeps. A producer wakes it once the arena is half
     /// full.
     ///
     /// Returns false where it should not go to sleep: the arena is half full and fuller than with
     /// `free_before` free chunks. (Quiet threads hold a chunk each: that alone is no reason.)
     pub fn set_consumer_sleeps(&self, sleeps: bool, free_before: u32) -> bool {
-        // SeqCst: ordered against the load of the pool's count in `is_half_used` below and the
-        // swap in `wake_consumer`, so that one of the two sides sees the other.
-        self.consumer_sleeps.store(sleeps, Ordering::SeqCst);
+        // Relaxed: ordered by the fence.
+        self.consumer_sleeps.store(sleeps, Ordering::Relaxed);
+        // SeqCst: partner is the fence in `wake_consumer`. Either the pool's count below shows the
+        // chunk that a producer took, or that producer sees the flag.
+        fence(Ordering::SeqCst);
         !(sleeps && self.is_half_used() && self.pool.free() < free_before)
     }
 
@@ -339,8 +342,11 @@ impl Arena {
 
     /// Wakes the consumer if it sleeps: at most one futex call per sleep.
     pub fn wake_consumer(&self) {
-        // SeqCst: partner is `set_consumer_sleeps`.
-        if self.consumer_sleeps.swap(false, Ordering::SeqCst)
+        // SeqCst: partner is the fence in `set_consumer_sleeps`.
+        fence(Ordering::SeqCst);
+        // Relaxed, both: ordered by the fence. The load keeps the cache line shared.
+        if self.consumer_sleeps.load(Ordering::Relaxed)
+            && self.consumer_sleeps.swap(false, Ordering::Relaxed)
             && let Some(thread) = self.consumer_thread.get()
         {
             thread.unpark();
@@ -349,6 +355,11 @@ impl Arena {
 
     pub(super) fn is_half_used(&self) -> bool {
         self.pool.free() < self.pool.count() / 2
+    }
+
+    /// Whether so many chunks are free that no backlog could raise a floor above them.
+    pub(super) fn is_roomy(&self) -> bool {
+        self.pool.free() > self.floor(Severity::Info, self.pool.count())
     }
 
     pub(super) fn memory(&self) -> &Memory {
@@ -363,8 +374,22 @@ impl Arena {
         &self.description
     }
 
-    pub(super) fn reserve_chunks(&self) -> u32 {
-        self.reserve_chunks
+    fn reserve_chunks(&self) -> u32 {
+        self.pool.count() * self.reserve_percent / 100
+    }
+
+    /// The free chunks that a ring must leave when it takes one for a record of `severity`, while
+    /// `backlog` of its chunks wait for the consumer.
+    ///
+    /// The floor rises with the backlog, so the ring that overloads the arena is refused first.
+    /// From the last free chunk up, these may take one: WARN and above of a quiet ring (half of the
+    /// reserve), any record of a quiet ring, WARN and above of a busy ring (the other half), all.
+    pub(super) fn floor(&self, severity: Severity, backlog: u32) -> u32 {
+        let reserve = self.reserve_chunks();
+        let for_urgent = if severity >= Severity::Warn { 0 } else { reserve - reserve / 2 };
+        let headroom = reserve / 2 + self.pool.count() / HEADROOM_DIVISOR;
+        let ramp = backlog.saturating_sub(QUIET_CHUNKS).saturating_mul(HEADROOM_PER_CHUNK);
+        for_urgent + headroom.min(ramp) + backlog / HEADROOM_DIVISOR
     }
 
     /// Largest encoded record.
@@ -394,7 +419,7 @@ impl Arena {
     /// Whether a good part of it waits for the consumer: more than the chunk that each thread keeps
     /// however quiet it is.
     pub fn is_backed_up(&self) -> bool {
-        let used = self.pool.count() - self.pool.free().min(self.pool.count());
+        let used = self.pool.used();
         // Relaxed: a hint.
         let kept = self.rings_held.load(Ordering::Relaxed);
         used.saturating_sub(kept) > self.pool.count() / BACKED_UP_CHUNKS
@@ -457,10 +482,12 @@ impl Arena {
 
     /// How many rings threads may keep, each with a chunk however quiet it is: the others are what
     /// all move on with.
-    pub(super) fn kept_rings_max(&self) -> u32 {
-        let chunks = self.pool.count() - self.reserve_chunks;
+    fn kept_rings_max(&self) -> u32 {
+        let chunks = self.pool.count().saturating_sub(self.reserve_chunks());
+        // A sparse arena is sized so that idle threads leave half of it for bursts.
+        let divisor = if self.is_sparse() { 2 } else { MOVING_CHUNKS };
         // One for the shared ring, and one for whoever moves on.
-        let moving = (chunks / MOVING_CHUNKS).max(2);
+        let moving = (chunks / divisor).max(2);
         chunks.saturating_sub(moving).clamp(1, self.description.ring_count)
     }
 
@@ -478,10 +505,27 @@ impl Arena {
         self.rings_freed.fetch_add(1, Ordering::Release);
     }
 
-    /// Claims a free entry of the directory below `end` for the calling thread.
-    pub(super) fn claim_ring(&self, end: u32) -> Option<RingId> {
-        let used = self.rings_used();
-        for index in 0..end {
+    /// Claims a free entry of the directory for the calling thread to keep, or for the shared ring.
+    pub(super) fn claim_ring(&self, is_kept: bool) -> Option<RingId> {
+        // Relaxed: a count. Raised first, so that concurrent claims allocate for each other.
+        let rings = self.rings_held.fetch_add(1, Ordering::Relaxed) + 1;
+        let has_memory = !is_kept || self.allocate_for_rings(rings);
+        let ring = has_memory.then(|| self.claim_entry(is_kept)).flatten();
+        if ring.is_none() {
+            // Relaxed: as above.
+            self.rings_held.fetch_sub(1, Ordering::Relaxed);
+        }
+        ring
+    }
+
+    fn claim_entry(&self, is_kept: bool) -> Option<RingId> {
+        let (used, ring_count) = (self.rings_used(), self.description.ring_count);
+        for index in 0..if is_kept { self.kept_rings_max() } else { ring_count } {
+            if index >= used {
+                // One more entry stays allocated, so that a full tmpfs leaves the shared ring.
+                let entries = (index + 1 + u32::from(is_kept)).min(ring_count);
+                self.extend(Prefix::Rings, entries as usize * layout::RING_BYTES).ok()?;
+            }
             let entry = self.ring_word(RingId(index), layout::RING_STATE_AT);
             // Acquire: partner is the consumer's release-store of FREE, after which all words are
             // quiet. Relaxed on failure: nothing of a ring that is not ours is read.
@@ -489,8 +533,6 @@ impl Arena {
                 .compare_exchange(state::FREE, state::LIVE, Ordering::AcqRel, Ordering::Relaxed)
                 .is_ok();
             if won {
-                // Relaxed: a count.
-                self.rings_held.fetch_add(1, Ordering::Relaxed);
                 if index >= used {
                     // Release: partner is `rings_used`.
                     self.rings_used.fetch_max(index + 1, Ordering::Release);

@@ -528,9 +528,10 @@ impl Former {
         self.consumer.seal(&mut read);
         self.consumer.release(read.positions());
         self.consumer.reclaim_closed();
-        self.quiet_looks = if slice.records() > before { 0 } else { self.quiet_looks + 1 };
+        self.quiet_looks =
+            if slice.records() > before { 0 } else { QUIET_LOOKS.min(self.quiet_looks + 1) };
         if self.quiet_looks == QUIET_LOOKS {
-            self.consumer.arena.give_back_free_chunks();
+            self.consumer.arena.cool_down(0);
         }
         more
     }

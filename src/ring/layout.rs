@@ -45,6 +45,11 @@ pub(crate) const ENDED_AT: usize = 512;
 /// First record, and the one behind the last, of what the disk did not give back to the sender;
 /// both 0 where it did.
 pub(crate) const DOUBTFUL_AT: usize = 520;
+/// Bytes at the start of the ring directory that are allocated, or 0 if all are. Reading a hole
+/// through a mapping allocates it, so recovery on a full tmpfs must not read further.
+pub(crate) const RINGS_ALLOCATED_AT: usize = 1984;
+/// The same for the descriptor table.
+pub(crate) const SITES_ALLOCATED_AT: usize = 1992;
 /// The owner's `redact` option, padded with zeros, so that recovery can apply it. All zeros if it
 /// is unset. Written before the first record.
 pub(crate) const REDACT_AT: usize = 2048;

@@ -1,8 +1,9 @@
-//! The free chunks of an arena: a lock-free stack in private memory (Treiber's, with a tag).
+//! The free chunks of an arena, in two lock-free stacks (Treiber's, with a tag).
 //!
-//! * Last in, first out: a chunk is used again while it is in the cache.
-//! * Producers pop and the consumer pushes. So does a producer that took some in vain.
-//! * It is not in the mapping: the arena of a left slot is only read.
+//! *Warm* chunks have memory, and *cold* chunks may have none yet. Warm ones are taken first, last
+//! in first out, so that a chunk is reused while it is in the cache.
+//!
+//! The pool is in private memory, because recovery only reads an arena.
 
 use crate::common::sync::AtomicU32;
 use crate::common::sync::AtomicU64;
@@ -14,14 +15,17 @@ const COUNT_BITS: u32 = 19;
 const COUNT_MASK: u64 = (1 << COUNT_BITS) - 1;
 const _: () = assert!(layout::CHUNKS_MAX as u64 <= COUNT_MASK);
 
-/// Free chunks, those that were touched before on top.
+/// A free chunk is in exactly one of the stacks. All that a take reads shares a cache line.
+#[repr(C, align(64))]
 pub(crate) struct ChunkPool {
-    /// A [`Top`]: whoever takes or gives a chunk changes this one word.
-    top: AtomicU64,
-    /// Index + 1 of the chunk below each chunk of the stack.
+    /// A [`Top`].
+    warm: AtomicU64,
+    /// A [`Top`].
+    cold: AtomicU64,
+    /// Non-zero while no memory can be allocated. Cold chunks then do not count.
+    exhausted: AtomicU32,
+    /// Index + 1 of the chunk below each free chunk.
     below: Box<[AtomicU32]>,
-    /// Chunks below this index were touched by [`ChunkPool::warm`]. Others may have been since.
-    touched: AtomicU32,
 }
 
 /// From the lowest bit: index + 1 of the top chunk, 0 for none; how many are free; and a tag that
@@ -46,92 +50,131 @@ impl Top {
 }
 
 impl ChunkPool {
-    /// A pool of chunks `0..count`, all free, the first on top; at most [`layout::CHUNKS_MAX`].
+    /// A pool of the cold chunks `0..count`, the first on top; at most [`layout::CHUNKS_MAX`].
     pub(crate) fn new(count: u32) -> Self {
         let below = |chunk| if chunk + 1 < count { chunk + 2 } else { 0 };
         Self {
-            top: AtomicU64::new(Top(0).followed_by(count.min(1), count).0),
+            warm: AtomicU64::new(0),
+            cold: AtomicU64::new(Top(0).followed_by(count.min(1), count).0),
+            exhausted: AtomicU32::new(0),
             below: (0..count).map(|chunk| AtomicU32::new(below(chunk))).collect(),
-            touched: AtomicU32::new(0),
         }
     }
 
-    /// How many chunks there are in all.
+    /// The chunks that are in use or free.
     pub(crate) fn count(&self) -> u32 {
-        self.below.len() as u32
+        self.below.len() as u32 - if self.is_exhausted() { len(&self.cold) } else { 0 }
     }
 
-    /// How many chunks are free now; another thread may change it at once.
+    /// The chunks that can be taken. Like all counts here, it may be outdated at once.
     pub(crate) fn free(&self) -> u32 {
-        // Relaxed: a hint; taking a chunk decides by its own read-modify-write.
-        Top(self.top.load(Ordering::Relaxed)).free()
+        self.warm() + self.usable_cold()
     }
 
-    /// Takes a chunk unless that would leave fewer than `reserve` free.
+    /// The chunks that rings hold.
+    pub(crate) fn used(&self) -> u32 {
+        (self.below.len() as u32).saturating_sub(self.warm() + len(&self.cold))
+    }
+
+    /// The free chunks that have memory.
+    pub(crate) fn warm(&self) -> u32 {
+        len(&self.warm)
+    }
+
+    fn usable_cold(&self) -> u32 {
+        if self.is_exhausted() { 0 } else { len(&self.cold) }
+    }
+
+    pub(crate) fn is_exhausted(&self) -> bool {
+        // Relaxed: a hint. A stale value costs one refusal or one failed allocation.
+        self.exhausted.load(Ordering::Relaxed) != 0
+    }
+
+    /// Stops or resumes the use of cold chunks.
+    pub(crate) fn set_exhausted(&self, is_exhausted: bool) {
+        // Relaxed: see `is_exhausted`.
+        self.exhausted.store(is_exhausted.into(), Ordering::Relaxed);
+    }
+
+    /// Takes a chunk unless that would leave fewer than `floor` free. A cold one is first passed to
+    /// `allocate`, which returns whether it has memory now.
     #[inline]
-    pub(crate) fn take(&self, reserve: u32) -> Option<u32> {
-        // Acquire: partner is the release in `give`; the taker sees that the consumer is done.
-        let mut top = Top(self.top.load(Ordering::Acquire));
+    pub(crate) fn take(&self, floor: u32, allocate: impl FnOnce(u32) -> bool) -> Option<u32> {
+        self.pop(&self.warm, floor.saturating_sub(self.usable_cold()))
+            .or_else(|| self.take_cold(floor.saturating_sub(self.warm()), allocate))
+            // A chunk may have been returned while another thread took the last cold one.
+            .or_else(|| self.pop(&self.warm, floor.saturating_sub(self.usable_cold())))
+    }
+
+    /// Takes a cold chunk. If `allocate` fails, the pool is exhausted until told otherwise.
+    #[cold]
+    pub(crate) fn take_cold(&self, floor: u32, allocate: impl FnOnce(u32) -> bool) -> Option<u32> {
+        if self.is_exhausted() {
+            return None;
+        }
+        let chunk = self.pop(&self.cold, floor)?;
+        if allocate(chunk) {
+            return Some(chunk);
+        }
+        self.set_exhausted(true);
+        self.push(&self.cold, chunk);
+        None
+    }
+
+    /// Returns a chunk that has memory.
+    pub(crate) fn give(&self, chunk: u32) {
+        self.push(&self.warm, chunk);
+    }
+
+    /// Makes one warm chunk cold. No ring can take it while `deallocate` runs.
+    pub(crate) fn cool(&self, deallocate: impl FnOnce(u32)) {
+        if let Some(chunk) = self.pop(&self.warm, 0) {
+            deallocate(chunk);
+            self.push(&self.cold, chunk);
+        }
+    }
+
+    #[inline]
+    fn pop(&self, stack: &AtomicU64, floor: u32) -> Option<u32> {
+        // Acquire: partner is the release in `push`; the taker sees that the consumer is done.
+        let mut top = Top(stack.load(Ordering::Acquire));
         loop {
-            let chunk = top.chunk().filter(|_| top.free() > reserve)?;
-            // Relaxed: published by the `give` whose `top` was acquired; a stale one fails below.
+            let chunk = top.chunk().filter(|_| top.free() > floor)?;
+            // Relaxed: published by the `push` whose `top` was acquired; a stale one fails below.
             let below = self.below[chunk as usize].load(Ordering::Relaxed);
             let next = top.followed_by(below, top.free() - 1);
             // AcqRel/Acquire: as above, and hands the rest of the stack on.
-            match self.exchange(top, next, Ordering::AcqRel, Ordering::Acquire) {
-                Ok(()) => return Some(chunk),
-                Err(changed) => top = changed,
+            match stack.compare_exchange_weak(top.0, next.0, Ordering::AcqRel, Ordering::Acquire) {
+                Ok(_) => return Some(chunk),
+                Err(changed) => top = Top(changed),
             }
         }
     }
 
-    /// Gives a chunk back.
-    pub(crate) fn give(&self, chunk: u32) {
+    fn push(&self, stack: &AtomicU64, chunk: u32) {
         // Relaxed: the exchange below publishes or retries.
-        let mut top = Top(self.top.load(Ordering::Relaxed));
+        let mut top = Top(stack.load(Ordering::Relaxed));
         loop {
             let link = top.chunk().map_or(0, |below| below + 1);
             // Relaxed: published by the release of the exchange below.
             self.below[chunk as usize].store(link, Ordering::Relaxed);
             let next = top.followed_by(chunk + 1, top.free() + 1);
-            // Release: partner is the acquire in `take`. AcqRel keeps the release sequence.
-            match self.exchange(top, next, Ordering::AcqRel, Ordering::Relaxed) {
-                Ok(()) => return,
-                Err(changed) => top = changed,
+            // Release: partner is the acquire in `pop`. AcqRel keeps the release sequence.
+            match stack.compare_exchange_weak(top.0, next.0, Ordering::AcqRel, Ordering::Relaxed) {
+                Ok(_) => return,
+                Err(changed) => top = Top(changed),
             }
         }
     }
+}
 
-    fn exchange(
-        &self,
-        top: Top,
-        next: Top,
-        success: Ordering,
-        failure: Ordering,
-    ) -> Result<(), Top> {
-        self.top.compare_exchange_weak(top.0, next.0, success, failure).map(drop).map_err(Top)
-    }
-
-    /// Has `prepare` touch chunks that were never used, until `chunks` of the free ones are touched
-    /// or all are. Only the consumer calls it.
-    ///
-    /// They stay free meanwhile: touching changes nothing in them.
-    pub(crate) fn warm(&self, chunks: u32, prepare: impl Fn(u32)) {
-        // Relaxed: the consumer's own.
-        let mut touched = self.touched.load(Ordering::Relaxed);
-        while touched < self.count() && self.free().saturating_sub(self.count() - touched) < chunks
-        {
-            prepare(touched);
-            touched += 1;
-        }
-        // Relaxed: as above.
-        self.touched.store(touched, Ordering::Relaxed);
-    }
+fn len(stack: &AtomicU64) -> u32 {
+    // Relaxed: a hint; taking a chunk decides by its own read-modify-write.
+    Top(stack.load(Ordering::Relaxed)).free()
 }
 
 #[cfg(all(test, not(loom)))]
 mod tests {
-    use std::cell::RefCell;
     use std::collections::HashSet;
     use std::sync::Arc;
 
@@ -140,32 +183,29 @@ mod tests {
     #[test]
     fn every_chunk_is_handed_out_once_and_the_reserve_is_kept() {
         let pool = ChunkPool::new(10);
-        let taken: HashSet<u32> = std::iter::from_fn(|| pool.take(3)).collect();
+        let taken: HashSet<u32> = std::iter::from_fn(|| pool.take(3, |_| true)).collect();
         assert_eq!(taken.len(), 7);
         assert_eq!(pool.free(), 3);
-        let rest: HashSet<u32> = std::iter::from_fn(|| pool.take(0)).collect();
+        let rest: HashSet<u32> = std::iter::from_fn(|| pool.take(0, |_| true)).collect();
         assert_eq!(rest.len(), 3);
         assert!(taken.is_disjoint(&rest));
         pool.give(4);
-        assert_eq!(pool.take(0), Some(4), "last in, first out");
+        assert_eq!(pool.take(0, |_| true), Some(4), "last in, first out");
     }
 
     #[test]
-    fn so_many_free_chunks_are_touched_ahead_and_taken_first() {
+    fn only_cold_chunks_are_allocated_and_a_failure_is_not_repeated() {
         let pool = ChunkPool::new(6);
-        let touched = RefCell::new(Vec::new());
-        let warm = |chunks| {
-            pool.warm(chunks, |chunk| touched.borrow_mut().push(chunk));
-            touched.take()
-        };
-        assert_eq!(warm(2), [0, 1]);
-        assert!(warm(2).is_empty());
-        assert_eq!([pool.take(0), pool.take(0), pool.take(0)], [Some(0), Some(1), Some(2)]);
-        assert_eq!(warm(1), [2, 3], "the one that was taken before its turn, and another");
-        pool.give(1);
-        assert!(warm(2).is_empty());
-        assert_eq!(pool.take(0), Some(1));
-        assert_eq!(warm(9), [4, 5], "no more than there are");
+        let unexpected = |_| panic!("an allocation");
+        pool.give(pool.take_cold(0, |_| true).unwrap());
+        assert_eq!(pool.take(5, unexpected), Some(0), "cold chunks count towards the floor");
+        assert_eq!(pool.take(0, |_| false), None);
+        assert_eq!((pool.count(), pool.free(), pool.used()), (1, 0, 1));
+        assert_eq!(pool.take(0, unexpected), None);
+        pool.give(0);
+        pool.cool(|chunk| assert_eq!((chunk, pool.warm()), (0, 0)));
+        pool.set_exhausted(false);
+        assert_eq!((pool.count(), pool.free(), pool.warm()), (6, 6, 0));
     }
 
     #[test]
@@ -180,7 +220,7 @@ mod tests {
                     .spawn(move || {
                         let rounds = if cfg!(miri) { 100 } else { 20_000 };
                         for _ in 0..rounds {
-                            if let Some(chunk) = pool.take(0) {
+                            if let Some(chunk) = pool.take(0, |_| true) {
                                 let owner = &owners[chunk as usize];
                                 assert_eq!(owner.swap(me, Ordering::Relaxed), 0);
                                 assert_eq!(owner.swap(0, Ordering::Relaxed), me);
@@ -205,13 +245,13 @@ mod loom_tests {
     fn loom_two_takers_and_a_giver_never_share_a_chunk() {
         loom::model(|| {
             let pool = Arc::new(ChunkPool::new(2));
-            let held = pool.take(0).unwrap();
+            let held = pool.take(0, |_| true).unwrap();
             let taker = {
                 let pool = pool.clone();
-                loom::thread::spawn(move || pool.take(0))
+                loom::thread::spawn(move || pool.take(0, |_| true))
             };
             pool.give(held);
-            let mine = pool.take(0);
+            let mine = pool.take(0, |_| true);
             let theirs = taker.join().unwrap();
             assert!(mine.is_some() && theirs.is_some());
             assert_ne!(mine, theirs);

@@ -90,7 +90,7 @@ pub struct Producer {
     cursor: Cursor,
     /// The ring's entry in the directory.
     entry: Words,
-    /// The arena's descriptor table.
+    /// The part of the arena's descriptor table that is known to be allocated.
     sites: Words,
     /// The process that claimed the ring: a forked child must not touch it.
     generation: u64,
@@ -107,13 +107,13 @@ pub struct Producer {
 impl Producer {
     /// Claims a ring of `arena` for the calling thread to keep; `None` where too many are taken.
     pub fn claim(arena: Arc<Arena>) -> Option<Self> {
-        let ring = arena.claim_ring(arena.kept_rings_max())?;
+        let ring = arena.claim_ring(true)?;
         Some(Self::over(arena, ring, true))
     }
 
     /// Claims a ring for calls of threads that keep none; `None` where all are taken.
     pub(super) fn claim_for_calls(arena: Arc<Arena>) -> Option<Self> {
-        let ring = arena.claim_ring(arena.description().ring_count)?;
+        let ring = arena.claim_ring(false)?;
         Some(Self::over(arena, ring, false))
     }
 
@@ -163,7 +163,8 @@ impl Producer {
         self.ring
     }
 
-    /// Writes and publishes one record: no system call, lock or allocation.
+    /// Writes and publishes one record. There is no lock or heap allocation, and no system call
+    /// unless the arena must grow or its consumer be woken.
     ///
     /// That is two memory copies for a plain text.
     #[inline]
@@ -200,11 +201,18 @@ impl Producer {
         let helps = may_help && self.arena.statement_bytes_max() == 0;
         if helps
             || !self.arena.may_defer(record.encoded_bytes())
-            || !(self.has_site(id) || self.arena.add_site(id))
+            || !(self.has_site(id) || self.add_site(id))
         {
             return Ok(false);
         }
         self.push(record).map(|()| true)
+    }
+
+    fn add_site(&mut self, id: SiteId) -> bool {
+        let is_added = self.arena.add_site(id);
+        // This or another thread may have extended the table.
+        self.sites = self.arena.site_words();
+        is_added
     }
 
     #[inline(always)]
@@ -359,9 +367,10 @@ impl Producer {
         const PART_BYTES: usize = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
         let needed = bytes.div_ceil(PART_BYTES) as u32 + 1;
         let free = self.arena.pool().free();
-        if needed.saturating_add(self.reserve_for(record.severity)) > free {
+        if needed.saturating_add(self.arena.floor(record.severity, self.backlog())) > free {
             self.wake_if_half_used();
-            let ever = self.arena.pool().count().saturating_sub(self.reserve_for(record.severity));
+            let chunks = self.arena.description().chunk_count;
+            let ever = chunks.saturating_sub(self.arena.floor(record.severity, 0));
             return Err(if needed > ever { Refusal::TooLarge } else { Refusal::RingFull });
         }
         // A first part needs room for its head and something behind it.
@@ -437,13 +446,14 @@ impl Producer {
                 self.position / layout::CHUNK_PAYLOAD_BYTES as u64,
             ),
         };
+        let backlog = self.backlog();
         let found = match (link.load_own() as u32).checked_sub(1) {
             // Perhaps out of the reserve, for an urgent record that found too few chunks.
-            Some(linked) if self.reserve.admits(&self.arena, ordinal, severity) => {
+            Some(linked) if self.reserve.admits(&self.arena, backlog, ordinal, severity) => {
                 return Ok(linked);
             }
             Some(_reserved) => None,
-            None => self.reserve.take_chunk(&self.arena, ordinal, severity),
+            None => self.reserve.take_chunk(&self.arena, backlog, ordinal, severity),
         };
         let Some(next) = found else {
             self.arena.wake_consumer();
@@ -499,8 +509,8 @@ impl Producer {
         if self.reserve.cursor.is_none() {
             return Ok(());
         }
-        let ordinal = self.ordinal_of_chunk();
-        if !self.reserve.admits(&self.arena, ordinal, severity) {
+        let (backlog, ordinal) = (self.backlog(), self.ordinal_of_chunk());
+        if !self.reserve.admits(&self.arena, backlog, ordinal, severity) {
             self.arena.wake_consumer();
             return Err(Refusal::RingFull);
         }
@@ -525,8 +535,15 @@ impl Producer {
         }
     }
 
-    fn reserve_for(&self, severity: Severity) -> u32 {
-        if severity >= Severity::Warn { 0 } else { self.arena.reserve_chunks() }
+    /// The whole chunks of this ring that wait for the consumer, or 0 while that does not matter.
+    fn backlog(&self) -> u32 {
+        // Reading the consumer's word is a cache miss, which only a crowded arena is worth.
+        if self.arena.is_roomy() {
+            return 0;
+        }
+        let released = self.word(layout::RING_RELEASED_AT).load_acquire();
+        let chunks = self.position.saturating_sub(released) / layout::CHUNK_PAYLOAD_BYTES as u64;
+        chunks.min(layout::CHUNKS_MAX.into()) as u32
     }
 
     fn wake_if_half_used(&self) {
@@ -554,9 +571,9 @@ impl Drop for Producer {
 
 /// What a ring has of the reserve (`ring.reserve`): chunks for WARN and above, to their last byte.
 ///
-/// Invariant: a record below WARN gets nothing of them while fewer chunks are free than the reserve
-/// has. Once that many are free, the reserve is whole without what the ring holds. Then that is
-/// anybody's.
+/// Invariant: a record below WARN gets nothing of them while fewer chunks are free than its floor
+/// (`Arena::floor`). Once that many are free, the reserve is whole without what the ring holds, and
+/// any record may use that.
 #[derive(Default)]
 struct Reserve {
     /// Ordinal of the first chunk that came out of it. So did all behind that one: a ring gets
@@ -571,22 +588,28 @@ struct Reserve {
 impl Reserve {
     /// Takes a free chunk, to be the ring's one with `ordinal`: out of the reserve only where there
     /// is no other, and only for WARN and above.
-    fn take_chunk(&mut self, arena: &Arena, ordinal: u64, severity: Severity) -> Option<u32> {
-        if let Some(chunk) = arena.pool().take(arena.reserve_chunks()) {
+    fn take_chunk(
+        &mut self,
+        arena: &Arena,
+        backlog: u32,
+        ordinal: u64,
+        severity: Severity,
+    ) -> Option<u32> {
+        if let Some(chunk) = arena.take_chunk(arena.floor(Severity::Info, backlog)) {
             self.from = None;
             return Some(chunk);
         }
         if severity < Severity::Warn {
             return None;
         }
-        let chunk = arena.pool().take(0)?;
+        let chunk = arena.take_chunk(arena.floor(severity, backlog))?;
         self.from.get_or_insert(ordinal);
         Some(chunk)
     }
 
     /// Whether a record of `severity` may lie in the ring's chunk with `ordinal`.
-    pub(super) fn admits(&mut self, arena: &Arena, ordinal: u64, severity: Severity) -> bool {
-        if arena.pool().free() >= arena.reserve_chunks() {
+    fn admits(&mut self, arena: &Arena, backlog: u32, ordinal: u64, severity: Severity) -> bool {
+        if arena.pool().free() >= arena.floor(Severity::Info, backlog) {
             self.from = None;
         }
         severity >= Severity::Warn || !self.has(ordinal)

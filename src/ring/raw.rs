@@ -8,6 +8,7 @@
 
 #![allow(unsafe_code)]
 
+use std::io;
 use std::ptr;
 use std::sync::atomic::AtomicU64;
 
@@ -46,10 +47,12 @@ impl Memory {
         self.mapping.is_dead()
     }
 
-    pub(super) fn populate(&self, at: usize, bytes: usize) {
-        // Only a hint: where it fails, the first store takes the page fault, as it would anyway. No
-        // store of ours in its place: a thread may be writing there.
-        let _faults_later = self.mapping.ask_for_pages(at..at + bytes);
+    pub(super) fn is_sparse(&self) -> bool {
+        self.mapping.is_sparse()
+    }
+
+    pub(super) fn allocate(&self, at: usize, bytes: usize) -> io::Result<()> {
+        self.mapping.allocate(at..at + bytes)
     }
 
     pub(super) fn give_back(&self, at: usize, bytes: usize) {

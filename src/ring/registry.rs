@@ -312,6 +312,8 @@ impl Registry {
             let Ok(mut seats) = seats.try_borrow_mut() else {
                 return self.refuse(Refusal::Reentrant);
             };
+            // SeqCst: as in `with_bound`.
+            compiler_fence(Ordering::SeqCst);
             let index = match seats.iter().position(|(id, _)| *id == self.id) {
                 Some(index) => index,
                 None => self.take_seat(&mut seats)?,

@@ -187,7 +187,7 @@ fn a_full_arena_refuses_info_first_then_warn_and_space_comes_back() {
     while producer.push(&record(Severity::Warn, &line)).is_ok() {
         warnings += 1;
     }
-    assert!(warnings * 4 > accepted, "{warnings} warnings after {accepted} records");
+    assert!(warnings * 8 > accepted, "{warnings} warnings after {accepted} records");
     let (bodies, positions) = drain_all(&mut consumer);
     assert_eq!(bodies.len(), accepted + warnings);
     assert_eq!(producer.push(&info(&line)), Err(Refusal::RingFull), "not before the commit");
@@ -253,7 +253,7 @@ fn a_link_ahead_does_not_free_the_chunk_that_is_still_written() {
     producer.push(&info(&chunk_filler())).unwrap();
     let free = arena.free_chunks();
     // What a producer has done between linking the next chunk and entering it.
-    let next = arena.pool().take(0).unwrap();
+    let next = arena.take_chunk(0).unwrap();
     arena.chunk_word(next, layout::CHUNK_RING_AT).store_release(0);
     arena.chunk_word(next, layout::CHUNK_ORDINAL_AT).store_release(1);
     arena.chunk_word(0, layout::CHUNK_NEXT_AT).store_release(u64::from(next) + 1);

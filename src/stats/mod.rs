@@ -357,7 +357,7 @@ pub struct Snapshot {
     pub spool_damages: u64,
     /// Rejected records not saved as dead letters, because of the quota or a write error.
     pub dead_letters_lost: u64,
-    /// Size of the arena in bytes.
+    /// Capacity of the arena in bytes. By default, only the part in use is allocated.
     pub arena_bytes: u64,
     /// Percent of the arena's chunks in use.
     pub arena_used_percent: u8,

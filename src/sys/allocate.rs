@@ -41,6 +41,16 @@ pub(crate) fn create_allocated(path: &Path, bytes: u64) -> io::Result<File> {
     }
 }
 
+/// Like [`create_allocated`], but the file is one hole.
+pub(super) fn create_sparse(path: &Path, bytes: u64) -> io::Result<File> {
+    if bytes > file_bytes_limit()? {
+        return Err(io::Error::from_raw_os_error(libc::EFBIG));
+    }
+    let file = create_allocated(path, 0)?;
+    file.set_len(bytes).inspect_err(|_| discard(&file, path))?;
+    Ok(file)
+}
+
 /// Removes a file that could not be made whole. ext4 keeps the blocks of a failed fallocate until
 /// the file shrinks. Both are best effort: the first error is the one to report.
 pub(super) fn discard(file: &File, path: &Path) {

@@ -1,8 +1,8 @@
-//! Memory that outlives the process: MAP_SHARED mappings of fully preallocated files.
+//! Memory that outlives the process: MAP_SHARED mappings of files.
 //!
 //! Owns the mapping and its bounds. A hole, a full disk or a truncation behind a mapping is a
-//! SIGBUS in the host, not an error code: so every block is allocated before the file is mapped,
-//! and the file is never truncated while it is.
+//! SIGBUS in the host, not an error code: so every block is allocated before it is accessed, and
+//! the file is never truncated while it is mapped.
 //!
 //! Three ways in, none of which can make a reference to bytes that change under it, if the callers
 //! keep one rule that this file cannot check: *a word that is used as an atomic is used as nothing
@@ -20,6 +20,7 @@
 use std::fs::File;
 use std::io;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::AtomicU64;
@@ -29,7 +30,9 @@ use memmap2::MmapOptions;
 use memmap2::MmapRaw;
 
 use crate::sys::allocate::create_allocated;
+use crate::sys::allocate::create_sparse;
 use crate::sys::allocate::discard;
+use crate::sys::errno;
 use crate::sys::file::open_own_file;
 use crate::sys::file_id::FileId;
 use crate::sys::guard::Guarded;
@@ -42,6 +45,19 @@ pub struct Mapping {
     guarded: Guarded,
     map: MmapRaw,
     file_id: FileId,
+    allocation: Allocation,
+}
+
+/// How the pages of a mapping get their memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Allocation {
+    /// They all have it, or are private.
+    Complete,
+    /// On demand, with one `madvise` for a range.
+    ByRange,
+    /// On demand, with one system call for each page. Linux before 5.14 and gVisor lack that
+    /// `madvise`, and qemu-user ignores it.
+    ByPage,
 }
 
 impl Mapping {
@@ -60,6 +76,42 @@ impl Mapping {
             discard(&file, path);
         }
         mapped
+    }
+
+    /// Like [`Mapping::create`], on tmpfs, but allocates only the first page. Every other byte must
+    /// be passed to [`Mapping::allocate`] before it is read or written.
+    pub(crate) fn create_sparse(path: &Path, bytes: u64) -> io::Result<Mapping> {
+        let file = create_sparse(path, bytes)?;
+        let mapped = Mapping::of_file(&file, bytes).and_then(|mut mapping| {
+            for allocation in [Allocation::ByRange, Allocation::ByPage] {
+                mapping.allocation = allocation;
+                if mapping.allocate(0..1).is_ok() && file.metadata()?.blocks() > 0 {
+                    return Ok(mapping);
+                }
+            }
+            Err(io::ErrorKind::StorageFull.into())
+        });
+        mapped.inspect_err(|_| discard(&file, path))
+    }
+
+    /// Whether it was made by [`Mapping::create_sparse`].
+    pub(crate) fn is_sparse(&self) -> bool {
+        self.allocation != Allocation::Complete
+    }
+
+    /// Gives the pages of `range` memory, so that no access faults. Changes no byte, so other
+    /// threads may be writing there. Needs no descriptor, and is async-signal-safe.
+    pub(crate) fn allocate(&self, range: Range<usize>) -> io::Result<()> {
+        let _errno = errno::save();
+        match self.allocation {
+            // If this fails, the first store takes an ordinary page fault.
+            Allocation::Complete => self.ask_for_pages(range).or(Ok(())),
+            Allocation::ByRange => self.ask_for_pages(range),
+            Allocation::ByPage => self
+                .whole_pages(range)
+                .step_by(page_bytes())
+                .try_for_each(|offset| os::fault_in(self.atomic_u64(offset))),
+        }
     }
 
     /// Maps the existing regular file `path` of ours, all of it, as left by a process that is dead.
@@ -81,13 +133,15 @@ impl Mapping {
     /// What `mmap` says; `InvalidInput` for zero bytes.
     pub fn anonymous(bytes: u64) -> io::Result<Mapping> {
         let map = MmapOptions::new().len(mappable(bytes)?).map_anon()?;
-        Ok(Mapping { guarded: Guarded::default(), map: map.into(), file_id: FileId::default() })
+        let (file_id, allocation) = (FileId::default(), Allocation::Complete);
+        Ok(Mapping { guarded: Guarded::default(), map: map.into(), file_id, allocation })
     }
 
     fn of_file(file: &File, bytes: u64) -> io::Result<Mapping> {
         let map = MmapOptions::new().len(mappable(bytes)?).map_raw(file)?;
         let file_id = FileId::of(&file.metadata()?);
-        Ok(Mapping { guarded: Guarded::new(map.as_ptr(), map.len()), map, file_id })
+        let guarded = Guarded::new(map.as_ptr(), map.len());
+        Ok(Mapping { guarded, map, file_id, allocation: Allocation::Complete })
     }
 
     /// Which file it is of.
@@ -221,7 +275,7 @@ impl Mapping {
     /// # Panics
     ///
     /// When the range is not inside.
-    pub fn ask_for_pages(&self, range: Range<usize>) -> io::Result<()> {
+    fn ask_for_pages(&self, range: Range<usize>) -> io::Result<()> {
         let range = self.whole_pages(range);
         loop {
             let start = self.as_ptr().wrapping_add(range.start);

@@ -146,7 +146,7 @@ fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (Tally, Duratio
 }
 
 /// Takes every block that is left.
-fn fill(path: &Path) {
+pub fn fill(path: &Path) {
     let mut file = fs::File::create(path).unwrap();
     for piece in [1 << 20, 64 << 10, 4 << 10] {
         let bytes = vec![0x55; piece];

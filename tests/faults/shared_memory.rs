@@ -1,11 +1,14 @@
-//! The workers of one container, with the shared memory that containers have: each sizes its files
-//! by itself, they start at the same time, and all are killed while nobody receives.
+//! Clients in the small shared memory of a container.
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::Barrier;
+
+use logdrive::Severity;
 
 use crate::delivered;
 use crate::delivered::Delivered;
+use crate::disk_full::fill;
 use crate::mount::Kind;
 use crate::mount::Mount;
 use crate::row::Row;
@@ -14,11 +17,13 @@ use crate::support::application::Application;
 use crate::support::application::THREADS;
 use crate::support::lasting_address;
 use crate::support::oracle::Tally;
-use crate::support::site::Site;
+use crate::support::site::{Site, assert_same_lines, cat_lines};
+use crate::support::wait;
 
 const WORKERS: u32 = 16;
 const RECORDS: u64 = 1_000;
 
+/// Each sizes its files by itself. They start at the same time, and are killed in an outage.
 #[test]
 fn sixteen_workers_in_the_shared_memory_of_a_container() {
     let row = Row::begin("1", "16 workers in 64 MiB killed", 2, 100);
@@ -48,6 +53,39 @@ fn sixteen_workers_in_the_shared_memory_of_a_container() {
     }
     assert!(least_free >= 25, "only {least_free} % were left to others");
     row.finish(&format!("{least_free} % left to others"), &tally);
+}
+
+/// The threads outnumber the allocated chunks and ring entries, and all stay alive.
+#[test]
+fn new_threads_log_on_when_tmpfs_is_full_before_the_rings_have_grown() {
+    const NEW_THREADS: usize = 40;
+    const LINES: usize = 300;
+    let mount = Mount::new(Kind::Tmpfs);
+    let site = Site::with_rings_in(mount.dir().join("rings"));
+    let dirs = [site.receiver_dir(0)];
+    let receiver = ReceiverProcess::start(&dirs[0], &[]);
+    let spool = site.spool_dir();
+    let options = format!("ring.full=block&ring.full_deadline=1m&spool.dir={}", spool.display());
+    let client = site.client(&[receiver.address], &options);
+    fill(&mount.dir().join("filler"));
+    let line = |number: usize| format!("{number:0200}").into_bytes();
+    let all_logged = Barrier::new(NEW_THREADS);
+    std::thread::scope(|scope| {
+        for thread in 0..NEW_THREADS {
+            let (client, all_logged) = (&client, &all_logged);
+            scope.spawn(move || {
+                let mut numbers = thread * LINES..(thread + 1) * LINES;
+                let outcome = numbers.try_for_each(|it| client.log(Severity::Info, line(it)));
+                all_logged.wait();
+                outcome.unwrap();
+            });
+        }
+    });
+    let stats = client.close(wait::PATIENCE).unwrap();
+    assert!(!stats.arena_is_lost && !stats.arena_is_private, "{stats:?}");
+    let mut found = cat_lines(&dirs);
+    found.sort();
+    assert_same_lines(&found, &Vec::from_iter((0..NEW_THREADS * LINES).map(line)));
 }
 
 /// What `df` says of the file system, as the application's own code would find it.

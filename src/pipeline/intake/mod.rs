@@ -24,6 +24,7 @@ use crate::stats::Counters;
 mod rings;
 #[cfg(feature = "cli")]
 mod silence;
+mod spare;
 
 pub(crate) use rings::Rings;
 #[cfg(feature = "cli")]

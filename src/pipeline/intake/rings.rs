@@ -8,6 +8,7 @@
 //! a crash. Producers find the new arena by the old one (`ring::arena::succession`).
 
 use std::fs;
+use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,6 +24,8 @@ use crate::links::handover::Handover;
 use crate::links::handover::Moved;
 use crate::links::notifier::Notifier;
 use crate::pipeline::intake::Intake;
+use crate::pipeline::intake::spare::{MARGIN_CHUNKS_MAX, RecentPeak};
+use crate::pipeline::prepare;
 use crate::ring;
 use crate::ring::Arena;
 use crate::ring::Consumer;
@@ -35,8 +38,6 @@ use crate::sys::file::open_own_file;
 use crate::sys::mapping::Mapping;
 use crate::transport::Waker;
 
-/// Chunks that are populated ahead per round: 1 MiB.
-const POPULATE_CHUNKS: u32 = 64;
 /// How often the time anchor in the arena is renewed, and its file looked for.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// Lost arenas of one client that are replaced: each keeps its addresses until the client is gone.
@@ -48,11 +49,14 @@ pub(crate) struct Rings {
     /// How arenas are cut.
     options: ring::Options,
     path: PathBuf,
+    /// Whether arena files are sparse, as the first was.
+    is_sparse: bool,
     replacements_left: u32,
     /// Records below this have their numbers.
     next_record: u64,
     /// Free chunks when the rings were last drained.
     free_before: u32,
+    peak: RecentPeak,
     /// Whether producers are told to wake the batcher.
     is_asleep: bool,
     clock: Clock,
@@ -76,12 +80,14 @@ impl Rings {
         notifier: Notifier,
     ) -> Self {
         Self {
+            is_sparse: arena.is_sparse(),
             consumer: Consumer::new(arena),
             options,
             path,
             replacements_left: REPLACEMENTS_MAX,
             next_record: 0,
             free_before: 0,
+            peak: RecentPeak::default(),
             is_asleep: false,
             clock,
             calibration: clock.calibrate(),
@@ -111,10 +117,8 @@ impl Rings {
         let _wiped = open_own_file(&self.path).and_then(|lost| allocate::give_back(&lost));
         // Where its name cannot be removed, the next one is in private memory.
         let _gone = fs::remove_file(&self.path);
-        let map = |bytes| {
-            Mapping::create(&self.path, bytes).or_else(|_refused| Mapping::anonymous(bytes))
-        };
-        match Arena::create(self.arena().instance(), &self.options, map) {
+        let private = |_| Arena::create(self.arena().instance(), &self.options, Mapping::anonymous);
+        match self.create_successor().or_else(private) {
             Ok(next) => {
                 self.begin_arena(&next);
                 self.consumer.replace_lost_arena(next);
@@ -138,12 +142,27 @@ impl Rings {
             return;
         }
         // Without room there the old one stays: its records are delivered as long as we live.
-        let map = |bytes| Mapping::create(&self.path, bytes);
-        if let Ok(next) = Arena::create(self.arena().instance(), &self.options, map) {
+        if let Ok(next) = self.create_successor() {
             self.replacements_left -= 1;
             self.begin_arena(&next);
             self.consumer.replace_nameless_arena(next);
         }
+    }
+
+    fn create_successor(&self) -> io::Result<Arena> {
+        let instance = self.arena().instance();
+        let prepare = Arena::allocate_directory;
+        prepare::create_arena(&self.path, instance, &self.options, self.is_sparse, prepare)
+    }
+
+    /// Keeps memory ready, so that calls neither allocate nor take page faults.
+    fn resize(&mut self, now: Moment) {
+        if !self.arena().is_sparse() {
+            return self.arena().warm_up(MARGIN_CHUNKS_MAX);
+        }
+        let spare = self.peak.spare_chunks(now, self.arena().used_chunks());
+        self.arena().warm_up(spare.min(MARGIN_CHUNKS_MAX));
+        self.arena().cool_down(spare);
     }
 
     fn begin_arena(&mut self, next: &Arena) {
@@ -194,6 +213,7 @@ impl Intake for Rings {
         self.next_record = next_record;
         // First: what a crash takes with the memory it was in can be counted then.
         self.arena().store_numbered(next_record);
+        self.peak.record(self.arena().used_chunks());
         self.consumer.release(positions);
     }
 
@@ -218,14 +238,15 @@ impl Intake for Rings {
         self.consumer.reclaim_closed();
         self.arena().admit_only_urgent(limited);
         self.arena().accept_statements(limited == StreamSet::NONE && !self.arena().is_backed_up());
-        // So that neither the call path nor the commit takes page faults.
-        self.arena().populate_ahead(POPULATE_CHUNKS);
+        self.resize(now);
         if self.looked_at.is_none_or(|at| now.since(at) >= LOOK_INTERVAL) {
             if self.looked_at.replace(now).is_none() {
                 self.tell_private_memory();
             }
             self.store_time_anchor();
             self.replace_nameless_arena();
+            let is_limited = self.arena().is_sparse() && prepare::is_left_to_others(&self.path);
+            self.arena().allow_growth(!is_limited);
         }
     }
 

@@ -7,25 +7,21 @@ use std::sync::Arc;
 
 use crate::record::site::SiteId;
 use crate::ring::arena::Arena;
+use crate::ring::arena::growth::Prefix;
 use crate::ring::position::Word;
 use crate::ring::raw::Words;
 
 impl Arena {
-    /// The words of the table.
+    /// The words of the table that are allocated now.
     pub(in crate::ring) fn site_words(&self) -> Words {
-        self.memory.words(self.description.sites_at(), self.sites_bytes())
-    }
-
-    fn sites_bytes(&self) -> usize {
-        self.description.sites_bytes().min(self.memory.len() - self.description.sites_at())
+        self.memory.words(self.description.sites_at(), self.allocated(Prefix::Sites))
     }
 
     /// Copies a descriptor. Returns `false` if it does not fit.
     pub(in crate::ring) fn add_site(&self, id: SiteId) -> bool {
         let at = self.description.sites_at() + id.offset();
-        let Some(bytes) = id.encoded().filter(|bytes| at + bytes.len() <= self.memory.len()) else {
-            return false;
-        };
+        let fits = |bytes: &&[u8]| self.extend(Prefix::Sites, id.offset() + bytes.len()).is_ok();
+        let Some(bytes) = id.encoded().filter(fits) else { return false };
         for (index, piece) in bytes.chunks(8).enumerate().skip(1) {
             let mut word = [0; 8];
             word[..piece.len()].copy_from_slice(piece);
@@ -38,7 +34,7 @@ impl Arena {
     /// Returns the table of an arena whose owner has terminated. Older formats have an empty one.
     pub(crate) fn stored_sites(&self) -> Arc<[u8]> {
         let mut table = Vec::new();
-        self.memory.read(self.description.sites_at(), self.sites_bytes(), &mut table);
+        self.memory.read(self.description.sites_at(), self.allocated(Prefix::Sites), &mut table);
         table.into()
     }
 }

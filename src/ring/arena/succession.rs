@@ -37,13 +37,6 @@ impl Arena {
         }
     }
 
-    /// Gives the memory of free chunks to the system, for an arena that nobody will log to.
-    pub(in crate::ring) fn give_back_free_chunks(&self) {
-        while let Some(chunk) = self.pool.take(0) {
-            self.memory.give_back(self.description.chunk_at(chunk), layout::CHUNK_BYTES);
-        }
-    }
-
     /// Whether `path` names nothing any more, where the arena's file was.
     pub fn has_lost_its_name(&self, path: &Path) -> bool {
         !self.is_private() && matches!(path.try_exists(), Ok(false))

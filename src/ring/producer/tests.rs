@@ -1,4 +1,4 @@
-//! The reserve for WARN and above, against every way into a ring.
+//! The reserve for WARN and above, and the headroom for quiet rings.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 use crate::common::ids::StreamId;
@@ -34,7 +34,8 @@ fn a_flood_of_info_takes_nothing_of_the_reserve_once_a_warning_has_opened_it() {
         intruders += (0..50).filter(|_| producer.push(&info(&LINE)).is_ok()).count();
     }
     let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(info(&LINE).encoded_bytes());
-    let room = RESERVE_CHUNKS * (layout::CHUNK_PAYLOAD_BYTES / frame_bytes);
+    // The other half of the reserve is for quiet rings.
+    let room = RESERVE_CHUNKS / 2 * (layout::CHUNK_PAYLOAD_BYTES / frame_bytes);
     assert_eq!((warnings, intruders), (room, 0));
     assert_eq!(drain_all(&mut Consumer::new(arena)).0.len(), before + room);
 }
@@ -62,7 +63,7 @@ const WAYS: [(&str, Write); 4] = [
 fn every_way_into_a_ring_keeps_the_reserve_and_gives_it_back() {
     for (opener, open) in WAYS {
         for (follower, follow) in WAYS {
-            let arena = arena(1 << 20, 4, RESERVE_PERCENT);
+            let arena = arena(2 << 20, 4, RESERVE_PERCENT);
             let mut producer = Producer::claim(arena.clone()).unwrap();
             let mut consumer = Consumer::new(arena.clone());
             let before = fill_with_info(&mut producer);
@@ -103,23 +104,30 @@ fn a_chunk_of_the_reserve_that_was_linked_ahead_is_for_warnings_too() {
 }
 
 #[test]
-fn a_thread_does_not_wait_for_chunks_that_the_reserve_does_not_miss() {
-    let arena = arena(1 << 20, 4, RESERVE_PERCENT);
-    let mut flood = Producer::claim(arena.clone()).unwrap();
-    let mut quiet = Producer::claim(arena.clone()).unwrap();
-    fill_with_info(&mut flood);
-    quiet.push(&record(Severity::Warn, &LINE)).unwrap();
-    assert_eq!(quiet.push(&info(&LINE)), Err(Refusal::RingFull));
-    // One chunk comes back: as many are free as the reserve has, and none beyond them.
-    let mut consumer = Consumer::new(arena.clone());
-    let mut slice = Slice::default();
-    consumer
-        .drain(&mut slice, Limits { bytes: layout::CHUNK_PAYLOAD_BYTES + 1, records: u32::MAX });
-    consumer.seal(&mut slice);
-    consumer.release(slice.positions());
-    assert_eq!(arena.free_chunks() as usize, RESERVE_CHUNKS);
-    quiet.push(&info(&LINE)).unwrap();
-    assert_eq!(flood.push(&info(&LINE)), Err(Refusal::RingFull));
+fn quiet_threads_lose_nothing_in_storms_of_any_severity() {
+    let severities = [Severity::Debug, Severity::Info, Severity::Error, Severity::Fatal];
+    for (mib, storms, reserve) in [(1, 1, 10), (1, 2, 0), (6, 8, 10), (6, 1, 50), (16, 32, 10)] {
+        for storm in severities {
+            let arena = arena(mib << 20, 64, reserve);
+            let claim = || Producer::claim(arena.clone()).unwrap();
+            let (mut busy, mut quiet) = (Vec::from_iter((0..storms).map(|_| claim())), claim());
+            let mut consumer = Consumer::new(arena.clone());
+            for severity in severities.into_iter().cycle().take(40) {
+                let push = |it: &mut Producer| it.push(&record(storm, &[0; 4000])).is_ok();
+                while busy.iter_mut().map(push).filter(|is_accepted| *is_accepted).count() > 0 {}
+                let case = format!("{severity:?} in {storms} of {storm:?} in {mib} MiB");
+                assert_eq!(quiet.push(&record(severity, &[1; 2000])), Ok(()), "{case}");
+                assert_eq!(claim().push(&record(severity, &LINE)), Ok(()), "{case}");
+                // The consumer has taken a turn at each ring when it has freed the quiet ones.
+                let mut slice = Slice::default();
+                let limits = Limits { bytes: (storms + 1) * (256 << 10), records: u32::MAX };
+                consumer.drain(&mut slice, limits);
+                consumer.seal(&mut slice);
+                consumer.release(slice.positions());
+                consumer.reclaim_closed();
+            }
+        }
+    }
 }
 
 #[test]
@@ -128,7 +136,7 @@ fn what_was_linked_in_vain_for_a_large_record_is_given_back() {
     let mut producer = Producer::claim(arena.clone()).unwrap();
     producer.push(&info(b"first")).unwrap();
     // Others take most chunks between the look at how many there are and the last of them.
-    let taken: Vec<u32> = (0..60).map(|_| arena.pool().take(0).unwrap()).collect();
+    let taken: Vec<u32> = (0..60).map(|_| arena.take_chunk(0).unwrap()).collect();
     assert_eq!(producer.link_ahead(Severity::Info, 100_000), Err(Refusal::RingFull));
     assert_eq!(arena.free_chunks(), 3);
     taken.into_iter().for_each(|chunk| arena.pool().give(chunk));

@@ -87,3 +87,21 @@ fn a_detached_mapping_is_writable_zeros_and_leaves_the_file_alone() {
     assert_eq!(mapping.atomic_u64(8192).swap(9, Ordering::Relaxed), 0);
     assert_eq!(fs::read(&path).unwrap()[8192], 7);
 }
+
+#[cfg(all(target_os = "linux", not(logdrive_posix), not(miri)))]
+#[test]
+fn both_ways_to_allocate_keep_the_bytes_and_report_a_missing_page() {
+    for allocation in [Allocation::ByRange, Allocation::ByPage] {
+        let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+        let (path, page) = (dir.path().join("file"), page_bytes());
+        let mut mapping = Mapping::create_sparse(&path, 8 * page as u64).unwrap();
+        mapping.allocation = allocation;
+        mapping.atomic_u64(0).store(7, Ordering::Relaxed);
+        mapping.allocate(0..3 * page - 1).unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().blocks() * 512, 3 * page as u64);
+        assert_eq!(mapping.atomic_u64(0).load(Ordering::Relaxed), 7);
+        File::options().write(true).open(&path).unwrap().set_len(4 * page as u64).unwrap();
+        let error = mapping.allocate(5 * page..6 * page).unwrap_err();
+        assert_eq!(error.raw_os_error(), Some(libc::EFAULT), "{allocation:?}");
+    }
+}

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use libc::{c_int, off_t};
@@ -57,6 +58,16 @@ pub(crate) unsafe fn replace_with_zeros(start: *mut u8, bytes: usize) -> io::Res
     }
     std::mem::forget(zeros);
     Ok(())
+}
+
+/// Faults in the page of `word` for writing. Fails with `EFAULT` instead of raising SIGBUS.
+pub(crate) fn fault_in(word: &AtomicU64) -> io::Result<()> {
+    let op = libc::FUTEX_WAKE_OP | libc::FUTEX_PRIVATE_FLAG;
+    let add_zero = libc::FUTEX_OP(libc::FUTEX_OP_ADD, 0, libc::FUTEX_OP_CMP_EQ, 0);
+    let word = word.as_ptr();
+    // SAFETY: the kernel atomically adds zero to an aligned word, on which no thread waits.
+    let woken = unsafe { libc::syscall(libc::SYS_futex, word, op, 0, 0_usize, word, add_zero) };
+    if woken < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
 /// The errors with which `Advice::PopulateRead` reports that a read would raise SIGBUS.

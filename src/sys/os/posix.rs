@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use libc::{c_int, off_t};
@@ -40,6 +41,11 @@ pub(crate) unsafe fn replace_with_zeros(start: *mut u8, bytes: usize) -> io::Res
         libc::MAP_FAILED => Err(io::Error::last_os_error()),
         _ => Ok(()),
     }
+}
+
+/// Unsupported: files are allocated before they are mapped.
+pub(crate) fn fault_in(_word: &AtomicU64) -> io::Result<()> {
+    Err(io::Error::from_raw_os_error(libc::ENOSYS))
 }
 
 pub(crate) const UNREADABLE: &[c_int] = &[];

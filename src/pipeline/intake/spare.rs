@@ -1,0 +1,57 @@
+//! How many free chunks of an arena should have memory: enough for the recent peak, and a margin.
+
+use std::time::Duration;
+
+use crate::common::ids::Moment;
+
+/// Memory is returned when it was not needed for between one and two of these.
+const WINDOW: Duration = Duration::from_secs(10);
+/// The least margin of a new process, which may end in a millisecond.
+const FIRST_MARGIN_CHUNKS: u32 = 2;
+/// The least margin after the first window: room for a record of the default `record.bytes_max`,
+/// even if tmpfs fills up.
+const MARGIN_CHUNKS_MIN: u32 = 20;
+/// The largest margin, 1 MiB.
+pub(super) const MARGIN_CHUNKS_MAX: u32 = 64;
+
+/// The most chunks that were in use during the current and the previous window.
+#[derive(Default)]
+pub(super) struct RecentPeak {
+    current: u32,
+    previous: Option<u32>,
+    window_start: Option<Moment>,
+}
+
+impl RecentPeak {
+    /// To be called before chunks are freed, when their number is highest.
+    pub(super) fn record(&mut self, used: u32) {
+        self.current = self.current.max(used);
+    }
+
+    /// Returns how many free chunks are to have memory while `used` are in use.
+    pub(super) fn spare_chunks(&mut self, now: Moment, used: u32) -> u32 {
+        if now.since(*self.window_start.get_or_insert(now)) >= WINDOW {
+            *self = Self { current: 0, previous: Some(self.current), window_start: Some(now) };
+        }
+        self.record(used);
+        let peak = self.current.max(self.previous.unwrap_or(0));
+        let least = if self.previous.is_some() { MARGIN_CHUNKS_MIN } else { FIRST_MARGIN_CHUNKS };
+        peak - used + peak.clamp(least, MARGIN_CHUNKS_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_of_a_burst_is_kept_for_one_whole_window() {
+        let mut peak = RecentPeak::default();
+        let at = |windows| Moment(0).after(WINDOW * windows);
+        assert_eq!(peak.spare_chunks(at(0), 1), FIRST_MARGIN_CHUNKS);
+        peak.record(1000);
+        assert_eq!(peak.spare_chunks(at(0), 1), 999 + MARGIN_CHUNKS_MAX);
+        assert_eq!(peak.spare_chunks(at(1), 1), 999 + MARGIN_CHUNKS_MAX);
+        assert_eq!(peak.spare_chunks(at(2), 1), MARGIN_CHUNKS_MIN);
+    }
+}

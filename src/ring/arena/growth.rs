@@ -1,0 +1,262 @@
+//! Allocation of a sparse arena's memory as it is needed, and its return when it is idle.
+//!
+//! Invariant: no byte is read or written before it is allocated, because touching a hole on a full
+//! tmpfs raises SIGBUS. The ring directory and the descriptor table grow as prefixes, whose lengths
+//! are in the header. Chunks are allocated one by one (see `pool`).
+
+use std::io;
+use std::sync::atomic::Ordering;
+
+use crate::common::ids::RingId;
+use crate::ring::arena::Arena;
+use crate::ring::layout;
+use crate::ring::position::Word;
+
+/// A prefix grows in multiples of this.
+const PREFIX_STEP_BYTES: usize = 4096;
+/// Chunks that no private ring may keep: one for the shared ring, one for a ring that moves on, and
+/// one for rounding the reserve.
+const UNKEPT_CHUNKS: u32 = 3;
+/// The most chunks that one round of the consumer returns, which bounds its pause to about 1 ms.
+const RETURNED_CHUNKS_MAX: u32 = 128;
+
+/// A part of the arena that is allocated from its start.
+#[derive(Clone, Copy)]
+pub(in crate::ring) enum Prefix {
+    Rings,
+    Sites,
+}
+
+impl Arena {
+    /// Whether its memory is allocated on demand.
+    pub(crate) fn is_sparse(&self) -> bool {
+        self.memory.is_sparse()
+    }
+
+    /// Allocates what a new sparse arena needs for its first records.
+    pub(super) fn allocate_start(&self) -> io::Result<()> {
+        self.memory.allocate(0, self.description.ring_at(RingId(0)))?;
+        for prefix in [Prefix::Rings, Prefix::Sites] {
+            let (word, at, _) = self.locate(prefix);
+            self.memory.allocate(at, PREFIX_STEP_BYTES)?;
+            self.memory.word(word).store_release(PREFIX_STEP_BYTES as u64);
+        }
+        self.allocate_for_rings(1).then_some(()).ok_or_else(|| io::ErrorKind::StorageFull.into())
+    }
+
+    /// Allocates enough chunks for `rings` private rings to make progress even if the arena never
+    /// grows again. Returns `false` if tmpfs has no room.
+    pub(super) fn allocate_for_rings(&self, rings: u32) -> bool {
+        while self.is_sparse() && self.pool.warm() < self.spare_for_rings(rings) {
+            let Some(chunk) = self.pool.take_cold(0, |it| self.allocate_chunk(it)) else {
+                return !self.pool.is_exhausted();
+            };
+            self.pool.give(chunk);
+        }
+        true
+    }
+
+    /// The free chunks with memory that leave every ring a chunk above a quiet ring's floor.
+    fn spare_for_rings(&self, rings: u32) -> u32 {
+        let allocated = (rings + UNKEPT_CHUNKS) * 200 / (200 - self.reserve_percent);
+        allocated.saturating_sub(self.pool.used())
+    }
+
+    /// Returns the offset of the prefix's length word, and the offset and size of its part.
+    fn locate(&self, prefix: Prefix) -> (usize, usize, usize) {
+        let description = &self.description;
+        match prefix {
+            Prefix::Rings => {
+                let bytes = description.ring_count as usize * layout::RING_BYTES;
+                (layout::RINGS_ALLOCATED_AT, description.ring_at(RingId(0)), bytes)
+            }
+            Prefix::Sites => {
+                // Older formats end before the table.
+                let at = description.sites_at();
+                let bytes = description.sites_bytes().min(self.memory.len() - at);
+                (layout::SITES_ALLOCATED_AT, at, bytes)
+            }
+        }
+    }
+
+    /// The bytes of a prefix that may be accessed.
+    pub(in crate::ring) fn allocated(&self, prefix: Prefix) -> usize {
+        let (word, _, bytes) = self.locate(prefix);
+        match self.memory.word(word).load_acquire() {
+            0 => bytes,
+            allocated => allocated.min(bytes as u64) as usize,
+        }
+    }
+
+    /// Grows a prefix to at least `bytes`. Fails if its part is smaller or tmpfs is full.
+    pub(in crate::ring) fn extend(&self, prefix: Prefix, bytes: usize) -> io::Result<()> {
+        let (word, at, bytes_max) = self.locate(prefix);
+        let allocated = self.allocated(prefix);
+        if bytes <= allocated {
+            return Ok(());
+        }
+        if bytes > bytes_max || self.pool.is_exhausted() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        let end = bytes.next_multiple_of(PREFIX_STEP_BYTES).min(bytes_max);
+        let outcome = self.memory.allocate(at + allocated, end - allocated);
+        outcome.inspect_err(|_| self.pool.set_exhausted(true))?;
+        // Release: partner is the load in `allocated`.
+        self.memory.word(word).fetch_max(end as u64, Ordering::Release);
+        Ok(())
+    }
+
+    /// Allocates the whole ring directory, which a successor needs before it takes over.
+    pub(crate) fn allocate_directory(&self) -> io::Result<()> {
+        self.extend(Prefix::Rings, self.locate(Prefix::Rings).2)
+    }
+
+    /// Takes a chunk unless that would leave fewer than `floor` free.
+    ///
+    /// If the consumer has not kept ahead, this allocates, and wakes it to allocate the next ones.
+    #[inline]
+    pub(in crate::ring) fn take_chunk(&self, floor: u32) -> Option<u32> {
+        self.pool.take(floor, |chunk| {
+            if self.is_sparse() {
+                self.wake_consumer();
+                return self.allocate_chunk(chunk);
+            }
+            true
+        })
+    }
+
+    fn allocate_chunk(&self, chunk: u32) -> bool {
+        self.memory.allocate(self.description.chunk_at(chunk), layout::CHUNK_BYTES).is_ok()
+    }
+
+    /// Allocates and maps chunks until `chunks` free ones are ready for calls, as far as possible.
+    pub(crate) fn warm_up(&self, chunks: u32) {
+        for _ in self.pool.warm()..chunks {
+            let Some(chunk) = self.pool.take_cold(0, |it| self.allocate_chunk(it)) else { return };
+            self.pool.give(chunk);
+        }
+    }
+
+    /// Returns the memory of some free chunks, if more than `chunks` have memory.
+    pub(crate) fn cool_down(&self, chunks: u32) {
+        // Relaxed: a ring that is claimed meanwhile allocates for itself.
+        let kept = chunks.max(self.spare_for_rings(self.rings_held.load(Ordering::Relaxed)));
+        for _ in 0..self.pool.warm().saturating_sub(kept).min(RETURNED_CHUNKS_MAX) {
+            self.pool.cool(|chunk| {
+                self.memory.give_back(self.description.chunk_at(chunk), layout::CHUNK_BYTES);
+            });
+        }
+    }
+
+    /// Stops growth, or resumes it, also after a failed allocation.
+    pub(crate) fn allow_growth(&self, is_allowed: bool) {
+        self.pool.set_exhausted(!is_allowed);
+    }
+
+    /// The chunks that rings hold.
+    pub(crate) fn used_chunks(&self) -> u32 {
+        self.pool.used()
+    }
+}
+
+#[cfg(all(test, not(loom), not(miri), not(logdrive_posix), target_os = "linux"))]
+mod tests {
+    use std::os::unix::fs::MetadataExt;
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::common::ids::InstanceId;
+    use crate::ring::tests::{drain_all, info};
+    use crate::ring::{Consumer, Options, Producer, Refusal};
+    use crate::sys::mapping::Mapping;
+
+    const OPTIONS: Options = Options {
+        bytes: 64 << 20,
+        threads_max: 4096,
+        reserve_percent: 10,
+        record_bytes_max: 1 << 18,
+    };
+
+    struct Sparse {
+        arena: Arc<Arena>,
+        dir: tempfile::TempDir,
+    }
+
+    impl Sparse {
+        fn new() -> Self {
+            let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+            let map = |bytes| Mapping::create_sparse(&dir.path().join("arena"), bytes);
+            Self { arena: Arena::create(InstanceId([7; 16]), &OPTIONS, map).unwrap().into(), dir }
+        }
+
+        fn kib(&self) -> u64 {
+            self.dir.path().join("arena").metadata().unwrap().blocks() / 2
+        }
+
+        fn thread(&self) -> Producer {
+            let mut producer = Producer::claim(self.arena.clone()).unwrap();
+            producer.push(&info(b"first")).unwrap();
+            producer
+        }
+    }
+
+    fn burst(producer: &mut Producer) -> usize {
+        std::iter::from_fn(|| producer.push(&info(&[b'x'; 200])).ok()).count()
+    }
+
+    #[test]
+    fn memory_follows_a_burst_and_is_returned() {
+        let sparse = Sparse::new();
+        let mut producer = sparse.thread();
+        assert!(sparse.kib() <= 256, "{} KiB", sparse.kib());
+        let accepted = burst(&mut producer);
+        assert!(accepted >= 240_000, "{accepted}");
+        let mut consumer = Consumer::new(sparse.arena.clone());
+        let (records, positions) = drain_all(&mut consumer);
+        assert_eq!(records.len(), accepted + 1);
+        consumer.release(&positions);
+        (0..100).for_each(|_| sparse.arena.cool_down(2));
+        assert!(sparse.kib() <= 256, "{} KiB", sparse.kib());
+        producer.push(&info(&[b'y'; 100_000])).unwrap();
+        assert_eq!(drain_all(&mut consumer).0, [vec![b'y'; 100_000]]);
+    }
+
+    #[test]
+    fn a_burst_fits_beside_any_number_of_idle_threads() {
+        let sparse = Sparse::new();
+        let mut busy = sparse.thread();
+        let mut idle = Vec::from_iter(std::iter::from_fn(|| Producer::claim(sparse.arena.clone())));
+        idle.iter_mut().for_each(|thread| thread.push(&info(b"once")).unwrap());
+        assert!(idle.len() > 1500 && burst(&mut busy) > 100_000);
+    }
+
+    #[test]
+    fn recovery_reads_every_ring_and_allocates_nothing() {
+        let sparse = Sparse::new();
+        let threads = Vec::from_iter((0..40).map(|_| sparse.thread()));
+        let before = sparse.kib();
+        let mapping = Mapping::open(&sparse.dir.path().join("arena")).unwrap();
+        let orphan = Arc::new(Arena::open(mapping, &OPTIONS).unwrap());
+        orphan.stored_sites();
+        orphan.refused(Refusal::RingFull);
+        assert_eq!(drain_all(&mut Consumer::adopt(orphan, &[])).0.len(), threads.len());
+        assert_eq!(sparse.kib(), before);
+    }
+
+    #[test]
+    fn an_arena_that_may_not_grow_refuses_and_reuses_what_it_has() {
+        let sparse = Sparse::new();
+        let mut producer = sparse.thread();
+        let mut consumer = Consumer::new(sparse.arena.clone());
+        sparse.arena.allow_growth(false);
+        let before = sparse.kib();
+        for _round in 0..3 {
+            assert!((200..300).contains(&burst(&mut producer)));
+            let positions = drain_all(&mut consumer).1;
+            consumer.release(&positions);
+        }
+        assert_eq!(sparse.kib(), before);
+        sparse.arena.allow_growth(true);
+        producer.push(&info(&[b'y'; 100_000])).unwrap();
+    }
+}
