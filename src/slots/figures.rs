@@ -66,7 +66,7 @@ impl FiguresWriter {
         };
         let file = match self.file.take().filter(is_there) {
             Some(file) => file,
-            None => Descriptor::new(create(&self.path)?),
+            None => Descriptor::at(create(&self.path)?, &self.path),
         };
         self.writes += 1;
         let (bytes, offset) = (half(self.writes, text), self.writes % 2 * HALF_BYTES);

@@ -17,7 +17,6 @@ use std::sync::Arc;
 use crate::spool::store::StoreKind;
 use crate::spool::types::Options;
 use crate::spool::types::Sync;
-use crate::sys::allocate;
 use crate::sys::file;
 use crate::sys::file::FileSystem;
 use crate::sys::mapping::Mapping;
@@ -117,7 +116,7 @@ impl Disk for SystemDisk {
     }
 
     fn allocate(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(ReopeningFile::new(allocate::create_allocated(path, bytes)?, path)))
+        Ok(Box::new(ReopeningFile::create_allocated(path, bytes)?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {

@@ -10,6 +10,7 @@ use std::fs::File;
 use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::sys::file_id::FileId;
@@ -32,8 +33,17 @@ impl<T: AsFd + From<OwnedFd>> Descriptor<T> {
     /// Moves `inner` to a high number, if one is free. That releases the file's record locks.
     pub(crate) fn new(inner: T) -> Self {
         let inner = duplicate_high(inner.as_fd()).map_or(inner, T::from);
-        let id = identify(inner.as_fd()).ok();
-        Self { inner: ManuallyDrop::new(inner), id, is_lost: AtomicBool::new(false) }
+        let id = identify(inner.as_fd());
+        let is_lost = id.as_ref().is_err_and(|error| error.raw_os_error() == Some(libc::EBADF));
+        Self { inner: ManuallyDrop::new(inner), id: id.ok(), is_lost: AtomicBool::new(is_lost) }
+    }
+
+    /// Like [`Descriptor::new`], for a file that was just opened at `path` and that nobody else
+    /// replaces. If the host has reused the number since then, the result is already lost.
+    pub(crate) fn at(inner: T, path: &Path) -> Self {
+        let mut descriptor = Self::new(inner);
+        descriptor.id = FileId::at(path).or(descriptor.id);
+        descriptor
     }
 }
 

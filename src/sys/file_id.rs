@@ -2,6 +2,7 @@
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::time::SystemTime;
 
 /// Names one file of this machine, as long as it exists; all zero names none.
@@ -24,6 +25,11 @@ impl FileId {
         Self(bytes)
     }
 
+    /// Of the entry at `path`, without following a link. `None` if `stat` fails.
+    pub(crate) fn at(path: &Path) -> Option<Self> {
+        std::fs::symlink_metadata(path).ok().as_ref().map(Self::of)
+    }
+
     /// The inode number.
     #[cfg(feature = "cli")]
     pub(crate) fn inode(self) -> u64 {
@@ -35,7 +41,6 @@ impl FileId {
 mod tests {
     use super::*;
     use std::fs;
-    use std::path::Path;
 
     fn id(path: &Path) -> FileId {
         FileId::of(&fs::metadata(path).unwrap())

@@ -37,6 +37,7 @@ use crate::sys::file::open_own_file;
 use crate::sys::file_id::FileId;
 use crate::sys::guard::Guarded;
 use crate::sys::os::{self, Advice};
+use crate::sys::reopen::ReopeningFile;
 
 /// A readable and writable mapping; unmapped when dropped. The file stays.
 #[derive(Debug)]
@@ -122,8 +123,7 @@ impl Mapping {
     /// `InvalidInput` for an empty file.
     pub fn open(path: &Path) -> io::Result<Mapping> {
         let file = open_own_file(path)?;
-        let bytes = file.metadata()?.len();
-        Mapping::of_file(&file, bytes)
+        ReopeningFile::new(file, path).with(|file| Mapping::of_file(file, file.metadata()?.len()))
     }
 
     /// Private zeroed memory, the fallback where no file can be mapped: dies with the process.

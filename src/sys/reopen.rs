@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::sys::allocate;
 use crate::sys::descriptor::Descriptor;
 use crate::sys::file::open_own_file;
 use crate::sys::file_id::FileId;
@@ -21,7 +22,19 @@ pub(crate) struct ReopeningFile {
 impl ReopeningFile {
     /// Takes `file`, which was opened at `path`.
     pub(crate) fn new(file: File, path: &Path) -> Self {
-        Self { path: path.to_owned(), file: Mutex::new(Arc::new(Descriptor::new(file))) }
+        Self { path: path.to_owned(), file: Mutex::new(Arc::new(Descriptor::at(file, path))) }
+    }
+
+    /// Like [`allocate::create_allocated`], but also protects the allocation, which takes
+    /// milliseconds.
+    pub(crate) fn create_allocated(path: &Path, bytes: u64) -> io::Result<Self> {
+        let created = Self::new(allocate::create_allocated(path, 0)?, path);
+        if let Err(error) = created.with(|file| allocate::preallocate(file, bytes)) {
+            // ext4 keeps the blocks of a failed allocation until the file shrinks.
+            let _best_effort = (created.with(|file| file.set_len(0)), fs::remove_file(path));
+            return Err(error);
+        }
+        Ok(created)
     }
 
     /// Runs `operation`, which must be repeatable.
@@ -66,7 +79,7 @@ impl FileExt for ReopeningFile {
 
 /// Returns the present name of the file or directory `id`, which was at `path` or beside it.
 pub(super) fn find(path: &Path, id: FileId) -> io::Result<PathBuf> {
-    let is_it = |path: &Path| fs::symlink_metadata(path).is_ok_and(|it| FileId::of(&it) == id);
+    let is_it = |path: &Path| FileId::at(path) == Some(id);
     if is_it(path) {
         return Ok(path.to_owned());
     }
