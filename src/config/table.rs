@@ -98,8 +98,8 @@ options! {
             Kind::Bytes(MIB, 4 * GIB),
             "automatic: grows to 64 MiB; less with little memory or many processes",
         ));
-        /// Maximum number of logging threads; further threads get `TOO_MANY_THREADS`. Threads beyond
-        /// 30 to 50 per MiB of ring capacity share one locked ring, and do not count.
+        /// Maximum number of rings; further threads get `TOO_MANY_THREADS`. Threads beyond 30 to
+        /// 50 per MiB of ring capacity share one locked ring, so the default refuses none.
         threads_max: u32 = ("ring.threads_max", "4096", count(1, 65_536));
         /// Backpressure policy of a log call when the rings are full: `refuse` returns `RING_FULL`
         /// immediately, `block` waits up to `ring.full_deadline`.
