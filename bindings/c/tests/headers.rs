@@ -51,6 +51,14 @@ fn headers_compile_cleanly_as_every_standard() {
 }
 
 #[test]
+#[cfg(target_arch = "x86_64")]
+fn calls_compile_in_functions_for_another_architecture() {
+    for (compiler, level) in [("g++", "-Og"), ("g++", "-O2"), ("clang++", "-O1")] {
+        check(compiler, "c++17", "cpp/targets.cpp", &[level]).unwrap();
+    }
+}
+
+#[test]
 fn a_wrong_format_does_not_compile_even_where_the_level_is_cut_off() {
     for cut_off in ["-DLOGDRIVE_LEVEL_MIN=0", "-DLOGDRIVE_LEVEL_MIN=6"] {
         let refused = check("gcc", "c11", "c/header.c", &["-DWRONG_FORMAT", cut_off]).unwrap_err();

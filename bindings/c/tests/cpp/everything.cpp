@@ -40,6 +40,22 @@ void moves(const char *url) {
   CHECK(!logdrive::client::open("nonsense"));
 }
 
+void standard_types(const std::string &url) {
+  using namespace std::chrono_literals;
+  logdrive::config options;
+  CHECK(options.set(std::string("url"), url) == LOGDRIVE_OK);
+  logdrive::client client = logdrive::client::open(url);
+  CHECK(client.logger(std::string("cpp")).handle() == client.logger("cpp").handle());
+  CHECK(client.logger(NULL).handle() == client.logger().handle());
+  const auto flush = &logdrive::client::flush;
+  std::atomic<std::uint64_t> ms{10000};
+  CHECK(client.flush(10s) == LOGDRIVE_OK && (client.*flush)(ms) == LOGDRIVE_OK);
+  CHECK(client.close(0.5min) == LOGDRIVE_OK);
+  using logdrive::detail::timeout;
+  CHECK(timeout(0.5s).ms == 500 && timeout(1ns).ms == 1 && timeout(-1s).ms == 0);
+  CHECK(timeout(std::chrono::hours::max()).ms == UINT64_MAX);
+}
+
 }  // namespace
 
 #if defined(LOGDRIVE_USE_FMT)
@@ -64,6 +80,7 @@ struct std::formatter<throws> : std::formatter<int> {
 int main(int count, char **arguments) {
   CHECK(count == 2);
   moves(arguments[1]);
+  standard_types(arguments[1]);
   logdrive::client client = logdrive::client::open(arguments[1]);
   CHECK(client);
   std::vector<std::thread> threads;
