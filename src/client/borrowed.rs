@@ -4,12 +4,13 @@ use crate::client::logger::Logger;
 use crate::common::error::Code;
 use crate::common::names::is_reserved;
 use crate::record::value::{FIELD_HEAD_BYTES, FieldsBuf, Value};
-use crate::record::{Body, FLAG_ATTRIBUTES, Severity, Structured};
+use crate::record::{Body, FLAG_ATTRIBUTES, FLAG_EVENT_TIME, Severity, Structured};
 
 #[derive(Clone, Copy)]
 struct Borrowed<'a> {
     attributes: &'a [(&'a str, Value<'a>)],
     attribute_bytes: usize,
+    time: Option<u64>,
     text: &'a [u8],
 }
 
@@ -17,7 +18,8 @@ impl Body for Borrowed<'_> {
     const IS_STATEMENT: bool = false;
 
     fn encoded_bytes(&self) -> usize {
-        self.attribute_bytes.saturating_add(self.text.len())
+        let time_bytes = self.time.map_or(0, |_| size_of::<u64>());
+        self.attribute_bytes.saturating_add(time_bytes + self.text.len())
     }
 
     #[inline(always)]
@@ -29,22 +31,30 @@ impl Body for Borrowed<'_> {
                 put(bytes);
             });
         }
+        if let Some(nanos) = self.time {
+            put(&nanos.to_le_bytes());
+        }
         put(self.text);
     }
 
     fn layout(&self) -> (u8, usize) {
-        (if self.attributes.is_empty() { 0 } else { FLAG_ATTRIBUTES }, self.attribute_bytes)
+        let flags = if self.attributes.is_empty() { 0 } else { FLAG_ATTRIBUTES };
+        (flags | self.time.map_or(0, |_| FLAG_EVENT_TIME), self.attribute_bytes)
     }
 }
 
 impl Logger {
     /// For bindings: like [`Logger::log_fields`], but allocates only to truncate. The caller checks
     /// the level, and takes arrays and maps from a `FieldsBuf`, which limits their depth.
+    ///
+    /// A record with its own `time` comes from another framework, whose caller cannot see a
+    /// refusal. It is therefore truncated regardless of `record.truncate`.
     #[doc(hidden)]
     pub fn log_borrowed(
         &self,
         severity: Severity,
         key: Option<&[u8]>,
+        time: Option<u64>,
         text: &[u8],
         attributes: &[(&str, Value<'_>)],
     ) -> Result<(), Code> {
@@ -57,17 +67,12 @@ impl Logger {
             attribute_bytes = attribute_bytes.saturating_add(bytes);
         }
         let record =
-            self.record(severity, key, &[], Borrowed { attributes, attribute_bytes, text });
-        if !self.truncates() || !self.is_oversized(&record) {
+            self.record(severity, key, &[], Borrowed { attributes, attribute_bytes, time, text });
+        if !(time.is_some() || self.truncates()) || !self.is_oversized(&record) {
             return self.offer(|producer| producer.push(&record));
         }
         let mut buffer = FieldsBuf::default();
         attributes.iter().for_each(|(name, value)| buffer.push(name, *value));
-        self.log_fields(
-            severity,
-            key,
-            Structured { fields: buffer.fields(), time: None, text },
-            true,
-        )
+        self.log_fields(severity, key, Structured { fields: buffer.fields(), time, text }, true)
     }
 }

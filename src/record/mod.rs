@@ -49,7 +49,7 @@ const FLAG_KEY: u8 = 1;
 pub(crate) const FLAG_ATTRIBUTES: u8 = 2;
 const FLAG_STATEMENT: u8 = 4;
 const FLAG_WALL_TIME: u8 = 8;
-const FLAG_EVENT_TIME: u8 = 32;
+pub(crate) const FLAG_EVENT_TIME: u8 = 32;
 
 /// How serious a record is. The order is the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

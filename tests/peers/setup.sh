@@ -10,9 +10,10 @@ set -euo pipefail
 
 declare -A system_packages=(
     [browser]=chromium
-    # HTTP servers for the examples, {fmt}, and the first compiler of Debian 12 with <format>.
+    # HTTP servers for the examples, {fmt}, the first compiler of Debian 12 with <format>, and the
+    # oldest supported spdlog and glog.
     [c]='g++ libmicrohttpd-dev libcpp-httplib-dev libfmt-dev clang clang-19 libc++-19-dev
-        libc++abi-19-dev pkg-config cmake valgrind'
+        libc++abi-19-dev pkg-config cmake valgrind libspdlog-dev libgoogle-glog-dev'
     [faketime]=libfaketime
     [file-systems]='e2fsprogs xfsprogs btrfs-progs fuse2fs fuse3'
     [haproxy]=haproxy
@@ -151,6 +152,15 @@ rust-cross)
         rm -rf "$dir"
         download micromamba create --yes --quiet --prefix "$dir" --override-channels -c conda-forge --no-deps \
             rust{,-std-{"$(uname -m)"-unknown-linux-gnu,aarch64-apple-darwin,x86_64-pc-windows-msvc}}=1.96.0
+    fi
+    ;;
+cpp-loggers)
+    # The newest supported versions. Debian 12 has no Quill, and its Abseil predates absl/log.
+    if [ ! -f "$dir/.installed" ]; then
+        require micromamba
+        rm -rf "$dir"
+        download micromamba create --yes --quiet --prefix "$dir" --override-channels -c conda-forge \
+            spdlog=1.17.0 glog=0.7.1 libabseil=20260526.0 quill=7.3.0
     fi
     ;;
 victorialogs)

@@ -42,13 +42,13 @@ pub struct CallSite {
     pub struct_size: u32,
     /// Line number; 0 if unknown.
     pub line: u32,
-    /// Path of the file, NUL-terminated; NULL if unknown.
+    /// Path of the file, which needs no terminator; NULL if unknown.
     pub file: *const c_char,
-    /// The length of `file` in bytes, without the NUL.
+    /// The length of `file` in bytes.
     pub file_length: u64,
-    /// Name of the function, NUL-terminated; NULL if unknown.
+    /// Name of the function, which needs no terminator; NULL if unknown.
     pub function: *const c_char,
-    /// The length of `function` in bytes, without the NUL.
+    /// The length of `function` in bytes.
     pub function_length: u64,
 }
 
@@ -82,6 +82,7 @@ impl Passed {
         logger: &Logger,
         severity: Severity,
         key: Option<&[u8]>,
+        time: Option<u64>,
         text: &[u8],
     ) -> Result<Result<(), Code>, Code> {
         if self.count > codes::LOGDRIVE_ATTRIBUTES_MAX {
@@ -113,7 +114,7 @@ impl Passed {
         for (pair, (_, value)) in missing.zip(converted.iter().flat_map(FieldsBuf::fields)) {
             pair.1 = value;
         }
-        Ok(logger.log_borrowed(severity, key, text, pairs))
+        Ok(logger.log_borrowed(severity, key, time, text, pairs))
     }
 
     /// Appends the members as an array or map. `out` limits the depth, which bounds the recursion.

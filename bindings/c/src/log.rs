@@ -77,7 +77,7 @@ pub unsafe extern "C" fn logdrive_log_with(
         let passed = Passed { first: attributes, count: attributes_count, site };
         // SAFETY: promised by the caller.
         handles::log(logger, severity, |logger, severity| unsafe {
-            passed.log(logger, severity, None, arguments::bytes(text, length)?)
+            passed.log(logger, severity, None, None, arguments::bytes(text, length)?)
         })
     })
 }
@@ -104,7 +104,32 @@ pub unsafe extern "C" fn logdrive_log_keyed(
         // SAFETY: promised by the caller.
         handles::log(logger, severity, |logger, severity| unsafe {
             let key = arguments::bytes(key, key_length)?;
-            passed.log(logger, severity, Some(key), arguments::bytes(text, length)?)
+            passed.log(logger, severity, Some(key), None, arguments::bytes(text, length)?)
+        })
+    })
+}
+
+/// Like logdrive_log_with, for an event of another logging framework. `time_ns` is its time in
+/// nanoseconds since 1970. An oversized record is truncated regardless of record.truncate.
+///
+/// # Safety
+/// As for logdrive_log_with.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_log_at(
+    logger: *mut LoggerHandle,
+    severity: i32,
+    time_ns: u64,
+    text: *const c_char,
+    length: usize,
+    attributes: *const Attribute,
+    attributes_count: usize,
+    site: *const CallSite,
+) -> i32 {
+    guard::code(|| {
+        let passed = Passed { first: attributes, count: attributes_count, site };
+        // SAFETY: promised by the caller.
+        handles::log(logger, severity, |logger, severity| unsafe {
+            passed.log(logger, severity, None, Some(time_ns), arguments::bytes(text, length)?)
         })
     })
 }

@@ -180,6 +180,10 @@ impl Receiver {
         format!("receivers://{}/c-tests?ring.dir={dir}/ring&spool.dir={dir}/spool", self.address)
     }
 
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
     pub fn path(&self) -> &Path {
         self.dir.path()
     }

@@ -1,0 +1,167 @@
+//! The sinks for C++ frameworks, each compared with the framework's own file: without logdrive,
+//! with it, before an abort, and while the server stalls.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod support;
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+use support::Receiver;
+
+/// Only a flush delivers within this `linger`.
+const OPTIONS: &str = "format=otel&linger=10s&name=sinks";
+
+/// A line in glog's layout: `I1226 01:02:03.456789 4711 file.cpp:12] text`.
+#[derive(Debug, PartialEq)]
+struct Line {
+    time: String,
+    thread: String,
+    /// The level's letter, the location and the text, which are the same in every run.
+    event: String,
+}
+
+impl Line {
+    /// Returns `None` for a line without a location, such as a header or a stack frame.
+    fn parse(line: &str) -> Option<Self> {
+        let (head, text) = line.split_once("] ").filter(|(head, _)| head.contains(".cpp:"))?;
+        let [level, time, thread, place] = head.split_whitespace().collect::<Vec<_>>()[..] else {
+            panic!("{line}");
+        };
+        let event = format!("{} {place} {text}", level[..1].replace('C', "F"));
+        Some(Self { time: time.into(), thread: thread.into(), event })
+    }
+
+    fn of_record(record: &Value) -> Option<Self> {
+        let text = |name: &str| record[name].as_str();
+        let file = text("code.file.path")?.rsplit('/').next().unwrap();
+        let logger = text("otel.scope.name").map(|name| format!("{name}: ")).unwrap_or_default();
+        let (level, body) = (&text("severity_text")?[..1], text("body")?);
+        Some(Self {
+            time: text("timestamp")?[11..26].into(),
+            thread: record["thread.id"].to_string(),
+            event: format!("{level} {file}:{} {logger}{body}", record["code.line.number"]),
+        })
+    }
+}
+
+/// Runs a program of `tests/sinks`, and returns the lines of its file.
+fn run(program: &Path, end: &str, url: Option<&str>) -> Vec<Line> {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("own.log");
+    let output = support::run(Command::new(program).arg(&file).arg(end).args(url).env("TZ", "UTC"));
+    assert_eq!(output.status.success(), end == "exit", "{output:?}");
+    fs::read_to_string(file).unwrap().lines().filter_map(Line::parse).collect()
+}
+
+/// Compares what has arrived with the file, and returns the records.
+fn assert_delivered(receiver: &Receiver, file: &[Line]) -> Vec<Value> {
+    let records: Vec<Value> =
+        receiver.lines(&[]).lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let events = records.iter().filter(|it| !is_stack_trace(it)).filter_map(Line::of_record);
+    // Only the order within a thread is kept.
+    let mut delivered: Vec<_> = events.collect();
+    let mut expected: Vec<_> = file.iter().collect();
+    delivered.sort_by(|a, b| (&a.time, &a.event).cmp(&(&b.time, &b.event)));
+    expected.sort_by_key(|line| (&line.time, &line.event));
+    assert_eq!(delivered.iter().collect::<Vec<_>>(), expected);
+    records
+}
+
+fn is_stack_trace(record: &Value) -> bool {
+    record["body"].as_str().unwrap().starts_with("*** Check failure stack trace")
+}
+
+/// Runs every comparison, and returns the records of the run that aborts.
+fn compare(framework: &str, flags: &[String]) -> Vec<Value> {
+    let dir = tempfile::tempdir().unwrap();
+    let flags: Vec<_> =
+        ["-O0", "-g0"].into_iter().chain(flags.iter().map(String::as_str)).collect();
+    let program = support::compile(&format!("sinks/{framework}.cpp"), &flags, dir.path());
+    let events = |file: &[Line]| file.iter().map(|it| it.event.clone()).collect::<Vec<_>>();
+    let url = |receiver: &Receiver| format!("{}&{OPTIONS}", receiver.url());
+    let alone = events(&run(&program, "exit", None));
+    assert!(alone.len() > 40, "{alone:?}");
+
+    let receiver = Receiver::start();
+    let file = run(&program, "exit", Some(&url(&receiver)));
+    assert_eq!(events(&file), alone);
+    assert_delivered(&receiver, &file);
+
+    let mut receiver = Receiver::start();
+    receiver.kill();
+    let stalled = TcpListener::bind(receiver.address()).unwrap();
+    let file = run(&program, "exit", Some(&url(&receiver)));
+    assert_eq!(events(&file), alone);
+    drop(stalled);
+    receiver.start_again();
+    let mut drain = Command::new(support::tool());
+    drain.args(["drain", "--to", &url(&receiver)]).arg(receiver.path().join("spool"));
+    support::succeed(&mut drain);
+    assert_delivered(&receiver, &file);
+
+    let receiver = Receiver::start();
+    let file = run(&program, "abort", Some(&url(&receiver)));
+    assert!(file.last().unwrap().event.starts_with('F'), "{file:?}");
+    assert_delivered(&receiver, &file)
+}
+
+/// The flags for the newest versions, which `tests/peers/setup.sh cpp-loggers` installs.
+fn newest(others: &[&str]) -> Vec<String> {
+    let peer = peer().display().to_string();
+    let paths = ["-isystem{}/include", "-L{}/lib", "-Wl,-rpath,{}/lib"];
+    paths.iter().chain(others).map(|flag| flag.replace("{}", &peer)).collect()
+}
+
+fn peer() -> PathBuf {
+    let default = || support::root().join("target/peers");
+    let peer =
+        std::env::var_os("PEERS_DIR").map_or_else(default, PathBuf::from).join("cpp-loggers");
+    assert!(peer.join(".installed").exists(), "run tests/peers/setup.sh cpp-loggers");
+    peer
+}
+
+fn warning(records: &[Value]) -> &Value {
+    records.iter().find(|record| record["severity_text"] == "WARN").unwrap()
+}
+
+#[test]
+fn the_oldest_spdlog_delivers_what_its_file_has() {
+    compare("spdlog", &support::package_flags("spdlog"));
+}
+
+#[test]
+fn the_newest_spdlog_delivers_what_its_file_has_and_its_context() {
+    let flags = ["-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-lspdlog", "-lfmt"];
+    let records = compare("spdlog", &newest(&flags));
+    assert_eq!(warning(&records)["user"], "ada");
+    assert_eq!(warning(&records)["context"]["logdrive.reserved"], "kept", "{}", warning(&records));
+}
+
+#[test]
+fn the_oldest_glog_delivers_what_its_file_has() {
+    compare("glog", &support::package_flags("libglog"));
+}
+
+#[test]
+fn the_newest_glog_delivers_what_its_file_has() {
+    compare("glog", &newest(&["-DGLOG_USE_GLOG_EXPORT", "-lglog"]));
+}
+
+#[test]
+fn abseil_delivers_what_it_prints_and_its_stack_trace() {
+    let mut pkg_config = Command::new("pkg-config");
+    pkg_config.env("PKG_CONFIG_LIBDIR", peer().join("lib/pkgconfig")).arg("--libs-only-l");
+    let libraries =
+        support::succeed(pkg_config.args(["absl_log", "absl_check", "absl_log_initialize"]));
+    let records = compare("absl", &newest(&libraries.split_whitespace().collect::<Vec<_>>()));
+    assert_eq!(records.iter().filter(|record| is_stack_trace(record)).count(), 1);
+}
+
+#[test]
+fn quill_delivers_what_its_file_has_and_its_named_arguments() {
+    assert_eq!(warning(&compare("quill", &newest(&[])))["user"], "ada");
+}

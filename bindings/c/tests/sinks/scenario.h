@@ -1,0 +1,17 @@
+// Each program here is run as: PROGRAM FILE exit|abort [URL]. It writes FILE through its framework,
+// in glog's layout, and adds logdrive's sink if there is a URL.
+#include <cstdlib>
+#include <string>
+#include <thread>
+
+struct scenario {
+  scenario(int count, char **arguments)
+      : file(arguments[1]), aborts(arguments[2][0] == 'a'), url(count > 3 ? arguments[3] : nullptr) {}
+
+  const char *file;
+  bool aborts;
+  const char *url;
+};
+
+// If each flush or critical record waited during a stall, this many would exceed the test's limit.
+constexpr int repeats = 40;
