@@ -17,7 +17,7 @@ pub(crate) mod to_value;
 mod values;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::client::lineage::Lineage;
@@ -63,6 +63,8 @@ struct Shared {
     calls: Arc<Calls>,
     /// Reads the rings of a `memory://` client.
     capture: Option<Mutex<Consumer>>,
+    /// Invalidates what a logging framework has cached of the level.
+    on_level_change: OnceLock<fn()>,
 }
 
 fn start_error(error: StartError) -> Error {
@@ -152,7 +154,8 @@ impl Client {
     fn over(lineage: Lineage, capture: Option<Consumer>) -> Self {
         let calls = Arc::new(Calls::new(lineage));
         let logger = Logger::new(calls.clone(), FIRST_STREAM);
-        Self { shared: Arc::new(Shared { calls, capture: capture.map(Mutex::new) }), logger }
+        let (capture, on_level_change) = (capture.map(Mutex::new), OnceLock::new());
+        Self { shared: Arc::new(Shared { calls, capture, on_level_change }), logger }
     }
 
     /// Whether [`Client::start`] would find its configuration right and a place for its files;
@@ -295,6 +298,14 @@ impl Client {
     /// Sets the minimum severity for all loggers of this client.
     pub fn set_level(&self, level: Severity) {
         self.shared.calls.set_level(level);
+        if let Some(invalidate) = self.shared.on_level_change.get() {
+            invalidate();
+        }
+    }
+
+    #[cfg(feature = "tracing")]
+    fn on_level_change(&self, invalidate: fn()) {
+        self.shared.on_level_change.get_or_init(|| invalidate);
     }
 
     /// For bindings that use `Config::poll_warnings`: removes and returns the due warnings.

@@ -21,6 +21,7 @@ const LIMITS: Limits = Limits { bytes: 1 << 20, records: u32::MAX };
 /// A client that captures records for a test. See [`Client::for_tests`].
 ///
 /// It dereferences to [`Client`]. It holds 16 MiB of unread records, and then returns `RingFull`.
+#[derive(Debug)]
 pub struct TestClient {
     client: Client,
 }

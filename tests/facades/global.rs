@@ -22,6 +22,13 @@ const SCENARIO: &str = "FACADES_GLOBAL_SCENARIO";
 
 /// Runs a scenario of `child_process`, and returns the delivered messages.
 fn delivered(scenario: &str, options: &str) -> Vec<String> {
+    let (lines, stderr) = run(scenario, options);
+    assert_eq!(stderr, "");
+    lines
+}
+
+/// Also returns standard error.
+fn run(scenario: &str, options: &str) -> (Vec<String>, String) {
     let site = Site::new();
     let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
     let output = Command::new(std::env::current_exe().unwrap())
@@ -31,9 +38,9 @@ fn delivered(scenario: &str, options: &str) -> Vec<String> {
         .output()
         .unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && stderr.is_empty(), "{stderr}");
+    assert!(output.status.success(), "{stderr}");
     let lines = cat_lines(&[site.receiver_dir(0)]);
-    lines.into_iter().map(|line| String::from_utf8(line).unwrap()).collect()
+    (lines.into_iter().map(|line| String::from_utf8(line).unwrap()).collect(), stderr.into())
 }
 
 #[test]
@@ -54,6 +61,96 @@ fn a_level_query_in_an_argument_does_not_hide_the_event() {
 #[test]
 fn the_diagnostics_of_dependencies_are_neither_sent_nor_reported_as_lost() {
     assert_eq!(delivered("dependencies", ""), ["paid"]);
+}
+
+#[test]
+fn the_layer_can_be_added_through_reload_beside_a_filtered_console() {
+    assert_eq!(delivered("reload", "level=info"), ["after a query"]);
+}
+
+#[test]
+fn a_panic_hook_can_log_a_panic_of_a_logged_value() {
+    assert_eq!(delivered("panic", ""), ["broken invariant"]);
+}
+
+#[test]
+fn a_span_can_record_a_value_that_logs() {
+    assert_eq!(delivered("record", ""), ["while formatting", "recorded"]);
+}
+
+#[test]
+fn the_level_hints_follow_the_client() {
+    assert_eq!(delivered("hint", "level=info"), ["round 1"]);
+}
+
+#[test]
+fn records_after_a_guard_that_keeps_the_client_open_are_delivered_at_exit() {
+    assert_eq!(delivered("guard", "level=info"), ["before", "after"]);
+}
+
+#[test]
+fn a_record_after_the_close_is_reported() {
+    let (lines, stderr) = run("closed", "level=info");
+    assert_eq!(lines, ["before"]);
+    assert!(stderr.contains("refused 1 record (closed)"), "{stderr}");
+}
+
+#[test]
+fn log_has_a_level_per_target() {
+    assert_eq!(delivered("targets", ""), ["pool warns", "query details", "shop informs"]);
+}
+
+fn reload(client: &Client) {
+    let (slot, handle) = tracing_subscriber::reload::Layer::new(None::<facade::tracing::Layer>);
+    tracing_subscriber::registry().with(slot).with(Console.with_filter(LevelFilter::INFO)).init();
+    tracing::error!("before the reload");
+    handle.reload(Some(facade::tracing::Layer::new(client))).unwrap();
+    query();
+    tracing::error!("after a query");
+    tracing::debug!("disabled");
+    assert_eq!(CONSOLE_EVENTS.load(Ordering::Relaxed), 2);
+}
+
+fn panic(client: &Client) {
+    tracing_subscriber::registry().with(layer(client)).init();
+    std::panic::set_hook(Box::new(|it| tracing::error!("{}", it.payload_as_str().unwrap())));
+    let log = || tracing::info!("{}", std::fmt::from_fn(|_| panic!("broken invariant")));
+    assert!(std::panic::catch_unwind(log).is_err());
+}
+
+fn record(client: &Client) {
+    tracing_subscriber::registry().with(layer(client)).init();
+    let span = tracing::info_span!("job", state = tracing::field::Empty).entered();
+    let logs = std::fmt::from_fn(|f| {
+        tracing::info!("while formatting");
+        f.write_str("done")
+    });
+    span.record("state", tracing::field::display(logs));
+    tracing::info!("recorded");
+}
+
+fn hint(client: &Client) {
+    tracing_subscriber::registry().with(layer(client)).init();
+    assert_eq!(LevelFilter::current(), LevelFilter::INFO);
+    // As `init` does with `tracing-log`.
+    log::set_max_level(log::LevelFilter::Info);
+    for round in 0..2 {
+        tracing::debug!("round {round}");
+        client.set_level(logdrive::Severity::Debug);
+    }
+    assert_eq!(log::max_level(), log::LevelFilter::Debug);
+}
+
+fn targets(client: &Client) {
+    let bridge = facade::log::Bridge::new(client)
+        .with_target_level("sqlx::query", log::LevelFilter::Debug)
+        .with_target_level("sqlx", log::LevelFilter::Warn);
+    let _guard = bridge.install(log::LevelFilter::Info).unwrap().keep_open();
+    log::info!(target: "sqlx::pool", "hidden");
+    log::warn!(target: "sqlx::pool", "pool warns");
+    log::debug!(target: "sqlx::query", "query details");
+    log::debug!(target: "shop", "hidden");
+    log::info!(target: "shop", "shop informs");
 }
 
 #[test]
@@ -81,6 +178,19 @@ fn child_process() {
         "argument" => {
             registry.with(layer(&client)).init();
             tracing::error!("{} rows", query());
+        }
+        "reload" => reload(&client),
+        "panic" => panic(&client),
+        "record" => record(&client),
+        "hint" => hint(&client),
+        "targets" => targets(&client),
+        "guard" | "closed" => {
+            registry.with(layer(&client)).init();
+            let guard = facade::Guard::new(&client);
+            tracing::info!("before");
+            drop(if scenario == "guard" { guard.keep_open() } else { guard });
+            tracing::info!("after");
+            return;
         }
         _ => {
             log::set_boxed_logger(Box::new(Spy(facade::log::Bridge::new(&client)))).unwrap();

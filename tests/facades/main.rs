@@ -8,7 +8,9 @@ mod support;
 
 mod conservation;
 mod contents;
+mod differential;
 mod example;
 mod global;
 mod macros;
+mod options;
 mod reentrance;

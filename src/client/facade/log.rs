@@ -19,9 +19,9 @@ use ::log::kv;
 
 use crate::client::Client;
 use crate::client::facade::Guard;
-use crate::client::facade::Scratch;
 use crate::client::facade::TARGET;
-use crate::client::facade::log_with_scratch;
+use crate::client::facade::adapter::Adapter;
+use crate::client::facade::scratch::Scratch;
 use crate::common::own_thread;
 use crate::record::Severity;
 
@@ -40,41 +40,78 @@ pub fn install(client: &Client, level: LevelFilter) -> Result<Guard, SetLoggerEr
     Ok(Guard::new(client))
 }
 
-/// A logger that logs to the topic of the client's URL. `flush` waits at most five seconds.
+/// A logger that writes to a client.
 #[derive(Clone, Debug)]
 pub struct Bridge {
-    client: Client,
+    adapter: Adapter,
+    /// Prefixes of targets with their levels, longest first.
+    targets: Vec<(String, LevelFilter)>,
+    flush_deadline: Duration,
 }
 
 impl Bridge {
-    /// A logger over `client`, which it keeps open until it is closed by hand.
+    /// Creates a logger that keeps `client` open.
     pub fn new(client: &Client) -> Self {
-        Self { client: client.clone() }
+        Self { adapter: Adapter::new(client), targets: Vec::new(), flush_deadline: FLUSH_DEADLINE }
+    }
+
+    adapter_options!();
+
+    /// Sets the level of the targets that start with `prefix`. As in env_logger, the longest
+    /// matching prefix applies, and `""` matches all targets.
+    #[must_use]
+    pub fn with_target_level(mut self, prefix: &str, level: LevelFilter) -> Self {
+        let at = self.targets.partition_point(|(other, _)| other.len() > prefix.len());
+        self.targets.insert(at, (prefix.to_owned(), level));
+        self
+    }
+
+    /// Sets how long [`Log::flush`] waits for delivery. The default is five seconds.
+    #[must_use]
+    pub fn with_flush_deadline(mut self, deadline: Duration) -> Self {
+        self.flush_deadline = deadline;
+        self
+    }
+
+    /// Makes this the process's logger, with `level` for targets that have none of their own.
+    ///
+    /// # Errors
+    ///
+    /// The process already has a logger.
+    pub fn install(mut self, level: LevelFilter) -> Result<Guard, SetLoggerError> {
+        self.targets.push((String::new(), level));
+        let level_max = self.targets.iter().fold(level, |max, (_, level)| max.max(*level));
+        let client = self.adapter.client.clone();
+        ::log::set_boxed_logger(Box::new(self))?;
+        ::log::set_max_level(level_max);
+        Ok(Guard::new(&client))
     }
 }
 
 impl Log for Bridge {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        self.client.is_enabled(severity(metadata.level()))
+        let rule = self.targets.iter().find(|(it, _)| metadata.target().starts_with(it.as_str()));
+        self.adapter.is_enabled(severity(metadata.level()))
+            && rule.is_none_or(|(_, level)| metadata.level() <= *level)
     }
 
     fn log(&self, record: &Record<'_>) {
-        let severity = severity(record.level());
-        if !self.client.is_enabled(severity) {
+        if !self.enabled(record.metadata()) {
             return;
         }
-        log_with_scratch(&self.client, severity, |scratch| {
+        self.adapter.log(severity(record.level()), |scratch| {
             scratch.write_text(*record.args());
             // Visiting fails only where the visitor does, and this one does not.
             let _visited = record.key_values().visit(&mut Visitor(scratch));
             scratch.add_new(TARGET, record.target());
+            self.adapter.add_location(scratch, record.file(), record.line());
         });
     }
 
     fn flush(&self) {
         if !own_thread::is_ours() {
             // There is nobody to tell; what is not acknowledged yet stays stored.
-            let _stored = self.client.flush(FLUSH_DEADLINE);
+            let _stored = self.adapter.client.flush(self.flush_deadline);
         }
     }
 }

@@ -22,9 +22,9 @@ use ::slog::Record;
 use ::slog::Serializer;
 
 use crate::client::Client;
-use crate::client::facade::Scratch;
 use crate::client::facade::TARGET;
-use crate::client::facade::log_with_scratch;
+use crate::client::facade::adapter::Adapter;
+use crate::client::facade::scratch::Scratch;
 use crate::client::to_value::Bytes;
 use crate::record::Severity;
 
@@ -32,14 +32,16 @@ use crate::record::Severity;
 /// in the client's figures. It needs no `Fuse` and no `Mutex` around it.
 #[derive(Clone, Debug)]
 pub struct Drain {
-    client: Client,
+    adapter: Adapter,
 }
 
 impl Drain {
     /// A drain over `client`, which it keeps open until it is closed by hand.
     pub fn new(client: &Client) -> Self {
-        Self { client: client.clone() }
+        Self { adapter: Adapter::new(client) }
     }
+
+    adapter_options!();
 }
 
 impl ::slog::Drain for Drain {
@@ -47,23 +49,20 @@ impl ::slog::Drain for Drain {
     type Err = Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
-        let severity = severity(record.level());
-        if !self.client.is_enabled(severity) {
-            return Ok(());
-        }
-        log_with_scratch(&self.client, severity, |scratch| {
+        self.adapter.log(severity(record.level()), |scratch| {
             scratch.write_text(*record.msg());
             let mut attributes = Attributes(scratch);
             // A value that cannot be serialised is the application's; the others travel.
             let _own = record.kv().serialize(record, &mut attributes);
             let _inherited = values.serialize(record, &mut attributes);
             scratch.add_new(TARGET, record.module());
+            self.adapter.add_location(scratch, Some(record.file()), Some(record.line()));
         });
         Ok(())
     }
 
     fn is_enabled(&self, level: Level) -> bool {
-        self.client.is_enabled(severity(level))
+        self.adapter.is_enabled(severity(level))
     }
 }
 

@@ -1,0 +1,59 @@
+//! Delivery at the end of `main`, for a client that a global logger keeps alive.
+
+use std::time::Duration;
+
+use crate::client::Client;
+use crate::common::error::Error;
+use crate::stats::Snapshot;
+
+/// Closes the client when dropped, waiting up to `close.deadline`.
+///
+/// Keep it until the end of `main`: write `let _guard = ...`, because `let _ = ...` drops it
+/// immediately. `std::process::exit` skips it and flushes for up to two seconds instead.
+/// Under `#[tokio::main]`, tasks outlive the guard: use [`Guard::keep_open`].
+#[must_use = "dropping the guard closes the client"]
+#[derive(Debug)]
+pub struct Guard {
+    client: Client,
+    closes: bool,
+}
+
+impl Guard {
+    /// Guards `client`.
+    pub fn new(client: &Client) -> Self {
+        Self { client: client.clone(), closes: true }
+    }
+
+    /// Flushes instead of closing when dropped. Later records, such as those of tasks that a
+    /// runtime cancels at shutdown, are delivered by the flush at exit.
+    pub fn keep_open(mut self) -> Self {
+        self.closes = false;
+        self
+    }
+
+    /// Returns the client.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Like [`Client::close`].
+    ///
+    /// # Errors
+    ///
+    /// `DeadlineExceeded` if records remain.
+    pub fn close(self, deadline: Duration) -> Result<Snapshot, Error> {
+        self.client.clone().close(deadline)
+    }
+}
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        let deadline = self.client.close_deadline();
+        // Undelivered records stay stored, and the client warns of them when it ends.
+        if self.closes {
+            let _stored = self.client.clone().close(deadline);
+        } else {
+            let _stored = self.client.flush(deadline);
+        }
+    }
+}

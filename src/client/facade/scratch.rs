@@ -1,0 +1,94 @@
+//! The per-thread buffers in which a record is assembled without allocating.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::fmt::Write;
+
+use crate::client::to_value::ToValue;
+use crate::common::names::RESERVED_PREFIX;
+use crate::record::value::{FieldsBuf, Value};
+
+/// A thread keeps at most this much memory per buffer between two records.
+const KEPT_BYTES_MAX: usize = 64 * 1024;
+
+thread_local! {
+    /// The second serves a panic hook, which runs while the first is borrowed if a value panics.
+    static SCRATCH: [RefCell<Scratch>; 2] = Default::default();
+}
+
+/// Calls `assemble` with an empty scratch. Returns `None` if the thread is assembling a record.
+pub(super) fn with_scratch<T>(mut assemble: impl FnMut(&mut Scratch) -> T) -> Option<T> {
+    let outcome = SCRATCH.try_with(|[first, second]| {
+        let spare = || second.try_borrow_mut().ok().filter(|_| std::thread::panicking());
+        let mut scratch = first.try_borrow_mut().ok().or_else(spare)?;
+        scratch.clear();
+        Some(assemble(&mut scratch))
+    });
+    // The thread's locals are destroyed at its end, and before exit handlers run.
+    outcome.unwrap_or_else(|_| Some(assemble(&mut Scratch::default())))
+}
+
+/// One record's text and attributes.
+#[derive(Default)]
+pub(super) struct Scratch {
+    pub(super) text: String,
+    pub(super) attributes: FieldsBuf,
+    /// If not, a value has the text that its facade would print.
+    pub(super) sends_types: bool,
+    /// Whether the record belongs to another trace context than the thread's current one.
+    #[cfg_attr(not(feature = "opentelemetry"), allow(dead_code))]
+    pub(super) is_detached: bool,
+}
+
+impl Scratch {
+    fn clear(&mut self) {
+        self.text.clear();
+        self.text.shrink_to(KEPT_BYTES_MAX);
+        if self.attributes.fields().as_bytes().len() > KEPT_BYTES_MAX {
+            self.attributes = FieldsBuf::default();
+        }
+        self.attributes.clear();
+        self.is_detached = false;
+    }
+
+    /// Appends to the text. What a formatter that fails has written is kept.
+    pub(super) fn write_text(&mut self, text: fmt::Arguments<'_>) {
+        let _kept = match text.as_str() {
+            Some(plain) => self.text.write_str(plain),
+            None => self.text.write_fmt(text),
+        };
+    }
+
+    /// Adds an attribute, unless its name is reserved.
+    #[inline]
+    pub(super) fn add(&mut self, name: &str, value: impl ToValue) {
+        if let Some(scalar) = value.as_argument().filter(|_| !name.starts_with(RESERVED_PREFIX)) {
+            scalar.write_field(name, true, 0, &mut self.attributes);
+        }
+    }
+
+    pub(super) fn has(&self, name: impl AsRef<[u8]>) -> bool {
+        self.attributes.fields().get(name).is_some()
+    }
+
+    /// Adds an attribute unless there is one of that name.
+    pub(super) fn add_new(&mut self, name: &str, value: &str) {
+        if !self.has(name) {
+            self.attributes.push(name, Value::String(value.as_bytes()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_keeps_little_memory_behind_a_large_record() {
+        let mut scratch = Scratch { text: "x".repeat(1 << 20), ..Scratch::default() };
+        scratch.add("name", "x".repeat(1 << 20));
+        scratch.clear();
+        assert!(scratch.text.capacity() <= KEPT_BYTES_MAX);
+        assert!(scratch.attributes.fields().is_empty());
+    }
+}

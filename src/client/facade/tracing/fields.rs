@@ -1,0 +1,154 @@
+//! Converts the fields of events and spans to a message and attributes.
+
+use std::error::Error;
+use std::fmt;
+
+use tracing_core::Field;
+use tracing_core::field::Visit;
+
+use crate::client::facade::TARGET;
+use crate::client::facade::adapter::{FILE, LINE};
+use crate::client::facade::scratch::Scratch;
+use crate::client::to_value::Bytes;
+
+/// The field with an event's text.
+const MESSAGE: &str = "message";
+/// The conventional field for an error, also used by `#[instrument(err)]`.
+const ERROR: &str = "error";
+const EXCEPTION_MESSAGE: &str = "exception.message";
+const EXCEPTION_STACKTRACE: &str = "exception.stacktrace";
+/// An error can be its own source.
+const SOURCES_MAX: usize = 32;
+
+/// What the fields belong to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Span,
+    Event,
+    /// An event of `tracing-log`, whose metadata is in fields that start with `log.`.
+    Bridged {
+        sends_location: bool,
+    },
+}
+
+pub(super) struct Fields<'a> {
+    pub(super) scratch: &'a mut Scratch,
+    pub(super) origin: Origin,
+}
+
+/// Where a field's value goes.
+enum Place {
+    Text,
+    Attribute(&'static str),
+    Nowhere,
+}
+
+impl Fields<'_> {
+    fn place(&self, field: &Field) -> Place {
+        match (field.name(), self.origin) {
+            (name, Origin::Span) => Place::Attribute(name),
+            (MESSAGE, _) => Place::Text,
+            ("log.target", Origin::Bridged { .. }) => Place::Attribute(TARGET),
+            ("log.file", Origin::Bridged { sends_location: true }) => Place::Attribute(FILE),
+            ("log.line", Origin::Bridged { sends_location: true }) => Place::Attribute(LINE),
+            (name, Origin::Bridged { .. }) if name.starts_with("log.") => Place::Nowhere,
+            (name, _) => Place::Attribute(name),
+        }
+    }
+
+    /// Typed outputs have fields for one exception per record.
+    fn wants_exception(&self, field: &Field) -> bool {
+        self.scratch.sends_types
+            && self.origin == Origin::Event
+            && !self.scratch.has(EXCEPTION_MESSAGE)
+            && field.callsite().0.metadata().fields().iter().all(|other| {
+                !other.name().starts_with("exception.") && !other.name().starts_with("error.")
+            })
+    }
+
+    fn take(&mut self, field: &Field, value: fmt::Arguments<'_>) {
+        match self.place(field) {
+            Place::Text => self.scratch.write_text(value),
+            Place::Attribute(name) => self.scratch.add(name, value),
+            Place::Nowhere => {}
+        }
+    }
+}
+
+macro_rules! scalars {
+    ($($method:ident $type:ty),+) => {$(
+        fn $method(&mut self, field: &Field, value: $type) {
+            match self.place(field) {
+                Place::Attribute(name) => self.scratch.add(name, value),
+                Place::Text | Place::Nowhere => self.record_debug(field, &value),
+            }
+        }
+    )+};
+}
+
+impl Visit for Fields<'_> {
+    scalars!(record_i64 i64, record_u64 u64, record_i128 i128, record_u128 u128, record_bool bool);
+
+    fn record_f64(&mut self, field: &Field, value: f64) {
+        match self.place(field) {
+            Place::Attribute(name) if self.scratch.sends_types => self.scratch.add(name, value),
+            _ => self.record_debug(field, &value),
+        }
+    }
+
+    fn record_bytes(&mut self, field: &Field, value: &[u8]) {
+        match self.place(field) {
+            Place::Attribute(name) if self.scratch.sends_types => {
+                self.scratch.add(name, Bytes(value))
+            }
+            _ => {
+                // A closure is a visitor with tracing's default text for bytes.
+                let mut untyped =
+                    |field: &Field, text: &dyn fmt::Debug| self.record_debug(field, text);
+                untyped.record_bytes(field, value);
+            }
+        }
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.take(field, format_args!("{value:?}"));
+        if field.name() == ERROR && self.wants_exception(field) {
+            self.scratch.add(EXCEPTION_MESSAGE, format_args!("{value:?}"));
+        }
+    }
+
+    fn record_str(&mut self, field: &Field, value: &str) {
+        match self.place(field) {
+            Place::Text => self.scratch.text.push_str(value),
+            Place::Attribute(name) => self.scratch.add(name, value),
+            Place::Nowhere => {}
+        }
+    }
+
+    fn record_error(&mut self, field: &Field, value: &(dyn Error + 'static)) {
+        self.take(field, format_args!("{value}"));
+        let has_sources = value.source().is_some();
+        if has_sources {
+            // The name and the text are those of `tracing_subscriber::fmt`.
+            let name = [field.name(), ".sources"].concat();
+            self.scratch.add(&name, format_args!("[{}]", sources(value, ", ")));
+        }
+        if self.wants_exception(field) {
+            self.scratch.add(EXCEPTION_MESSAGE, format_args!("{value}"));
+            if has_sources {
+                let causes = sources(value, "\nCaused by: ");
+                let trace = format_args!("{value}\nCaused by: {causes}");
+                self.scratch.add(EXCEPTION_STACKTRACE, trace);
+            }
+        }
+    }
+}
+
+fn sources<'a>(error: &'a (dyn Error + 'static), separator: &'a str) -> impl fmt::Display + 'a {
+    fmt::from_fn(move |f| {
+        let chain = std::iter::successors(error.source(), |&source| source.source());
+        chain.take(SOURCES_MAX).enumerate().try_for_each(|(at, source)| {
+            write!(f, "{}{source}", if at == 0 { "" } else { separator })
+        })
+    })
+}

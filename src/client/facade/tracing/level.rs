@@ -1,0 +1,66 @@
+//! The per-layer filter that follows the client's level.
+
+use tracing_core::{Interest, LevelFilter, Metadata, callsite};
+use tracing_subscriber::layer::{Context, Filter};
+
+use crate::client::Client;
+use crate::client::facade::tracing::severity;
+
+/// Disables the events and spans below the client's level, for one layer.
+#[derive(Debug)]
+pub struct ClientLevel {
+    client: Client,
+}
+
+impl ClientLevel {
+    pub(super) fn new(client: &Client) -> Self {
+        client.on_level_change(refresh_caches);
+        Self { client: client.clone() }
+    }
+}
+
+fn refresh_caches() {
+    let before = log_level(LevelFilter::current());
+    callsite::rebuild_interest_cache();
+    // A subscriber's `init` copies the level hint to the `log` crate, but only once.
+    if log::max_level() == before {
+        log::set_max_level(log_level(LevelFilter::current()));
+    }
+}
+
+/// From the least to the most verbose.
+const LEVELS: [(LevelFilter, log::LevelFilter); 5] = [
+    (LevelFilter::ERROR, log::LevelFilter::Error),
+    (LevelFilter::WARN, log::LevelFilter::Warn),
+    (LevelFilter::INFO, log::LevelFilter::Info),
+    (LevelFilter::DEBUG, log::LevelFilter::Debug),
+    (LevelFilter::TRACE, log::LevelFilter::Trace),
+];
+
+fn log_level(level: LevelFilter) -> log::LevelFilter {
+    LEVELS.iter().find(|(it, _)| *it == level).map_or(log::LevelFilter::Off, |(_, it)| *it)
+}
+
+// tracing-subscriber keeps each per-layer filter's last verdict in a thread-local, until an event
+// consumes it. A query without an event, such as `log_enabled!`, leaves a stale "disabled" that
+// discards the next event (tokio-rs/tracing#2519).
+impl<S> Filter<S> for ClientLevel {
+    fn enabled(&self, _: &Metadata<'_>, _: &Context<'_, S>) -> bool {
+        // A verdict that is never "disabled" cannot go stale. The layer checks the level.
+        true
+    }
+
+    fn callsite_enabled(&self, metadata: &'static Metadata<'static>) -> Interest {
+        if self.client.is_enabled(severity(*metadata.level())) {
+            // With `always`, the filters of other layers would not refresh their verdicts.
+            Interest::sometimes()
+        } else {
+            Interest::never()
+        }
+    }
+
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        let levels = LEVELS.iter().filter_map(|(filter, _)| filter.into_level());
+        Some(levels.rev().find(|level| self.client.is_enabled(severity(*level))).into())
+    }
+}

@@ -1,0 +1,205 @@
+//! The facade `tracing`: a layer whose events have their fields and their spans' as attributes.
+//!
+//! ```no_run
+//! use tracing_subscriber::layer::SubscriberExt;
+//! use tracing_subscriber::util::SubscriberInitExt;
+//!
+//! let client = logdrive::Client::open("receivers://localhost:9092/app-logs")?;
+//! tracing_subscriber::registry().with(logdrive::facade::tracing::layer(&client)).init();
+//! let _entered = tracing::info_span!("request", path = "/cart").entered();
+//! tracing::info!(status = 200, "served"); // attributes: status, target, span, path
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! The names of the spans travel as attribute `span`, outermost first, joined by colons. Where a
+//! name occurs more than once, the event's own value counts, then that of the innermost span. What
+//! `tracing-log` bridges from the crate `log` has the target that it had there. Spans below the
+//! client's level contribute neither their names nor their fields.
+
+mod fields;
+mod level;
+mod make_writer;
+
+use std::fmt;
+
+use tracing_core::span::{Attributes, Id, Record};
+use tracing_core::{Event, Interest, Level, Metadata, Subscriber, callsite};
+use tracing_subscriber::filter::Filtered;
+use tracing_subscriber::layer::Context;
+use tracing_subscriber::layer::Layer as _;
+use tracing_subscriber::registry::{LookupSpan, SpanRef};
+
+use crate::client::Client;
+use crate::client::facade::TARGET;
+use crate::client::facade::adapter::Adapter;
+use crate::client::facade::scratch::Scratch;
+use crate::client::facade::tracing::fields::{Fields, Origin};
+use crate::record::{Severity, value};
+
+pub use level::ClientLevel;
+pub use make_writer::EventWriter;
+
+/// The name of all events that `tracing-log` makes.
+const BRIDGED: &str = "log event";
+/// The macros name an event `event FILE:LINE` unless it has a name of its own.
+const UNNAMED_PREFIX: &str = "event ";
+
+/// Returns a layer with the default options: `Layer::new(client).filtered()`.
+///
+/// Like any layer with a per-layer filter, it cannot be added through `reload`. Use [`Layer::new`]
+/// there.
+pub fn layer<S>(client: &Client) -> Filtered<Layer, ClientLevel, S>
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+{
+    Layer::new(client).filtered()
+}
+
+/// Like [`Client::set_level`], and always makes `tracing` ask again which callsites are enabled.
+pub fn set_level(client: &Client, level: Severity) {
+    client.set_level(level);
+    callsite::rebuild_interest_cache();
+}
+
+/// Logs the events at or above the client's level, and keeps the client open.
+#[derive(Debug)]
+pub struct Layer {
+    adapter: Adapter,
+    span_attribute: &'static str,
+    sends_event_names: bool,
+}
+
+impl Layer {
+    /// Creates a layer without a per-layer filter, which can be added or replaced through `reload`.
+    pub fn new(client: &Client) -> Self {
+        Self { adapter: Adapter::new(client), span_attribute: "span", sends_event_names: false }
+    }
+
+    adapter_options!();
+
+    /// Adds the attribute `event.name` to events such as `info!(name: "order.paid", ...)`.
+    #[must_use]
+    pub fn with_event_names(mut self, is_enabled: bool) -> Self {
+        self.sends_event_names = is_enabled;
+        self
+    }
+
+    /// Renames the attribute `span`, which `format=ecs` reserves and therefore writes as `_span`.
+    #[must_use]
+    pub fn with_span_attribute(mut self, name: &'static str) -> Self {
+        self.span_attribute = name;
+        self
+    }
+
+    /// Adds a per-layer filter, so that callsites below the client's level cost no more than other
+    /// disabled ones. Other layers still get them.
+    pub fn filtered<S>(self) -> Filtered<Self, ClientLevel, S>
+    where
+        S: Subscriber + for<'a> LookupSpan<'a>,
+    {
+        let filter = ClientLevel::new(&self.adapter.client);
+        self.with_filter(filter)
+    }
+
+    fn is_visible<S: for<'a> LookupSpan<'a>>(&self, span: &SpanRef<'_, S>) -> bool {
+        self.adapter.is_enabled(severity(*span.metadata().level()))
+    }
+
+    /// Stores a span's values. They replace earlier ones of the same name.
+    fn store<S: for<'a> LookupSpan<'a>>(&self, span: Option<SpanRef<'_, S>>, values: &Record<'_>) {
+        let Some(span) = span.filter(|span| self.is_visible(span)) else { return };
+        let sends_types = self.adapter.client.sends_types();
+        let scratch = &mut Scratch { sends_types, ..Scratch::default() };
+        // Before the lock: formatting a value can log, or read this span.
+        values.record(&mut Fields { scratch, origin: Origin::Span });
+        let mut extensions = span.extensions_mut();
+        if let Some(earlier) = extensions.get_mut::<SpanFields>() {
+            earlier.add_to(scratch);
+        }
+        extensions.replace(SpanFields(scratch.attributes.fields().as_bytes().into()));
+    }
+
+    fn add_spans<S: for<'a> LookupSpan<'a>>(&self, scratch: &mut Scratch, inner: &SpanRef<'_, S>) {
+        let mut visible = inner.scope().filter(|span| self.is_visible(span)).peekable();
+        if visible.peek().is_some() && !scratch.has(self.span_attribute) {
+            let names = fmt::from_fn(|f| {
+                let spans = inner.scope().from_root().filter(|span| self.is_visible(span));
+                spans.enumerate().try_for_each(|(at, span)| {
+                    f.write_str(if at == 0 { "" } else { ":" })?;
+                    f.write_str(span.name())
+                })
+            });
+            scratch.add(self.span_attribute, format_args!("{names}"));
+        }
+        for span in visible {
+            if let Some(fields) = span.extensions().get::<SpanFields>() {
+                fields.add_to(scratch);
+            }
+        }
+    }
+}
+
+/// A span's encoded fields, kept with it.
+struct SpanFields(Box<[u8]>);
+
+impl SpanFields {
+    /// Adds the fields whose names are not there yet.
+    fn add_to(&self, scratch: &mut Scratch) {
+        for (name, value) in value::Fields::parse(&self.0).unwrap_or_default() {
+            if !scratch.has(name) {
+                scratch.attributes.push(name, value);
+            }
+        }
+    }
+}
+
+impl<S> tracing_subscriber::Layer<S> for Layer
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+{
+    fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
+        // Makes the filters of other layers refresh their verdicts; see `ClientLevel`.
+        Interest::sometimes()
+    }
+
+    fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
+        self.store(context.span(id), &Record::new(attributes.values()));
+    }
+
+    fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
+        self.store(context.span(id), values);
+    }
+
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
+        let metadata = event.metadata();
+        self.adapter.log(severity(*metadata.level()), |scratch| {
+            let origin = match metadata.name() {
+                BRIDGED => Origin::Bridged { sends_location: self.adapter.sends_location },
+                _ => Origin::Event,
+            };
+            event.record(&mut Fields { scratch, origin });
+            scratch.add_new(TARGET, metadata.target());
+            if origin == Origin::Event {
+                self.adapter.add_location(scratch, metadata.file(), metadata.line());
+                if self.sends_event_names && !metadata.name().starts_with(UNNAMED_PREFIX) {
+                    scratch.add_new("event.name", metadata.name());
+                }
+            }
+            scratch.is_detached = !event.is_contextual()
+                && (event.is_root() || event.parent() != context.current_span().id());
+            if let Some(innermost) = context.event_span(event) {
+                self.add_spans(scratch, &innermost);
+            }
+        });
+    }
+}
+
+fn severity(level: Level) -> Severity {
+    match level {
+        Level::ERROR => Severity::Error,
+        Level::WARN => Severity::Warn,
+        Level::INFO => Severity::Info,
+        Level::DEBUG => Severity::Debug,
+        Level::TRACE => Severity::Trace,
+    }
+}

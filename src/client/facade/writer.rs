@@ -1,0 +1,103 @@
+//! An `io::Write` whose lines become records.
+
+use std::io;
+
+use crate::client::Client;
+use crate::client::facade::adapter::Adapter;
+use crate::common::error::Error;
+use crate::record::Severity;
+
+/// Text that has no line end yet is logged when it reaches this size.
+const PENDING_BYTES_MAX: usize = 1 << 20;
+
+/// Sends the output of an existing formatter, such as `tracing_subscriber::fmt` or env_logger.
+///
+/// A record ends with each write that ends in a newline, so a multi-line event stays one record.
+/// The newline is removed. Writes never fail, and `flush` does not wait for the network.
+///
+/// With the feature `tracing`, it is also a `MakeWriter` that keeps each event's level.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Writer {
+    pub(super) adapter: Adapter,
+    pub(super) line: Line,
+}
+
+impl Writer {
+    /// Creates a writer that logs at INFO, and keeps `client` open.
+    pub fn new(client: &Client) -> Self {
+        Self { adapter: Adapter::new(client), line: Line::new(Severity::Info) }
+    }
+
+    /// Writes to another stream (Kafka topic) than that of the client's URL.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::stream`].
+    pub fn with_stream(mut self, name: &str) -> Result<Self, Error> {
+        self.adapter.set_stream(name)?;
+        Ok(self)
+    }
+
+    /// Sets the severity of records whose level is unknown.
+    #[must_use]
+    pub fn with_severity(mut self, severity: Severity) -> Self {
+        self.line.severity = severity;
+        self
+    }
+}
+
+impl io::Write for Writer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.line.write(&self.adapter, bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.line.finish(&self.adapter);
+        Ok(())
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        self.line.finish(&self.adapter);
+    }
+}
+
+/// The record that is being written.
+#[derive(Debug)]
+pub(super) struct Line {
+    pub(super) severity: Severity,
+    pending: Vec<u8>,
+}
+
+impl Line {
+    pub(super) fn new(severity: Severity) -> Self {
+        Self { severity, pending: Vec::new() }
+    }
+
+    pub(super) fn write(&mut self, adapter: &Adapter, bytes: &[u8]) {
+        let is_complete = bytes.ends_with(b"\n");
+        if is_complete && self.pending.is_empty() {
+            return self.log(adapter, bytes);
+        }
+        self.pending.extend_from_slice(bytes);
+        if is_complete || self.pending.len() >= PENDING_BYTES_MAX {
+            self.finish(adapter);
+        }
+    }
+
+    pub(super) fn finish(&mut self, adapter: &Adapter) {
+        if !self.pending.is_empty() {
+            self.log(adapter, &self.pending);
+            self.pending.clear();
+            self.pending.shrink_to(PENDING_BYTES_MAX);
+        }
+    }
+
+    fn log(&self, adapter: &Adapter, line: &[u8]) {
+        let text = line.strip_suffix(b"\n").unwrap_or(line);
+        adapter.log(self.severity, |it| it.text.push_str(&String::from_utf8_lossy(text)));
+    }
+}

@@ -1,0 +1,81 @@
+//! The options of the adapters, errors as values, and the writer.
+
+use std::io::Write;
+
+use log::Log;
+use logdrive::facade::{self, Writer};
+use logdrive::{Client, Severity};
+use tracing_subscriber::layer::SubscriberExt;
+
+use crate::contents::logged_with;
+use crate::differential::checkout_error;
+
+#[test]
+fn every_adapter_can_send_location_and_thread_to_another_stream() {
+    let client = Client::for_tests().unwrap();
+    macro_rules! with_options {
+        ($adapter:ty) => {
+            <$adapter>::new(&client).with_location(true).with_thread(true).with_stream("audit")
+        };
+    }
+    let layer = with_options!(facade::tracing::Layer).unwrap().with_event_names(true);
+    let bridge = with_options!(facade::log::Bridge).unwrap();
+    let root = slog::Logger::root(with_options!(facade::slog::Drain).unwrap(), slog::o!());
+    let subscriber = tracing_subscriber::registry().with(layer.with_span_attribute("span.name"));
+    let first = line!() + 2;
+    tracing::subscriber::with_default(subscriber, || {
+        tracing::info_span!("job").in_scope(|| tracing::info!(name: "order.paid", "named"));
+        tracing::info!("unnamed");
+        tracing::info!(name: "log event", { log.file = file!(), log.line = line!() }, "bridged");
+        bridge.log(&log::Record::builder().file(Some(file!())).line(Some(line!())).build());
+        slog::info!(root, "slog");
+    });
+    let records = client.logged();
+    assert_eq!(records.len(), 5);
+    for (record, line) in records.iter().zip(first..) {
+        assert_eq!(record.topic, "audit");
+        assert_eq!(record.attribute("code.file.path"), Some(file!()));
+        assert_eq!(record.attribute("code.line.number"), Some(&*line.to_string()));
+        assert_eq!(record.attribute("thread"), std::thread::current().name());
+        assert_eq!(record.attribute("event.name"), (line == first).then_some("order.paid"));
+    }
+    assert_eq!(records[0].attribute("span.name"), Some("job"));
+    assert!(facade::log::Bridge::new(&client).with_stream("not a topic").is_err());
+}
+
+#[test]
+fn errors_fill_the_exception_fields_of_typed_outputs() {
+    let lines = logged_with("format=ecs", |client| {
+        let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(client));
+        tracing::subscriber::with_default(subscriber, || {
+            tracing::error!(cause = &checkout_error() as &dyn std::error::Error, "failed");
+            // As `#[instrument(err)]` logs it.
+            tracing::error!(error = %checkout_error());
+        });
+    });
+    let error = |line: &str| {
+        let record: serde_json::Value = serde_json::from_str(line).unwrap();
+        let document = record["value"].as_str().unwrap();
+        serde_json::from_str::<serde_json::Value>(document).unwrap()["error"].take()
+    };
+    let trace = "checkout failed\nCaused by: cannot save\nCaused by: quota exceeded";
+    assert_eq!(error(&lines[0])["stack_trace"], trace, "{lines:?}");
+    assert_eq!(error(&lines[0])["message"], "checkout failed");
+    assert_eq!(error(&lines[1])["message"], "checkout failed");
+}
+
+#[test]
+fn a_writer_ends_a_record_at_a_final_newline_a_flush_or_its_drop() {
+    let client = Client::for_tests().unwrap();
+    let mut writer = Writer::new(&client).with_severity(Severity::Warn);
+    for piece in ["one ", "record\n", "two\nlines\n", "flushed"] {
+        writer.write_all(piece.as_bytes()).unwrap();
+    }
+    writer.flush().unwrap();
+    writer.write_all(b"dropped").unwrap();
+    drop(writer);
+    let records = client.logged();
+    let texts: Vec<_> = records.iter().map(|it| it.text.as_str()).collect();
+    assert_eq!(texts, ["one record", "two\nlines", "flushed", "dropped"]);
+    assert!(records.iter().all(|it| it.severity == Severity::Warn));
+}
