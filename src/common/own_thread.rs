@@ -33,6 +33,14 @@ pub(crate) fn mark(is_ours: bool) {
     IS_OURS.set(is_ours);
 }
 
+/// Runs `body` as if on one of our threads, so that the adapters ignore what dependencies log.
+pub(crate) fn as_ours<T>(body: impl FnOnce() -> T) -> T {
+    let was_ours = IS_OURS.replace(true);
+    let result = body();
+    mark(was_ours);
+    result
+}
+
 /// Whether the calling thread is one of ours.
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub(crate) fn is_ours() -> bool {

@@ -14,6 +14,7 @@ use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 use socket2::{Domain, Type};
 
+use crate::common::own_thread;
 use crate::sys::descriptor::{self, Descriptor};
 use crate::sys::mutex::Mutex;
 use crate::transport::socket::{self, Socket};
@@ -105,7 +106,8 @@ pub(crate) struct Poller {
 impl Poller {
     /// A poller with its waker; three file descriptors, close-on-exec.
     pub(crate) fn new() -> io::Result<Self> {
-        let (queue, waker) = Queue::open()?;
+        // mio logs, and this can be the application's thread, as in `drop`.
+        let (queue, waker) = own_thread::as_ours(Queue::open)?;
         Ok(Self {
             queue: Some(queue),
             events: Events::with_capacity(EVENTS_MAX),
@@ -211,7 +213,7 @@ impl Poller {
 
 impl Drop for Poller {
     fn drop(&mut self) {
-        self.queue.take().into_iter().for_each(Queue::close);
+        own_thread::as_ours(|| self.queue.take().into_iter().for_each(Queue::close));
     }
 }
 
