@@ -13,10 +13,13 @@ use crate::sys::per_process::PerProcess;
 /// Identifies this process, equally for every copy of the library in it: the PID, the start time,
 /// the PID namespace, and the stack address, which changes on `exec`.
 ///
-/// Without `/proc`, it is the PID and a per-run number. Cached, so that `chroot` cannot change it.
+/// Without `/proc`, it is the PID and a per-run number. That number also replaces a hidden stack
+/// address: under gVisor, the other fields repeat when a sandbox restarts. Cached, so that `chroot`
+/// cannot change it.
 pub(crate) fn token() -> String {
     static TOKEN: PerProcess<String> = PerProcess::new();
-    TOKEN.get_or_init(|| token_of(std::process::id()).unwrap_or_else(token_without_proc)).clone()
+    let own = || Stat::of(std::process::id()).map(|stat| stat.own_token(os::run_id()));
+    TOKEN.get_or_init(|| own().unwrap_or_else(token_without_proc)).clone()
 }
 
 fn token_without_proc() -> String {
@@ -32,15 +35,40 @@ pub(crate) fn runs(token: &str) -> bool {
         || pid.and_then(token_of).is_some_and(|current| current == token)
 }
 
-/// The token of a process in our pid namespace.
+/// The token of a process in our PID namespace, unless its stack address is hidden.
 pub(crate) fn token_of(pid: u32) -> Option<String> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The second field is the program's name in parentheses and may hold spaces.
-    let behind_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
-    let field = |number: usize| behind_name.split_whitespace().nth(number - 3).unwrap_or("0");
-    let (start_time, stack) = (field(22), field(28));
-    let namespace = fs::metadata("/proc/self/ns/pid").map_or(0, |metadata| metadata.ino());
-    Some(format!("{pid} {start_time} {namespace} {stack}"))
+    Stat::of(pid)?.token()
+}
+
+/// What `/proc` shows of a process.
+struct Stat {
+    /// The PID, the start time and the PID namespace.
+    prefix: String,
+    stack: Option<u64>,
+}
+
+impl Stat {
+    fn of(pid: u32) -> Option<Self> {
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        let namespace = fs::metadata("/proc/self/ns/pid").map_or(0, |metadata| metadata.ino());
+        Some(Self::parse(pid, &stat, namespace))
+    }
+
+    fn parse(pid: u32, stat: &str, namespace: u64) -> Self {
+        // The second field is the program's name in parentheses and may hold spaces.
+        let behind_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
+        let field = |number: usize| behind_name.split_whitespace().nth(number - 3).unwrap_or("0");
+        let stack = field(28).parse().ok().filter(|address| *address != 0);
+        Self { prefix: format!("{pid} {} {namespace}", field(22)), stack }
+    }
+
+    fn token(&self) -> Option<String> {
+        self.stack.map(|stack| format!("{} {stack}", self.prefix))
+    }
+
+    fn own_token(&self, run_id: u64) -> String {
+        self.token().unwrap_or_else(|| format!("{} {run_id}", self.prefix))
+    }
 }
 
 /// Registers an exit handler. Failure is harmless: records then wait for the next process.
@@ -88,6 +116,14 @@ mod tests {
         assert_eq!(fields[0], u64::from(std::process::id()));
         assert!(fields.len() == 4 && fields.iter().all(|field| *field > 0), "{token}");
         assert_eq!(token, super::token());
+    }
+
+    #[test]
+    fn runs_of_a_sandbox_that_hides_the_stack_have_different_tokens() {
+        let gvisor = format!("1 (app) R {}7 {}", "0 ".repeat(18), "0 ".repeat(30));
+        let stat = Stat::parse(1, &gvisor, 124);
+        assert_eq!([5, 6].map(|run_id| stat.own_token(run_id)), ["1 7 124 5", "1 7 124 6"]);
+        assert_eq!(stat.token(), None, "it would match an earlier run's");
     }
 
     #[test]
