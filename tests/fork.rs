@@ -286,6 +286,41 @@ fn a_process_without_room_for_its_rings_is_told_so() {
     }));
 }
 
+#[test]
+fn refusals_just_before_a_crash_are_reported_once_by_the_next_process() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("store");
+    let receiver = ReceiverProcess::start(&store, &[]);
+    let url = format!("receivers://{}/t?ring.dir={}/ring", receiver.address, dir.path().display());
+    let (sender, warnings) = std::sync::mpsc::channel();
+    for unreported in [0, 3] {
+        wait_for(fork(|| {
+            let (client, large) = (Client::open(&url).unwrap(), vec![0; 1 << 20]);
+            client.info("accepted");
+            client.info(&large);
+            client.flush(DEADLINE).unwrap();
+            (0..unreported).for_each(|_| client.info(&large));
+            std::mem::forget(client);
+            true
+        }));
+        let (mut config, sender) = (Config::from_url(&url).unwrap(), sender.clone());
+        config.on_warning(move |warning| sender.send((warning.kind, warning.count)).unwrap());
+        let heir = Client::start(&config).unwrap();
+        support::wait::until("it is recovered", || heir.stats().adopted_refused > 0);
+        support::wait::until("it is delivered", || {
+            let sender = heir.stats().sender;
+            sender.adoption_done && sender.adopted_slots == 0
+        });
+        heir.close(DEADLINE).unwrap();
+    }
+    assert_eq!(Vec::from_iter(warnings.try_iter()), [(logdrive::WarningKind::Refused, 3)]);
+    let lines = support::cat(&[store.to_str().unwrap(), "--format", "json"]);
+    let reports = |count| lines.iter().filter(|line| line.contains(count)).count();
+    assert_eq!((lines.len(), reports("refused 1 record"), reports("refused 4 records")), (5, 2, 1));
+    let verified = support::logdrive(&["verify", store.to_str().unwrap()]).stdout;
+    assert!(String::from_utf8(verified).unwrap().contains("5 records were REFUSED"));
+}
+
 /// Where the system refuses threads a record is refused and counted; later ones are delivered.
 #[test]
 fn threads_that_are_refused_are_tried_again() {

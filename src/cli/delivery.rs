@@ -73,6 +73,7 @@ impl Delivery {
         deadline: Option<Duration>,
         is_stopping: Arc<AtomicBool>,
     ) -> Self {
+        client.never_report(&TRIED_AGAIN);
         let clock = Clock::start();
         let now = clock.moment();
         let is_terminal = io::stderr().is_terminal();

@@ -4,6 +4,8 @@
 //! touch its rings, sockets or locks. It finds out with one load per call (`sys::fork`). At its
 //! first record it takes a fresh slot and instance, and starts threads of its own.
 //!
+//! A process that renews its identity appends a node in the same way, and retires its previous one.
+//!
 //! Owns the chain of these pipelines. Invariants: nothing of another process is freed, sent or
 //! unlocked; a node is used only in the process that made it.
 
@@ -16,6 +18,7 @@ use std::time::Duration;
 
 use crate::client::flush::Flushes;
 use crate::common::clock::Clock;
+use crate::common::error::Code;
 use crate::common::ids::StreamId;
 use crate::config::Settings;
 use crate::pipeline;
@@ -24,6 +27,7 @@ use crate::pipeline::StartError;
 use crate::pipeline::exit;
 use crate::pipeline::intake::Intake;
 use crate::ring::Arena;
+use crate::ring::Refusal;
 use crate::ring::Registry;
 use crate::sys::cancel;
 use crate::sys::fork;
@@ -33,10 +37,13 @@ use crate::sys::set_once::SetOnce;
 /// Pause before a child tries again to start a pipeline that could not be started.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
+/// The generation of a node that its process has replaced. No process has it.
+const RETIRED: u64 = 0;
+
 /// The pipeline of one process; first what every call reads.
 #[repr(C)]
 pub(crate) struct Node {
-    generation: u64,
+    generation: AtomicU64,
     registry: Arc<Registry>,
     /// None behind a client for tests.
     pipeline: Option<Arc<Mutex<Pipeline>>>,
@@ -52,7 +59,7 @@ struct Child {
     started_by: AtomicU64,
     /// No further try before this moment.
     retry_at: AtomicU64,
-    /// Records refused while there was no node.
+    /// Records refused while there was no node, until they move to its arena.
     refused: AtomicU64,
 }
 
@@ -85,12 +92,27 @@ impl Node {
 
     fn over(registry: Arc<Registry>, pipeline: Option<Arc<Mutex<Pipeline>>>) -> Self {
         Self {
-            generation: fork::generation(),
+            generation: AtomicU64::new(fork::generation()),
             registry,
             pipeline,
             child: Child::default(),
             flushes: Flushes::default(),
         }
+    }
+
+    #[inline(always)]
+    fn generation(&self) -> u64 {
+        // Acquire: pairs with the store in `Lineage::renew`, so a retired node has its successor.
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// Stops the pipeline. Returns whether everything that it accepted was acknowledged.
+    fn stop(&self, deadline: Duration) -> bool {
+        self.registry.close();
+        self.skip_exit_flush();
+        // The lock is given back before the waiting begins.
+        let stopping = self.pipeline().and_then(|mut pipeline| pipeline.begin_stop());
+        stopping.is_none_or(|stopping| stopping.finish(deadline))
     }
 
     /// The calling thread's rings.
@@ -163,7 +185,7 @@ impl Lineage {
     /// This process's node, if it was not forked since the client was opened.
     #[inline(always)]
     pub(crate) fn first_node(&self) -> Option<&Node> {
-        (self.first.generation == fork::generation()).then_some(&self.first)
+        (self.first.generation() == fork::generation()).then_some(&self.first)
     }
 
     /// This process's node, for a record: a forked child starts its own at its first one.
@@ -184,28 +206,44 @@ impl Lineage {
     pub(crate) fn stop(&self, deadline: Duration) -> bool {
         // Release: partner is the load in `start_child`; a child forked later starts nothing.
         self.is_closed.store(true, Ordering::Release);
-        let Some(node) = self.node() else { return true };
-        node.registry.close();
-        node.skip_exit_flush();
-        // The lock is given back before the waiting begins.
-        let stopping = node.pipeline().and_then(|mut pipeline| pipeline.begin_stop());
-        stopping.is_none_or(|stopping| stopping.finish(deadline))
+        self.node().is_none_or(|node| node.stop(deadline))
     }
 
-    /// Records refused in this process while it had no node.
+    /// Replaces this process's pipeline with one that has a new instance ID.
+    pub(crate) fn renew(&self) -> Result<(), Code> {
+        // Acquire: partner is `stop`.
+        let is_closed = || self.is_closed.load(Ordering::Acquire);
+        if is_closed() {
+            return Err(Code::Closed);
+        }
+        // A forked child that has not logged has no identity yet.
+        let Some(old) = self.node().filter(|node| node.pipeline.is_some()) else { return Ok(()) };
+        let _held = cancel::hold_off();
+        let new = self.start_child(old, fork::generation()).ok_or(Code::Starting)?;
+        // Streams that were added meanwhile keep their IDs.
+        old.registry.arena().streams().iter().for_each(|topic| _ = new.stream(topic));
+        // Release: partner is `Node::generation`.
+        old.generation.store(RETIRED, Ordering::Release);
+        let deadline = self.settings.client.close_deadline;
+        let _rest_is_recovered = old.stop(deadline);
+        if is_closed() {
+            let _rest_is_recovered = new.stop(deadline);
+            return Err(Code::Closed);
+        }
+        Ok(())
+    }
+
+    /// Records refused in this process, if it has no node.
     pub(crate) fn refused_without_node(&self) -> u64 {
-        let (Ok(node) | Err(node)) = self.last_of(fork::generation());
-        // A node's own count is that of its children.
-        let before = std::iter::successors(Some(&self.first), |node| node.child.node.get());
-        let parents = before.take_while(|before| !std::ptr::eq(*before, node)).last();
+        let parent = self.last_of(fork::generation()).err();
         // Relaxed: a statistic.
-        parents.map_or(0, |parent| parent.child.refused.load(Ordering::Relaxed))
+        parent.map_or(0, |parent| parent.child.refused.load(Ordering::Relaxed))
     }
 
     /// The node of process `generation`, or the last node there is.
     fn last_of(&self, generation: u64) -> Result<&Node, &Node> {
         let mut node = &self.first;
-        while node.generation != generation {
+        while node.generation() != generation {
             node = node.child.node.get().ok_or(node)?;
         }
         Ok(node)
@@ -219,9 +257,15 @@ impl Lineage {
         };
         let _held = cancel::hold_off();
         let node = self.start_child(parent, generation);
-        if node.is_none() {
-            // Relaxed: a statistic.
-            parent.child.refused.fetch_add(1, Ordering::Relaxed);
+        let child = &parent.child;
+        // AcqRel: of this addition and the starting thread's swap, the later one sees the other's
+        // effects, so no count stays behind.
+        child.refused.fetch_add(node.is_none().into(), Ordering::AcqRel);
+        if let Some(started) = child.node.get() {
+            // AcqRel: as above.
+            let refused = child.refused.swap(0, Ordering::AcqRel);
+            let arena = started.registry.arena();
+            (0..refused).for_each(|_| arena.count_refused_without_ring(Refusal::Starting));
         }
         node
     }

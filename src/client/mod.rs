@@ -275,6 +275,23 @@ impl Client {
         }
     }
 
+    /// Continues under a new instance ID, as a forked child does.
+    ///
+    /// Call it in each copy of a process that was restored from a snapshot (CRaC, Lambda SnapStart,
+    /// a cloned virtual machine), before that copy logs. Otherwise the copies number their records
+    /// alike, and readers discard all but one as duplicates.
+    ///
+    /// Loggers stay valid and the statistics restart. Earlier records are flushed for up to
+    /// `close.deadline`, and the rest are recovered as after a crash. A log call that overlaps the
+    /// change may be refused as `Closed`.
+    ///
+    /// # Errors
+    ///
+    /// `Closed`, or `Starting` if the new files cannot be created. The ID is then unchanged.
+    pub fn renew_identity(&self) -> Result<(), Error> {
+        self.shared.calls.lineage().renew().map_err(Error::from)
+    }
+
     /// The deadline has passed; with why, as far as is known.
     fn overdue(&self) -> Error {
         let code = Code::DeadlineExceeded;
@@ -325,6 +342,15 @@ impl Client {
         if let (Some(node), Some(account)) = (self.node(), self.account()) {
             node.skip_exit_flush();
             account.warn(Check::Final { has_backlog: !is_flushed });
+        }
+    }
+
+    /// Keeps refusals for these reasons out of the stream, for a caller that repeats such calls.
+    #[cfg(feature = "cli")]
+    pub(crate) fn never_report(&self, reasons: &[&str]) {
+        let Some(node) = self.node() else { return };
+        for reason in crate::ring::Refusal::ALL.iter().filter(|it| reasons.contains(&it.name())) {
+            node.registry().arena().store_reported_refusals(*reason, u64::MAX);
         }
     }
 

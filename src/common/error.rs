@@ -65,7 +65,7 @@ codes! {
     /// Our threads cannot be started now; or a forked child has no rings of its own yet: another
     /// thread is making them, or they cannot be made.
     Starting = 13, "STARTING", "the client's threads or rings are not ready yet; retry the log call";
-    /// More than 90 % of the spool is in use: only WARN and above is admitted (`spool.full`).
+    /// The spool is nearly full, and the rest is kept for more severe records (`spool.full`).
     SpoolFull = 14, "SPOOL_FULL", "the spool is nearly full and the record is below WARN: raise spool.bytes_max";
 }
 

@@ -15,6 +15,7 @@ pub(crate) mod names;
 pub(crate) mod own_thread;
 #[cfg(feature = "cli")]
 pub(crate) mod plural;
+pub(crate) mod refused;
 #[cfg(feature = "cli")]
 pub(crate) mod service;
 #[cfg(feature = "cli")]

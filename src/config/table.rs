@@ -200,10 +200,10 @@ options! {
             "spool.segment_bytes", "4MiB", Accepts::of(Kind::Pages(4 * MIB, 256 * MIB))
         );
         /// Backpressure policy at the spool quota. `drop_oldest` drops the oldest records of the
-        /// topics with the largest backlogs. `drop_newest` and `block` never drop an accepted
-        /// record: above 90%, or earlier for a blocked or dominant topic, they admit only WARN and
-        /// above, then the rings fill. With both, `ring.full` decides whether the log call fails or
-        /// waits.
+        /// topics with the largest backlogs, and refuses DEBUG and TRACE before they evict errors.
+        /// `drop_newest` and `block` never drop an accepted record: above 90%, or earlier for a
+        /// blocked or dominant topic, they admit only WARN and above, then the rings fill. With
+        /// both, `ring.full` decides whether the log call fails or waits.
         full: SpoolFull = ("spool.full", "drop_oldest", choice(SpoolFull::NAMES));
         /// Delivery order after an outage. `strict` sends each topic's oldest records first.
         /// `fresh_first` prefers those of the last one to two seconds; order then holds only within

@@ -7,6 +7,7 @@
 //! listed at one instant. So what is appended during the check may fill holes, but adds no others.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::collections::HashMap;
 use std::collections::HashSet;
 use std::io;
@@ -15,6 +16,8 @@ use std::path::PathBuf;
 
 use crate::common::ids::InstanceId;
 use crate::common::loss::Cause;
+use crate::common::refused::{self, Refused};
+use crate::inspect::collisions::{self, Repeated, Spans};
 use crate::inspect::ranges::Ranges;
 use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source;
@@ -47,7 +50,7 @@ pub struct InstanceAccount {
     pub instance: InstanceId,
     /// Batches, repeats included.
     pub batches: u64,
-    /// Records, each counted once.
+    /// Records, each counted once, without reports of refused calls.
     pub records: u64,
     /// Records received again.
     pub duplicates: u64,
@@ -75,11 +78,11 @@ pub struct Account {
     pub files: u64,
     /// Good batches, repeats included.
     pub batches: u64,
-    /// Records in them, repeats included.
+    /// Records in them, repeats included, without reports of refused calls.
     pub records: u64,
     /// Bytes of them.
     pub bytes: u64,
-    /// What is damaged.
+    /// What is damaged, including records that share a number but differ in contents.
     pub damaged: Vec<Damage>,
     /// Torn ends of last segments, as a crash or a write under way leaves them: never acknowledged.
     pub torn: Vec<Damage>,
@@ -125,24 +128,24 @@ impl Account {
         expected: &[(InstanceId, u64)],
         watch: impl FnMut(u64, u64),
     ) -> Result<Self, SourceError> {
-        Self::awaiting(dirs, expected, watch, |_has_grown| false)
+        Self::awaiting(dirs, expected, watch, |_has_grown| false).map(|(account, _)| account)
     }
 
     /// As [`Account::watched`]. While records are missing, `wait` is told whether the files have
-    /// grown, and returns whether to look for them again.
+    /// grown, and returns whether to look for them again. Also returns the reported refusals.
     pub(crate) fn awaiting(
         dirs: &[PathBuf],
         expected: &[(InstanceId, u64)],
         mut watch: impl FnMut(u64, u64),
         mut wait: impl FnMut(bool) -> bool,
-    ) -> Result<Self, SourceError> {
+    ) -> Result<(Self, Vec<Refused>), SourceError> {
         let files = snapshot::take(dirs, None)?;
         let (mut read, all) = (0, files.iter().map(|file| file.bytes).sum());
         let (mut builder, mut partitions) = (Builder::default(), PartitionNumbers::default());
         for (instance, records) in expected {
             builder.instances.entry(instance.0).or_default().expected = Some(*records);
         }
-        let mut positions = Positions::new();
+        let mut walked = Vec::new();
         for file in files {
             let (partition, mut next_offset, mut position) = (partitions.of(&file), 0, 0);
             let exists = file.walk(0, |found| {
@@ -153,8 +156,15 @@ impl Account {
             })?;
             builder.account.files += u64::from(exists);
             builder.account.set_aside.extend(set_aside(&file.source)?);
-            positions.insert(file.source.path.clone(), (file, position));
+            walked.push((file, position, std::mem::take(&mut builder.spans)));
         }
+        let spans = walked.iter().map(|(file, _, spans)| (file, spans));
+        builder.account.damaged.extend(collisions::find(spans, &builder.repeated())?);
+        let mut positions: Positions = (walked.into_iter())
+            .map(|(file, position, _)| (file.source.path.clone(), (file, position)))
+            .collect();
+        let reports: usize = builder.instances.values().map(|of| of.refusal_reports.len()).sum();
+        builder.account.records = builder.account.records.saturating_sub(reports as u64);
         builder.instances.values_mut().for_each(Received::fix_end);
         let mut has_grown = None;
         loop {
@@ -162,7 +172,9 @@ impl Account {
             let instances = builder.instance_accounts(&deleted_ends(dirs)?);
             let is_whole = instances.iter().all(|instance| instance.missing == 0);
             if is_whole || has_grown.is_some_and(|has_grown| !wait(has_grown)) {
-                return Ok(Self { instances, ..builder.account });
+                let refused = |((instance, reason), total)| Refused { instance, reason, total };
+                let refused = builder.refused.into_iter().map(refused).collect();
+                return Ok((Self { instances, ..builder.account }, refused));
             }
             has_grown = Some(builder.add_appended(dirs, &mut positions)?);
         }
@@ -172,7 +184,7 @@ impl Account {
     /// loss, and no instance has more records than were expected.
     pub fn is_complete(&self) -> bool {
         let is_beyond = self.instances.iter().any(|instance| instance.beyond > 0);
-        self.records > 0 && self.damaged.is_empty() && self.missing() == 0 && !is_beyond
+        self.batches > 0 && self.damaged.is_empty() && self.missing() == 0 && !is_beyond
     }
 
     /// Records that were lost and reported, over all instances.
@@ -226,6 +238,8 @@ struct Received {
     batches: u64,
     received: Ranges,
     lost: BTreeMap<Cause, Ranges>,
+    /// The numbers of its refusal reports.
+    refusal_reports: BTreeSet<u64>,
     expected: Option<u64>,
     /// The number after the last record that is checked. Set once the first listing is read.
     end: u64,
@@ -236,6 +250,10 @@ struct Builder {
     account: Account,
     instances: BTreeMap<[u8; 16], Received>,
     foreign: HashSet<(usize, i64, i16, i32, i32, u32)>,
+    /// The highest reported total, by instance and reason.
+    refused: BTreeMap<(InstanceId, String), u64>,
+    /// Of the file that is being read.
+    spans: Spans,
     scratch: Vec<u8>,
 }
 
@@ -283,7 +301,16 @@ impl Builder {
         batch: &StoredBatch<'_>,
     ) -> Result<(), survey::SurveyError> {
         let header = &batch.header;
-        let survey = survey::survey(header, batch.body, &mut self.scratch)?;
+        let survey = survey::visit(header, batch.body, &mut self.scratch, |record, id, number| {
+            let header =
+                record.headers().find(|(name, _)| *name == refused::HEADER_NAME.as_bytes());
+            if let Some(report) = header.and_then(|(_, value)| Refused::parse(value?)) {
+                self.instances.entry(id.0).or_default().refusal_reports.insert(number);
+                self.instances.entry(report.instance.0).or_default();
+                let total = self.refused.entry((report.instance, report.reason)).or_default();
+                *total = report.total.max(*total);
+            }
+        })?;
         let account = &mut self.account;
         account.batches += 1;
         account.records += u64::from(header.record_count.cast_unsigned());
@@ -295,6 +322,9 @@ impl Builder {
                     let of = self.instances.entry(instance.0).or_default();
                     of.batches += 1;
                     of.received.add(first_record, run.count.into());
+                    let end = first_record.saturating_add(run.count.into());
+                    let span = self.spans.entry(instance).or_insert(first_record..end);
+                    *span = span.start.min(first_record)..span.end.max(end);
                 }
                 Owner::Foreign => foreign_records += u64::from(run.count),
             }
@@ -322,6 +352,10 @@ impl Builder {
             }
         }
         Ok(())
+    }
+
+    fn repeated(&self) -> Repeated {
+        self.instances.iter().map(|(id, of)| (InstanceId(*id), of.received.repeated())).collect()
     }
 
     /// Reads what was appended since `positions`, and returns whether there was anything.
@@ -391,10 +425,18 @@ impl Builder {
 }
 
 impl Received {
+    /// How many numbers it used. `accepted` includes only those refusal reports that it lost.
+    fn expected_end(&self) -> Option<u64> {
+        let expected = self.expected?;
+        let lost = Vec::from_iter(self.lost.values().flat_map(|lost| lost.coverage().covered));
+        let is_kept = |number: &&u64| !lost.iter().any(|range| range.contains(*number));
+        Some(expected.saturating_add(self.refusal_reports.iter().filter(is_kept).count() as u64))
+    }
+
     fn fix_end(&mut self) {
         let all = self.lost.values().chain([&self.received]);
         let ends = all.filter_map(|ranges| Some(ranges.coverage().covered.last()?.end));
-        self.end = ends.chain(self.expected).max().unwrap_or(0);
+        self.end = ends.chain(self.expected_end()).max().unwrap_or(0);
     }
 
     fn account(&self, instance: [u8; 16], deleted_end: u64) -> InstanceAccount {
@@ -412,7 +454,8 @@ impl Received {
         causes.retain(|(_, records)| *records > 0);
         let mut gaps = explained.gaps();
         let end = explained.covered.last().map_or(0, |range| range.end);
-        if let Some(expected) = self.expected.filter(|expected| *expected > end) {
+        let expected_end = self.expected_end();
+        if let Some(expected) = expected_end.filter(|expected| *expected > end) {
             gaps.push(end..expected);
         }
         let count = |gaps: &[Range<u64>]| gaps.iter().map(|gap| gap.end - gap.start).sum::<u64>();
@@ -422,7 +465,7 @@ impl Received {
         InstanceAccount {
             instance: InstanceId(instance),
             batches: self.batches,
-            records: received.unique,
+            records: received.unique.saturating_sub(self.refusal_reports.len() as u64),
             duplicates: received.repeated,
             lost: explained.unique - received.unique,
             causes,
@@ -430,7 +473,7 @@ impl Received {
             missing: count(&gaps),
             gaps,
             expected: self.expected,
-            beyond: self.expected.map_or(0, |expected| end.saturating_sub(expected)),
+            beyond: expected_end.map_or(0, |expected| end.saturating_sub(expected)),
         }
     }
 }

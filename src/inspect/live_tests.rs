@@ -238,7 +238,7 @@ proptest! {
             looks < 2
         };
         let work = |_, _| receivers.borrow_mut().work();
-        let account = Account::awaiting(&dirs, &[], work, wait).unwrap();
+        let (account, _) = Account::awaiting(&dirs, &[], work, wait).unwrap();
         assert_eq!((account.missing(), &account.damaged[..]), (0, &[][..]));
     }
 }

@@ -4,13 +4,14 @@
 //! * `snapshot` fixes what is read of directories that receivers are writing to.
 //! * [`catalogue`] and [`records`] read records in logging order, without duplicates.
 //! * `timeline` reads them in time order and follows growing files.
-//! * [`account`] checks that no record is missing.
+//! * [`account`] checks that no record is missing, and `collisions` that duplicates are equal.
 //! * [`spool`] reports the backlog of a spool.
 //!
 //! Nothing here modifies a file, and all input is untrusted.
 
 pub mod account;
 pub mod catalogue;
+mod collisions;
 pub mod ranges;
 pub mod records;
 pub(crate) mod repeats;

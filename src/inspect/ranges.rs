@@ -46,6 +46,18 @@ impl Ranges {
         }
         coverage
     }
+
+    /// The numbers that were added more than once, as disjoint, rising ranges.
+    pub(crate) fn repeated(&self) -> Vec<Range<u64>> {
+        let mut sorted = self.0.clone();
+        sorted.sort_by_key(|range| range.start);
+        let (mut overlaps, mut end) = (Self::default(), 0);
+        for range in sorted {
+            overlaps.add(range.start, range.end.min(end).saturating_sub(range.start));
+            end = end.max(range.end);
+        }
+        overlaps.coverage().covered
+    }
 }
 
 impl Coverage {
@@ -85,6 +97,8 @@ mod tests {
                 (0..highest as u64).filter(|n| counts[*n as usize] == 0).collect();
             let gaps: Vec<_> = coverage.gaps().into_iter().flatten().collect();
             prop_assert_eq!(gaps, missing);
+            let repeated: Vec<_> = (0..256).filter(|n| counts[*n as usize] > 1).collect();
+            prop_assert_eq!(Vec::from_iter(set.repeated().into_iter().flatten()), repeated);
         });
     }
 

@@ -96,6 +96,16 @@ pub fn uncompressed<'a>(
 /// # Errors
 /// When a record cannot be read; then nothing is known of the batch.
 pub fn survey(header: &Header, body: &[u8], scratch: &mut Vec<u8>) -> Result<Survey, SurveyError> {
+    visit(header, body, scratch, |_record, _instance, _number| {})
+}
+
+/// As [`survey`], and calls `visitor` with each record of logdrive, its instance and its number.
+pub(super) fn visit(
+    header: &Header,
+    body: &[u8],
+    scratch: &mut Vec<u8>,
+    mut visitor: impl FnMut(&RecordView<'_>, InstanceId, u64),
+) -> Result<Survey, SurveyError> {
     let records = uncompressed(header, body, scratch)?;
     let mut found = Survey::default();
     let mut covered_until = 0;
@@ -111,10 +121,11 @@ pub fn survey(header: &Header, body: &[u8], scratch: &mut Vec<u8>) -> Result<Sur
             found.runs.push(Run { index, count: 0, owner: Owner::Foreign });
         }
         if let Some(run) = found.runs.last_mut() {
-            run.count += 1;
-            if let Owner::Ours { instance, .. } = run.owner {
+            if let Owner::Ours { instance, first_record } = run.owner {
                 found.losses.extend(losses(&record, instance));
+                visitor(&record, instance, first_record.saturating_add(run.count.into()));
             }
+            run.count += 1;
         }
     }
     Ok(found)

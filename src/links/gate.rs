@@ -130,6 +130,11 @@ impl Gate {
         }
     }
 
+    /// The batch up to which all are resolved.
+    pub(crate) fn resolved(&self) -> Option<u64> {
+        self.state.lock().resolved_through
+    }
+
     /// Whether this batch is resolved; where there is a watcher.
     pub(crate) fn is_resolved(&self, batch: u64) -> bool {
         let state = self.state.lock();

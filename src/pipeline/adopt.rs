@@ -24,6 +24,7 @@ use crate::pipeline::encode::Encoder;
 use crate::pipeline::encode::SLICE_BYTES_MAX;
 use crate::pipeline::encode::Ticket;
 use crate::pipeline::prepare;
+use crate::pipeline::refusals::Unreported;
 use crate::ring;
 use crate::ring::Arena;
 use crate::ring::Consumer;
@@ -129,7 +130,7 @@ impl Adopting {
         match next.filter(|(_, record)| may_stay && *record >= rings.numbered) {
             Some(next) => (rings.next_group, rings.next_record) = next,
             // Nothing to number anew: no slot for it.
-            None if rings.consumer.is_drained() => {}
+            None if rings.consumer.is_drained() && rings.unreported.count == 0 => {}
             None => {
                 // No spool tells the arena any more how far it was read.
                 let mut read = Slice::default();
@@ -158,6 +159,11 @@ impl Adopting {
     /// Records that the slot's owner had refused, as long as the arena is there to tell.
     pub(crate) fn refused(&self) -> u64 {
         self.rings.as_ref().map_or(0, |rings| rings.refused)
+    }
+
+    /// Those of them that it had not reported. [`Adopting::commit_next`] reports them.
+    pub(crate) fn unreported_refusals(&self) -> u64 {
+        self.rings.as_ref().map_or(0, |rings| rings.unreported.count)
     }
 
     /// Whether rings were found that cannot be read; they stay, and so does their slot.
@@ -316,6 +322,7 @@ struct LeftRings {
     is_damaged: bool,
     /// Records that were refused, by the arena.
     refused: u64,
+    unreported: Unreported,
     /// Records below this had their numbers, by the arena.
     numbered: u64,
     /// What had ended, by the arena.
@@ -351,6 +358,7 @@ impl LeftRings {
             calibration: calibration(&arena, clock),
             topics: arena.streams(),
             refused: refused.fold(0, u64::saturating_add),
+            unreported: Unreported::of(&arena),
             numbered,
             ended,
             is_copy,
@@ -371,6 +379,7 @@ impl LeftRings {
         self.consumer.drain(&mut slice, limits);
         self.consumer.seal(&mut slice);
         self.is_damaged |= slice.damaged_bytes() > 0;
+        self.unreported.report(&mut slice, self.instance, self.calibration.ticks);
         if slice.records() == 0 {
             return Ok(false);
         }
@@ -384,6 +393,7 @@ impl LeftRings {
         let group = self.encoder.encode(&slice, ticket)?;
         group.commit(writer, &self.topics)?;
         self.consumer.release(group.positions());
+        self.unreported.note_committed();
         self.next_group += 1;
         self.next_record += group.records;
         self.encoder.recycle(group);

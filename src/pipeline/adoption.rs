@@ -239,8 +239,10 @@ impl Adoption {
             }
             Ok(false) => {
                 let (refused, is_damaged) = (adopting.refused(), adopting.has_damaged_rings());
+                let unreported = adopting.unreported_refusals();
                 caught(|| adopting.finish()).inspect(|_finished| {
                     counters.adopted_refused.add(refused);
+                    counters.adopted_unreported.add(unreported);
                     counters.spool_damages.add(u64::from(is_damaged));
                 })
             }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use crate::common::clock::Calibration;
 use crate::common::ids::Moment;
 use crate::config::Console as ConsoleChoice;
+use crate::config::RingFull;
 use crate::links::handover::Moved;
 use crate::pipeline::assembly::Shared;
 use crate::pipeline::bottleneck::Bottleneck;
@@ -24,8 +25,12 @@ use crate::pipeline::intake::Unread;
 use crate::pipeline::linger;
 use crate::pipeline::pressure::Pressure;
 use crate::pipeline::promises::Promises;
+use crate::pipeline::refusals::Reporter;
 use crate::pipeline::workers::Workers;
+use crate::record::Severity;
+use crate::ring::Arena;
 use crate::ring::Slice;
+use crate::ring::StreamSet;
 use crate::ring::Streams;
 use crate::ring::consumer::Limits;
 use crate::spool;
@@ -56,6 +61,7 @@ pub(crate) struct Batcher {
     writer: spool::Writer,
     pressure: Pressure,
     promises: Promises,
+    refusals: Reporter,
     bottleneck: Bottleneck,
     console: Option<Console>,
     slice: Slice,
@@ -66,6 +72,8 @@ pub(crate) struct Batcher {
     /// Groups committed so far; their tickets have the numbers below.
     committed_tickets: u64,
     last_batch: Option<u64>,
+    /// The last batch of the last group with an application's record of severity ERROR or above.
+    last_error_batch: Option<u64>,
     /// A group that the spool had no room for.
     blocked: Option<SealedGroup>,
     flush: Option<Flush>,
@@ -73,6 +81,8 @@ pub(crate) struct Batcher {
     reported_at: Option<Moment>,
     /// The ticket of the group with the last report of losses, until it is committed.
     report: Option<u64>,
+    /// Whether that group has errors besides its reports.
+    report_has_errors: bool,
     looked_at: Option<Moment>,
     /// Whose the spool's files are.
     user: u32,
@@ -89,11 +99,11 @@ struct Flush {
 impl Batcher {
     /// A batcher over a fresh spool; to be run in one thread.
     ///
-    /// Records of all `intakes` name their topics by the same `streams`.
+    /// Records of all `intakes` name their topics by the streams of `arena`.
     pub(crate) fn new(
         shared: Shared,
         intakes: Vec<Box<dyn Intake>>,
-        streams: Arc<Streams>,
+        arena: Arc<Arena>,
         workers: Workers,
         writer: spool::Writer,
         pressure: Pressure,
@@ -102,7 +112,8 @@ impl Batcher {
         let console = shared.settings.batch.console == ConsoleChoice::Stderr;
         Self {
             intakes,
-            streams,
+            streams: arena.directory().clone(),
+            refusals: Reporter::new(arena, shared.counters.clone()),
             workers,
             writer,
             pressure,
@@ -122,11 +133,13 @@ impl Batcher {
             next_record: 0,
             committed_tickets: 0,
             last_batch: None,
+            last_error_batch: None,
             blocked: None,
             flush: None,
             served: 0,
             reported_at: None,
             report: None,
+            report_has_errors: false,
             looked_at: None,
             user: file::effective_user(),
             pause: shared.settings.batch.poll_busy,
@@ -179,6 +192,7 @@ impl Batcher {
             self.count_waiting();
             return true;
         }
+        self.report_refusals();
         let mut more = false;
         let reports_losses = self.reports_losses(is_urgent);
         let can_drain = self.can_drain();
@@ -320,10 +334,17 @@ impl Batcher {
         self.pressure.note_committed();
         self.committed_tickets += 1;
         // Until the last report of losses is stored, earlier ones count as not stored either.
-        if self.report.take_if(|report| *report < self.committed_tickets).is_some() {
+        let has_reports = self.report.take_if(|report| *report < self.committed_tickets).is_some();
+        if has_reports {
             self.shared.handover.losses().note_stored(group.last_batch());
         }
         let next_record = self.writer.next_record();
+        let is_in_file = || !self.writer.condition().is_memory_mode();
+        let refusal_reports = self.refusals.note_committed(next_record, is_in_file);
+        let has_errors = if has_reports { self.report_has_errors } else { group.has_errors() };
+        if has_errors && refusal_reports == 0 {
+            self.last_error_batch = group.last_batch();
+        }
         self.intakes.iter_mut().for_each(|intake| intake.note_numbers(&mut group.numbers()));
         self.intakes.iter_mut().for_each(|intake| intake.release(group.positions(), next_record));
         crash_point(Point::RingsReleased);
@@ -332,7 +353,7 @@ impl Batcher {
         self.shared.sender.wake();
         let counters = &self.shared.counters.batch;
         counters.groups.add(1);
-        counters.committed.add(group.records);
+        counters.committed.add(group.records - refusal_reports);
         counters.bytes_in.add(group.bytes_in);
         counters.bytes_out.add(group.bytes_out);
         counters.malformed.add(group.malformed);
@@ -360,6 +381,7 @@ impl Batcher {
         let request = self.shared.gate.requested();
         if request > self.served && self.flush.is_none() {
             self.flush = Some(Flush { request, ticket: None });
+            self.refusals.look(self.shared.clock.moment(), true);
             self.mark();
         }
     }
@@ -371,7 +393,8 @@ impl Batcher {
     /// Tells the gate when everything that was accepted before the request is committed.
     fn serve_flush(&mut self) {
         let Some(flush) = &mut self.flush else { return };
-        if flush.ticket.is_none() && self.slice.is_empty() && has_reached_mark(&self.intakes) {
+        let is_submitted = self.slice.is_empty() && !self.refusals.is_due();
+        if flush.ticket.is_none() && is_submitted && has_reached_mark(&self.intakes) {
             flush.ticket = Some(self.next_ticket);
         }
         if flush.ticket.is_some_and(|ticket| ticket <= self.committed_tickets) {
@@ -393,11 +416,26 @@ impl Batcher {
 
     fn report_losses(&mut self) {
         let batch = &self.shared.counters.batch;
-        let number = batch.next_number(self.writer.next_record());
+        let number = self.writer.next_record()..=self.next_record + u64::from(self.slice.records());
+        self.report_has_errors = self.slice.has_errors();
         let mut losses = self.shared.handover.losses();
         batch.note_reports(losses.report(&mut self.slice, self.shared.clock.ticks(), number));
         self.reported_at = Some(self.shared.clock.moment());
         self.report = Some(self.next_ticket);
+    }
+
+    /// Submits the open slice and then a slice of refusal reports, if any are due.
+    fn report_refusals(&mut self) {
+        let clock = self.shared.clock;
+        self.refusals.look(clock.moment(), false);
+        while self.refusals.is_due() && self.can_drain() {
+            if self.slice.is_empty() {
+                let (first_record, now) = (self.next_record, clock.moment());
+                self.refusals.report(&mut self.slice, first_record, clock.ticks(), now);
+            }
+            self.submit();
+            self.commit_ready();
+        }
     }
 
     /// What keeps the commit free of waiting, and others informed.
@@ -405,7 +443,11 @@ impl Batcher {
         let now = self.shared.clock.moment();
         self.pressure.look(now, &mut self.writer, self.blocked.is_some());
         let limited = self.pressure.limit(&self.writer, &self.shared.handover, &self.streams);
-        self.intakes.iter_mut().for_each(|intake| intake.tend(now, limited));
+        let (limited, from) = match self.sheds_debug() {
+            true => (StreamSet::ALL, Severity::Info),
+            false => (limited, Severity::Warn),
+        };
+        self.intakes.iter_mut().for_each(|intake| intake.tend(now, limited, from));
         self.count_waiting();
         self.writer.prepare(now);
         if self.writer.sync_due(now).is_err() {
@@ -421,6 +463,20 @@ impl Batcher {
         if self.shared.placement.take_news() || looks {
             self.shared.placement.spread(&self.streams.topics());
         }
+    }
+
+    /// Whether to refuse DEBUG and TRACE records, which would soon evict ERROR records.
+    ///
+    /// Not if calls would wait instead: `drop_oldest` must not slow the application down.
+    fn sheds_debug(&self) -> bool {
+        let Shared { settings, counters, gate, handover, .. } = &self.shared;
+        self.pressure.drops_oldest()
+            && settings.ring.full != RingFull::Block
+            && self.pressure.is_tight(&self.writer)
+            // A small share of the quota is always tight.
+            && counters.sender().stored_bytes >= self.writer.quota_bytes() / 2
+            // A dead process's records are evicted first, and may explain its crash.
+            && (self.last_error_batch > gate.resolved() || handover.adopted_slots() > 0)
     }
 
     /// Has the spool's files made anew where they are gone, or closed to the user that we are now.

@@ -149,6 +149,11 @@ impl SealedGroup {
         })
     }
 
+    /// Whether it has a record of severity ERROR or above.
+    pub(crate) fn has_errors(&self) -> bool {
+        self.batches.iter().any(|batch| batch.severity_max >= Severity::Error as u8)
+    }
+
     /// Number of the last batch.
     pub(crate) fn last_batch(&self) -> Option<u64> {
         self.batches.last().map(|batch| batch.identity.batch)

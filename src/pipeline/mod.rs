@@ -64,6 +64,7 @@ mod mapping;
 pub(crate) mod prepare;
 mod pressure;
 mod promises;
+mod refusals;
 pub(crate) mod relay;
 pub(crate) mod stop;
 mod template;
@@ -194,7 +195,7 @@ impl Pipeline {
         let batcher = Batcher::new(
             shared.clone(),
             intake::sources(rings, others),
-            arena.directory().clone(),
+            arena.clone(),
             Workers::new(encoders, shared.counters.clone()),
             writer,
             pressure,

@@ -2,8 +2,8 @@
 //! what others of the same name take of the quota, and what the application is told.
 //!
 //! Owned by the batcher's thread. Invariant: nothing here drops anything. Under
-//! `spool.full=drop_oldest` the sender makes room. Under `drop_newest` and `block` callers are
-//! refused before anything is lost.
+//! `spool.full=drop_oldest` the sender makes room, and only DEBUG and TRACE may be refused. Under
+//! `drop_newest` and `block` callers are refused before anything is lost.
 
 use std::time::Duration;
 
@@ -141,6 +141,11 @@ impl Pressure {
         self.only_urgent = is_scarce && !self.drops_oldest();
     }
 
+    /// Whether the spool is down to its reserve and headroom.
+    pub(crate) fn is_tight(&self, writer: &spool::Writer) -> bool {
+        writer.room_bytes() < reserve_bytes(writer) + self.headroom.bytes
+    }
+
     /// Returns the streams that are to admit only WARN and above, as of the last look.
     pub(crate) fn limit(
         &mut self,
@@ -148,8 +153,7 @@ impl Pressure {
         handover: &Handover,
         streams: &Streams,
     ) -> StreamSet {
-        let is_tight = writer.room_bytes() < reserve_bytes(writer) + self.headroom.bytes;
-        if self.drops_oldest() || !(is_tight || self.only_urgent) {
+        if self.drops_oldest() || !(self.is_tight(writer) || self.only_urgent) {
             self.headroom.clear();
             handover.set_compaction_wanted(false);
             return StreamSet::NONE;

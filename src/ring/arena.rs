@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU8;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::AtomicUsize;
@@ -87,8 +88,10 @@ pub struct Arena {
     description: Description,
     reserve_percent: u32,
     record_bytes_max: usize,
-    /// The [`StreamSet`] of which only WARN and above are admitted. The fast path never reads it.
+    /// The [`StreamSet`] of which only `urgent_from` is admitted. The fast path never reads it.
     limited: AtomicU64,
+    /// The lowest [`Severity`] that a limited stream admits.
+    urgent_from: AtomicU8,
     pool: ChunkPool,
     /// Rings `0..rings_used` have been claimed at least once.
     rings_used: AtomicU32,
@@ -199,6 +202,7 @@ impl Arena {
             unchecked_bytes_max: AtomicUsize::new(options.record_bytes_max),
             statement_bytes_max: AtomicUsize::new(0),
             limited: AtomicU64::new(StreamSet::NONE.0),
+            urgent_from: AtomicU8::new(Severity::Warn as u8),
             rings_used: AtomicU32::new(0),
             rings_held: AtomicU32::new(0),
             rings_freed: AtomicU32::new(0),
@@ -249,6 +253,16 @@ impl Arena {
         // Relaxed: a counter.
         let closed = self.refused_as_closed.load(Ordering::Relaxed);
         if reason == Refusal::Closed { count.saturating_add(closed) } else { count }
+    }
+
+    /// How many of the records refused for `reason` need no further report.
+    pub(crate) fn reported_refusals(&self, reason: Refusal) -> u64 {
+        self.memory.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).load_acquire()
+    }
+
+    /// Stores [`Arena::reported_refusals`].
+    pub(crate) fn store_reported_refusals(&self, reason: Refusal, count: u64) {
+        self.memory.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).store_release(count);
     }
 
     /// Frees the memory of a closed arena and its successors, once the consumer has stopped.
@@ -397,12 +411,14 @@ impl Arena {
         self.record_bytes_max
     }
 
-    /// Admits only WARN and above to the `limited` streams, and everything to the others. Calls in
-    /// progress may not notice.
-    pub(crate) fn admit_only_urgent(&self, limited: StreamSet) {
+    /// Admits only `from` and above to the `limited` streams, and everything to the others. Calls
+    /// in progress may not notice.
+    pub(crate) fn admit_only_urgent(&self, limited: StreamSet, from: Severity) {
         let bytes_max = if limited == StreamSet::NONE { self.record_bytes_max } else { 0 };
         // Every call loads it: a store that changes nothing would cost them a cache miss.
         if limited != self.limited() {
+            // Relaxed: a threshold that publishes nothing.
+            self.urgent_from.store(from as u8, Ordering::Relaxed);
             // Relaxed: a call that sees only one of the two stores is admitted.
             self.limited.store(limited.0, Ordering::Relaxed);
             self.unchecked_bytes_max.store(bytes_max, Ordering::Relaxed);
@@ -450,8 +466,9 @@ impl Arena {
 
     /// Whether a stream's records of this severity are admitted.
     pub(super) fn admits(&self, stream: StreamId, severity: Severity) -> bool {
-        severity >= Severity::Warn
-            || self.unchecked_bytes_max() > 0
+        // Relaxed: see `admit_only_urgent`.
+        self.unchecked_bytes_max() > 0
+            || severity as u8 >= self.urgent_from.load(Ordering::Relaxed)
             || !self.limited().contains(stream)
     }
 

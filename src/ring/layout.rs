@@ -36,6 +36,8 @@ pub(crate) const CALIBRATION_AT: usize = 128;
 pub(crate) const CALIBRATION_WORDS: usize = 4;
 /// Records refused where no ring could be had, by reason. Any thread adds to them atomically.
 pub(crate) const REFUSED_WITHOUT_RING_AT: usize = 256;
+/// How many of the refused records need no further report, by reason. Zeros in earlier versions.
+pub(crate) const REPORTED_REFUSALS_AT: usize = 320;
 /// Number of streams in the directory; published by release after the name.
 pub(crate) const STREAM_COUNT_AT: usize = 384;
 /// Number of the record that the next group starts with; the consumer's. 0 before the first.

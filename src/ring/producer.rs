@@ -47,7 +47,7 @@ pub enum Refusal {
     TooManyThreads = 4,
     /// A length does not fit its field, or the stream is unknown.
     Invalid = 5,
-    /// The spool is nearly full, and the record is below WARN.
+    /// The spool is nearly full, and the record is not severe enough for the rest.
     SpoolFull = 6,
     /// Whoever drains the rings could not be started.
     Starting = 7,

@@ -206,6 +206,12 @@ impl Slice {
         })
     }
 
+    /// Whether it has a record of severity ERROR or above. Reads every record's head.
+    pub(crate) fn has_errors(&self) -> bool {
+        let mut severities = records_in(&self.bytes).filter_map(<[u8]>::first);
+        severities.any(|severity| *severity >= record::Severity::Error as u8)
+    }
+
     fn merged_records(&self) -> impl Iterator<Item = &[u8]> {
         let rings = self.runs_by_ring().into_values();
         let mut rings: Vec<_> =

@@ -23,6 +23,7 @@ use crate::spool::{
     Unavailable,
 };
 use crate::stats::Counters;
+use crate::stats::refusal_reports::Fate;
 
 /// With `fresh_first`, unread records become backlog after one to two of these intervals.
 const FRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -620,6 +621,9 @@ impl Backlog {
         for records in &selection.ranges {
             for records in source.reader.resolve_records(&selection.queue, records.clone(), outcome)
             {
+                if selection.spool == OWN {
+                    self.counters.resolve_refusal_reports(records.clone(), fate(outcome));
+                }
                 let adopted = if selection.spool == OWN { 0 } else { records.end - records.start };
                 let Resolution::Dropped(reason) = outcome else {
                     self.adopted_delivered += adopted;
@@ -675,6 +679,15 @@ impl Backlog {
         self.losses.sort_unstable_by_key(|loss| (loss.instance, loss.records.start));
         self.losses.dedup_by(|next, previous| previous.merge(next));
         std::mem::take(&mut self.losses)
+    }
+}
+
+fn fate(outcome: Resolution) -> Fate {
+    match outcome {
+        Resolution::Delivered => Fate::Delivered,
+        Resolution::Unconfirmed => Fate::Unconfirmed,
+        Resolution::Dropped(DropReason::Rejected | DropReason::TooLarge) => Fate::Rejected,
+        Resolution::Dropped(_) => Fate::Lost,
     }
 }
 

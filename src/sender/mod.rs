@@ -58,6 +58,7 @@ use crate::ring::Arena;
 use crate::slots::Roots;
 use crate::spool::{DropReason, Ended, Resolution};
 use crate::stats::blocked::SenderSnapshot;
+use crate::stats::refusal_reports::Fate;
 use crate::stats::{Counters, SenderStats};
 use crate::sys::file;
 use crate::transport::Waker;
@@ -369,6 +370,9 @@ impl Sender {
             self.counters.note_cluster_change(change);
         }
         for loss in self.cx.backlog.take_losses() {
+            if loss.instance == self.cx.backlog.own().slot.instance() {
+                self.counters.resolve_refusal_reports(loss.records.clone(), Fate::Lost);
+            }
             self.handover.add_loss(loss.clone());
             self.announcer.announce_loss(loss);
         }
@@ -427,6 +431,7 @@ impl Sender {
                 stats.delivered = totals.delivered;
                 stats.unconfirmed = totals.unconfirmed;
                 stats.damaged = totals.damaged;
+                self.counters.exclude_refusal_reports(&mut stats, totals.records);
             } else {
                 stats.adopted_slots += 1;
                 stats.adopted_stored += totals.stored_records;

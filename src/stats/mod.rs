@@ -4,7 +4,6 @@
 //! frame states (I2).
 
 use std::fmt;
-use std::ops::RangeInclusive;
 use std::sync::MutexGuard;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
@@ -23,6 +22,7 @@ mod inputs;
 pub(crate) mod json;
 pub(crate) mod monitor;
 pub(crate) mod problem;
+pub(crate) mod refusal_reports;
 
 /// One event counter; any thread may count.
 #[doc(hidden)]
@@ -75,6 +75,8 @@ pub struct BatchCounters {
     pub loss_reports: Counter,
     /// Records that dead processes had refused, by the rings that were adopted.
     pub adopted_refused: Counter,
+    /// Those of them that the dead processes had not reported.
+    pub adopted_unreported: Counter,
     /// Slots of dead processes that were meant for another destination, at the last look.
     pub slots_elsewhere: Counter,
     /// Slots of dead processes with rings that this version cannot read.
@@ -103,14 +105,6 @@ impl BatchCounters {
             (UNREADABLE_RINGS, self.slots_unreadable.value()),
         ];
         reasons.into_iter().filter(|(_, count)| *count > 0).collect()
-    }
-
-    /// The number that the next record of the open slice will have, where `committed_end` is the
-    /// next one to be committed: what was drained comes first. By the thread that drains and
-    /// commits.
-    pub fn next_number(&self, committed_end: u64) -> RangeInclusive<u64> {
-        let pending = self.drained.value().saturating_sub(self.committed.value());
-        committed_end..=committed_end + pending
     }
 
     /// Records of our own were put into the open slice.
@@ -258,6 +252,7 @@ pub struct Counters {
     blocked: Mutex<BlockedQueues>,
     health_check: Mutex<HealthCheck>,
     cluster_change: Mutex<Option<String>>,
+    pub(crate) refusal_reports: Mutex<refusal_reports::RefusalReports>,
     /// A sidecar's sources that cannot work, each with its cause.
     pub(crate) failed_sources: Mutex<Vec<String>>,
     /// Input that a sidecar refused or dropped.
@@ -288,7 +283,9 @@ impl Counters {
         let observed =
             Observation { stats: &stats, blocked: &blocked, failed_sources: &failed_sources };
         let problems = self.health_check.lock().assess(&observed, now);
-        Health { stats, blocked, problems, cluster_change: self.cluster_change.lock().clone() }
+        let cluster_change = self.cluster_change.lock().clone();
+        let adopted_unreported = self.batch.adopted_unreported.value();
+        Health { stats, blocked, problems, cluster_change, adopted_unreported }
     }
 }
 
@@ -300,6 +297,8 @@ pub(crate) struct Health {
     pub blocked: Vec<BlockedQueue>,
     /// Describes the last time that the URL led to another cluster.
     pub cluster_change: Option<String>,
+    /// Records that dead processes refused and did not report.
+    pub adopted_unreported: u64,
     /// Most serious first. Empty if the client is healthy.
     pub problems: Vec<Problem>,
 }
@@ -326,7 +325,8 @@ pub struct Snapshot {
     pub instance: String,
     /// Records accepted by this client. Lags behind log calls until the rings are next polled.
     pub accepted: u64,
-    /// Loss reports that logdrive generated. Included in `accepted`.
+    /// Loss reports that logdrive generated. Included in `accepted`. Reports of refused records
+    /// count here, and in the other record counts, only if they are lost themselves.
     pub loss_reports: u64,
     /// Log calls that were refused, by reason. Zero counts are omitted.
     pub refused: Vec<(&'static str, u64)>,

@@ -72,6 +72,15 @@ impl Monitor {
                 warn(loss.kind, count, loss.describe(count, &stats.sender));
             }
         }
+        let count = self.take_unreported("adopted_refused", health.adopted_unreported, now, check);
+        if count > 0 {
+            let message = format!(
+                "an earlier process refused {} just before it ended; `logdrive verify` or the loss \
+                 reports in the log stream show the reasons",
+                records(count)
+            );
+            warn(WarningKind::Refused, count, message);
+        }
         let stored = stats.sender.stored;
         if check == (Check::Final { has_backlog: true })
             && stored > 0

@@ -15,6 +15,7 @@ use crate::support::scripted::ScriptedReceiver;
 use crate::support::site::Site;
 use crate::support::site::assert_same_lines;
 use crate::support::site::cat_lines;
+use crate::support::site::refusal_reports;
 use crate::support::site::run;
 use crate::support::site::verify;
 use crate::support::wait;
@@ -148,7 +149,8 @@ fn a_full_spool_does_not_keep_close_waiting() {
     assert_eq!(client.close(Duration::ZERO).unwrap_err().code(), Code::DeadlineExceeded);
     let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
     let stats = site.drain(&site.url(&[address], options));
-    assert_eq!(stats.sender.adopted_delivered, count);
+    let reports = refusal_reports(&[site.receiver_dir(0)]);
+    assert_eq!(stats.sender.adopted_delivered, count + reports);
     let expected: Vec<Vec<u8>> = (0..count).map(text).collect();
     assert_same_lines(&cat_lines(&[site.receiver_dir(0)]), &expected);
     verify(&[site.receiver_dir(0)]);

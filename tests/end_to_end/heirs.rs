@@ -19,6 +19,7 @@ use crate::support::scripted::ScriptedReceiver;
 use crate::support::site::Site;
 use crate::support::site::bytes_below;
 use crate::support::site::cat_lines;
+use crate::support::site::refusal_reports;
 use crate::support::site::verify;
 use crate::support::wait;
 
@@ -54,7 +55,8 @@ fn a_living_sibling_delivers_what_a_killed_one_left() {
         sibling.close(wait::PATIENCE).unwrap();
     }
     let lines = cat_lines(&dirs);
-    assert_eq!(adopted() + alive, lines.len() as u64, "each was delivered by one of them");
+    let stored = lines.len() as u64 + refusal_reports(&dirs);
+    assert_eq!(adopted() + alive, stored, "each was delivered by one of them");
     let logged: Vec<_> = lines.into_iter().filter(|line| line != b"alive").collect();
     oracle::judge_lines(&accepted, &logged).assert_clean("two killed siblings");
     verify(&dirs);

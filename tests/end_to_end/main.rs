@@ -24,6 +24,7 @@ mod heirs;
 mod network;
 mod order;
 mod places;
+mod reports;
 mod ship;
 mod ship_stuck;
 mod signals;

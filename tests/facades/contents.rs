@@ -25,7 +25,8 @@ pub fn logged_with(options: &str, log: impl FnOnce(&Client)) -> Vec<String> {
     client.flush(wait::PATIENCE).unwrap();
     client.close(wait::PATIENCE).unwrap();
     let out = cat(&[site.receiver_dir(0)], &["--format", "json"]);
-    String::from_utf8(out).unwrap().lines().map(str::to_owned).collect()
+    let out = String::from_utf8(out).unwrap();
+    out.lines().filter(|line| !line.contains("logdrive.refused")).map(str::to_owned).collect()
 }
 
 #[test]

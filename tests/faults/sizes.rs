@@ -30,6 +30,7 @@ use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::random::Random;
 use crate::support::site::Site;
+use crate::support::site::refusal_reports;
 use crate::support::wait;
 use crate::support::witness::Witness;
 
@@ -142,7 +143,7 @@ fn fit(limits: &Limits) -> (Tally, u64) {
     assert_eq!(stats.refused_total() - refused, refusals_at_the_start(&stats.refused));
     assert_eq!((stats.panics, stats.malformed, stats.sender.damaged), (0, 0, 0), "{stats:?}");
     delivered::assert_accounted(&dirs);
-    (judge(&dirs, &accepted, stats.accepted), refused)
+    (judge(&dirs, &accepted, stats.accepted + refusal_reports(&dirs)), refused)
 }
 
 fn refusals_at_the_start(refused: &[(&str, u64)]) -> u64 {

@@ -188,6 +188,12 @@ pub fn cat_lines(dirs: &[PathBuf]) -> Vec<Vec<u8>> {
     lines
 }
 
+/// The number of reports of refused calls in these directories.
+pub fn refusal_reports(dirs: &[PathBuf]) -> u64 {
+    let json = String::from_utf8(cat(dirs, &["--format", "json"])).unwrap();
+    json.matches("logdrive.refused").count() as u64
+}
+
 /// Fails unless `found` is `expected`, line by line; says where it first is not.
 pub fn assert_same_lines(found: &[Vec<u8>], expected: &[Vec<u8>]) {
     let first = found.iter().zip(expected).position(|(found, expected)| found != expected);

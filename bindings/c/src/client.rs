@@ -126,6 +126,19 @@ pub extern "C" fn logdrive_set_level(client: *mut ClientHandle, severity: i32) -
     })
 }
 
+/// Continues under a new instance ID.
+///
+/// Call it in each copy of a process that was restored from a snapshot, before that copy logs.
+/// Otherwise the copies number their records alike, and readers discard all but one as duplicates.
+/// Loggers stay valid, the statistics restart, and earlier records are flushed as by a close.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_renew_identity(client: *mut ClientHandle) -> i32 {
+    guard::blocking(|| {
+        let open = handles::client(client)?;
+        open.client.renew_identity().map_err(|error| error.code())
+    })
+}
+
 /// Blocks until every record accepted so far is acknowledged or counted as dropped.
 ///
 /// Returns LOGDRIVE_DEADLINE_EXCEEDED after `deadline_ms`; the records then remain in the spool.

@@ -336,8 +336,9 @@ fn a_literal_of_cpp_is_filled_in_and_no_other_text_is_parsed() {
         let program = support::compile("cpp/texts.cpp", &options, receiver.path());
         support::succeed(Command::new(program).arg(receiver.url()));
         let lines = receiver.lines(&["--format", "json"]);
+        let lines = lines.lines().filter(|line| !line.contains("logdrive.refused"));
         let found: Vec<_> =
-            lines.lines().map(|line| line.split_once("\"attributes\":").unwrap().1).collect();
+            lines.map(|line| line.split_once("\"attributes\":").unwrap().1).collect();
         for (line, count) in &expected {
             assert_eq!(found.iter().filter(|found| *found == line).count(), *count, "{line}");
         }

@@ -104,6 +104,15 @@ impl Client {
         Ok(())
     }
 
+    /// Continues under a new instance ID, and returns whether that worked.
+    ///
+    /// Call it in each copy of a process that was restored from a snapshot, before that copy logs.
+    /// Otherwise the copies number their records alike, and readers discard all but one as
+    /// duplicates. The statistics restart, and earlier records are flushed as by a close.
+    fn renew_identity(&self, py: Python<'_>) -> bool {
+        py.detach(|| self.client.renew_identity())
+    }
+
     /// Whether the client is closed.
     #[getter]
     fn closed(&self) -> bool {

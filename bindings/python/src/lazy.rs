@@ -135,6 +135,11 @@ impl LazyClient {
         self.level.store(severity as u8, Ordering::Relaxed);
     }
 
+    /// A client that has not started gets its identity at its first record.
+    pub(crate) fn renew_identity(&self) -> bool {
+        !self.is_closed() && self.client.get().is_none_or(|client| client.renew_identity().is_ok())
+    }
+
     /// Whether the output format preserves the types of values.
     pub(crate) fn sends_types(&self) -> bool {
         self.sends_types

@@ -63,7 +63,7 @@ class Receiver:
         return f"receivers://{self.address}/{topic}?linger=1ms{parameters}"
 
     def lines(self, topic: str = "app-logs") -> list[str]:
-        """The records as `logdrive cat` writes them."""
+        """The records as `logdrive cat` writes them, without reports of refused calls."""
         output = subprocess.run(
             [BINARY, "cat", "--format", "json", "--topic", topic, str(self.folder)],
             capture_output=True,
@@ -71,7 +71,7 @@ class Receiver:
             timeout=PATIENCE_SECONDS,
         )
         assert output.returncode == 0, output.stderr
-        return output.stdout.splitlines()
+        return [line for line in output.stdout.splitlines() if '"logdrive.refused"' not in line]
 
     def records(self, topic: str = "app-logs") -> list[dict]:
         return [json.loads(line) for line in self.lines(topic)]

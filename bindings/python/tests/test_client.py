@@ -286,6 +286,15 @@ def test_a_record_that_is_too_large_is_refused_and_counted(client, receiver):
     assert client.stats()["refused"] == {"record_too_large": 2}
 
 
+def test_a_renewed_identity_is_another_instance(client, receiver):
+    assert client.info("before")
+    assert client.renew_identity()
+    assert client.info("after")
+    assert client.close()
+    assert not client.renew_identity()
+    assert [instance["records"] for instance in receiver.verified()["instances"]] == [1, 1]
+
+
 def test_the_first_refusal_of_each_reason_is_a_warning(client, receiver):
     with pytest.warns(RuntimeWarning) as said:
         for _ in range(3):

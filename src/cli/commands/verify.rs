@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::common::ids::InstanceId;
 use crate::common::plural::counted;
+use crate::common::refused::Refused;
 use crate::inspect::account::Account;
 use crate::inspect::account::Damage;
 use crate::inspect::account::InstanceAccount;
@@ -33,8 +34,9 @@ const QUIET_LOOKS_MAX: u32 = 5;
 ///
 /// Pass the directories of all receivers, since each holds only part of the data. They may be
 /// running: records in flight get about 5 s to arrive, and then show as missing. Reported losses
-/// are listed by cause; records deleted by retention do not count as missing. Records missing after
-/// an instance's last stored one are detected only with --expect.
+/// and refused log calls are listed by cause; records deleted by retention do not count as missing.
+/// Records missing after an instance's last stored one are detected only with --expect. Duplicates
+/// with different contents count as corrupt.
 ///
 /// Exits with 0 if records exist, none is corrupt and every gap is explained, otherwise 1.
 #[derive(clap::Args)]
@@ -62,16 +64,18 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         std::thread::sleep(LOOK_INTERVAL);
         looks < LOOKS_MAX && quiet_looks < QUIET_LOOKS_MAX
     };
-    let account = Account::awaiting(&arguments.dirs, &arguments.expect, watch, wait)?;
+    let (account, refused) = Account::awaiting(&arguments.dirs, &arguments.expect, watch, wait)?;
     drop(progress);
-    let text =
-        if arguments.json { json::line(&AccountJson::new(&account))? } else { as_table(&account)? };
+    let text = match arguments.json {
+        true => json::line(&AccountJson::new(&account, &refused))?,
+        false => as_table(&account, &refused)?,
+    };
     stdio::print(&text)?;
     wrong_dir::name_renamed(&arguments.dirs);
     if account.files == 0 {
         wrong_dir::explain(&arguments.dirs, None);
     }
-    if account.records == 0 {
+    if account.batches == 0 {
         let mut deleted = arguments.dirs.iter().flat_map(|dir| Deleted::read(dir));
         let cause = match deleted.any(|deleted| !deleted.instances().is_empty()) {
             true => "no records remain after deletion by retention",
@@ -92,7 +96,17 @@ fn parse_expected(text: &str) -> Result<(InstanceId, u64), String> {
         })
 }
 
-fn as_table(account: &Account) -> Result<String, std::fmt::Error> {
+fn total(refused: &[Refused]) -> u64 {
+    refused.iter().map(|refused| refused.total).fold(0, u64::saturating_add)
+}
+
+/// The part of `refused`, which is sorted by instance, that belongs to `instance`.
+fn refused_by(refused: &[Refused], instance: InstanceId) -> &[Refused] {
+    let rest = &refused[refused.partition_point(|it| it.instance < instance)..];
+    &rest[..rest.partition_point(|it| it.instance == instance)]
+}
+
+fn as_table(account: &Account, refused: &[Refused]) -> Result<String, std::fmt::Error> {
     let mut out = String::new();
     let Account { files, batches, records, bytes, .. } = account;
     let totals = [(files, "file"), (batches, "batch"), (records, "record"), (bytes, "byte")];
@@ -114,6 +128,9 @@ fn as_table(account: &Account) -> Result<String, std::fmt::Error> {
         writeln!(out)?;
         for (cause, records) in &of.causes {
             writeln!(out, "  lost ({}): {records} records", cause.name())?;
+        }
+        for Refused { reason, total, .. } in refused_by(refused, of.instance) {
+            writeln!(out, "  refused ({reason}): {}", counted(*total, "record"))?;
         }
         if of.deleted > 0 {
             writeln!(out, "  deleted by retention, or never received: {} records", of.deleted)?;
@@ -143,19 +160,24 @@ fn as_table(account: &Account) -> Result<String, std::fmt::Error> {
     list_damage(&mut out, "damaged", &account.damaged)?;
     list_damage(&mut out, "torn end (never acknowledged)", &account.torn)?;
     list_damage(&mut out, "set aside", &account.set_aside)?;
+    write_verdict(&mut out, account, total(refused))?;
+    Ok(out)
+}
+
+fn write_verdict(out: &mut String, account: &Account, refused: u64) -> std::fmt::Result {
     let (missing, damaged, lost) = (account.missing(), account.damaged.len(), account.lost());
-    match (account.is_complete(), lost) {
-        (true, 0) => writeln!(out, "\ncomplete: nothing missing, nothing damaged")?,
-        (true, _) => {
-            writeln!(out, "\n{lost} records were LOST, and reported; no others are missing")?
-        }
+    let rest = "and reported; no others are missing";
+    match (account.is_complete(), lost, refused) {
+        (true, 0, 0) => writeln!(out, "\ncomplete: nothing missing, nothing damaged"),
+        (true, _, 0) => writeln!(out, "\n{lost} records were LOST, {rest}"),
+        (true, 0, _) => writeln!(out, "\n{refused} records were REFUSED, {rest}"),
+        (true, ..) => writeln!(out, "\n{lost} records were LOST and {refused} REFUSED, {rest}"),
         // Said on standard error: an empty account is not a complete one.
-        (false, _) if account.records + missing == 0 && damaged == 0 => {}
-        (false, _) => {
-            writeln!(out, "\nNOT complete: {missing} records missing, {damaged} places damaged")?;
+        (false, ..) if account.batches + missing == 0 && damaged == 0 => Ok(()),
+        (false, ..) => {
+            writeln!(out, "\nNOT complete: {missing} records missing, {damaged} places damaged")
         }
     }
-    Ok(out)
 }
 
 fn list_damage(out: &mut String, what: &str, places: &[Damage]) -> std::fmt::Result {
@@ -178,22 +200,24 @@ fn list_rest(out: &mut String, count: usize) -> std::fmt::Result {
 struct AccountJson<'a> {
     complete: bool,
     missing: u64,
+    refused: u64,
     files: u64,
     batches: u64,
     records: u64,
     bytes: u64,
     foreign: ForeignJson,
-    instances: Vec<InstanceJson>,
+    instances: Vec<InstanceJson<'a>>,
     damaged: Vec<DamageJson<'a>>,
     torn: Vec<DamageJson<'a>>,
     set_aside: Vec<DamageJson<'a>>,
 }
 
 impl<'a> AccountJson<'a> {
-    fn new(account: &'a Account) -> Self {
+    fn new(account: &'a Account, refused: &'a [Refused]) -> Self {
         Self {
             complete: account.is_complete(),
             missing: account.missing(),
+            refused: total(refused),
             files: account.files,
             batches: account.batches,
             records: account.records,
@@ -203,7 +227,7 @@ impl<'a> AccountJson<'a> {
                 records: account.foreign_records,
                 duplicates: account.foreign_duplicates,
             },
-            instances: account.instances.iter().map(InstanceJson::new).collect(),
+            instances: account.instances.iter().map(|it| InstanceJson::new(it, refused)).collect(),
             damaged: account.damaged.iter().map(DamageJson::new).collect(),
             torn: account.torn.iter().map(DamageJson::new).collect(),
             set_aside: account.set_aside.iter().map(DamageJson::new).collect(),
@@ -219,7 +243,7 @@ struct ForeignJson {
 }
 
 #[derive(Serialize)]
-struct InstanceJson {
+struct InstanceJson<'a> {
     instance: String,
     batches: u64,
     records: u64,
@@ -227,6 +251,8 @@ struct InstanceJson {
     lost: u64,
     #[serde(serialize_with = "json::object")]
     causes: Vec<(&'static str, u64)>,
+    #[serde(serialize_with = "json::object")]
+    refused: Vec<(&'a str, u64)>,
     deleted: u64,
     missing: u64,
     gaps: Vec<GapJson>,
@@ -234,8 +260,9 @@ struct InstanceJson {
     beyond: u64,
 }
 
-impl InstanceJson {
-    fn new(account: &InstanceAccount) -> Self {
+impl<'a> InstanceJson<'a> {
+    fn new(account: &InstanceAccount, refused: &'a [Refused]) -> Self {
+        let refused = refused_by(refused, account.instance).iter();
         Self {
             instance: account.instance.to_string(),
             batches: account.batches,
@@ -243,6 +270,7 @@ impl InstanceJson {
             duplicates: account.duplicates,
             lost: account.lost,
             causes: account.causes.iter().map(|(cause, count)| (cause.name(), *count)).collect(),
+            refused: refused.map(|it| (it.reason.as_str(), it.total)).collect(),
             deleted: account.deleted,
             missing: account.missing,
             gaps: account

@@ -110,7 +110,7 @@ impl Process {
         let batcher = Batcher::new(
             shared.clone(),
             vec![Box::new(lines), Box::new(rings)],
-            arena.directory().clone(),
+            arena.clone(),
             Workers::new(vec![encoder], shared.counters.clone()),
             stores.writer,
             pressure,

@@ -15,6 +15,7 @@ use crate::common::ids::Moment;
 use crate::common::ids::SourcePosition;
 use crate::common::ids::StreamId;
 use crate::links::handover::Moved;
+use crate::record::Severity;
 use crate::ring::Slice;
 use crate::ring::StreamSet;
 use crate::ring::consumer::Limits;
@@ -95,8 +96,8 @@ pub(crate) trait Intake: Send {
 
     /// Called once in each of the batcher's rounds, for whatever is not urgent.
     ///
-    /// While the spool is nearly full, the `limited` streams are to accept only WARN and above.
-    fn tend(&mut self, _now: Moment, _limited: StreamSet) {}
+    /// While the spool is nearly full, the `limited` streams are to accept only `from` and above.
+    fn tend(&mut self, _now: Moment, _limited: StreamSet, _from: Severity) {}
 
     /// What it has to read; none where that is memory of ours.
     fn unread(&self) -> Option<Unread> {

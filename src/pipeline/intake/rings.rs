@@ -26,6 +26,7 @@ use crate::links::notifier::Notifier;
 use crate::pipeline::intake::Intake;
 use crate::pipeline::intake::spare::{MARGIN_CHUNKS_MAX, RecentPeak};
 use crate::pipeline::prepare;
+use crate::record::Severity;
 use crate::ring;
 use crate::ring::Arena;
 use crate::ring::Consumer;
@@ -233,10 +234,10 @@ impl Intake for Rings {
         self.arena().used_share()
     }
 
-    fn tend(&mut self, now: Moment, limited: StreamSet) {
+    fn tend(&mut self, now: Moment, limited: StreamSet, from: Severity) {
         self.replace_lost_arena();
         self.consumer.reclaim_closed();
-        self.arena().admit_only_urgent(limited);
+        self.arena().admit_only_urgent(limited, from);
         self.arena().accept_statements(limited == StreamSet::NONE && !self.arena().is_backed_up());
         self.resize(now);
         if self.looked_at.is_none_or(|at| now.since(at) >= LOOK_INTERVAL) {

@@ -34,6 +34,7 @@ impl Arena {
         for reason in Refusal::ALL {
             let slot = layout::REFUSED_WITHOUT_RING_AT + reason as usize * 8;
             self.memory.word(slot).store_release(other.refused(reason));
+            self.store_reported_refusals(reason, other.reported_refusals(reason));
         }
     }
 

@@ -337,7 +337,7 @@ impl Intake for Drain {
         self.queue.state.lock().pushed - self.drained
     }
 
-    fn tend(&mut self, now: Moment, _limited: StreamSet) {
+    fn tend(&mut self, now: Moment, _limited: StreamSet, _from: Severity) {
         if now >= self.report_at {
             self.report_at = now.after(REPORT_INTERVAL);
             self.report_drops();

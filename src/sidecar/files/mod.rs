@@ -203,7 +203,7 @@ impl Intake for Files {
         }
     }
 
-    fn tend(&mut self, moment: Moment, _limited: StreamSet) {
+    fn tend(&mut self, moment: Moment, _limited: StreamSet, _from: Severity) {
         if let Some((dir, instance)) = &self.slot
             && self.tailer.is_none()
             && moment >= self.retry_at

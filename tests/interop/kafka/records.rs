@@ -20,7 +20,7 @@ impl Arrived {
         let mut by_writer: BTreeMap<String, Vec<(u32, u64)>> = BTreeMap::new();
         for record in consumed {
             let value = std::str::from_utf8(&record.value).unwrap();
-            if value.starts_with(crate::support::LOSS_REPORT) && value.contains(" were lost ") {
+            if value.starts_with(crate::support::LOSS_REPORT) {
                 continue;
             }
             let mut words = value.split(' ');

@@ -114,6 +114,7 @@ static void handles(void) {
   CHECK_CODE(logdrive_log(NULL, LOGDRIVE_SEVERITY_INFO, "x", 1), INVALID);
   CHECK_CODE(logdrive_flush(NULL, 0), INVALID);
   CHECK_CODE(logdrive_flush((logdrive_client *)(void *)logger, 0), INVALID);
+  CHECK_CODE(logdrive_renew_identity(NULL), INVALID);
   CHECK_CODE(logdrive_set_level(NULL, LOGDRIVE_SEVERITY_INFO), INVALID);
   CHECK_CODE(logdrive_close(NULL, 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_config_free(NULL), LOGDRIVE_OK);
@@ -285,6 +286,7 @@ static void closed(void) {
   CHECK_CODE(logdrive_close(client, 0), LOGDRIVE_DEADLINE_EXCEEDED);
   CHECK_CODE(logdrive_close(client, UINT64_MAX), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_flush(client, UINT64_MAX), LOGDRIVE_CLOSED);
+  CHECK_CODE(logdrive_renew_identity(client), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_set_level(client, LOGDRIVE_SEVERITY_INFO), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_stream(client, NULL, &found), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_get_stats(client, &stats), LOGDRIVE_CLOSED);

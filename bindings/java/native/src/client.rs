@@ -152,6 +152,16 @@ pub extern "system" fn Java_io_logdrive_Native_flush(
     })
 }
 
+/// Continues under a new instance ID.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_io_logdrive_Native_renewIdentity(
+    _environment: *mut JNIEnv,
+    _class: jclass,
+    client: jlong,
+) -> jint {
+    guard::code(|| handles::client(client)?.client.renew_identity().map_err(|error| error.code()))
+}
+
 /// Closes the client. A negative deadline means `close.deadline`. The handle stays valid, so that
 /// Java can fetch the final warnings.
 #[unsafe(no_mangle)]

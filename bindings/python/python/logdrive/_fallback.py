@@ -180,6 +180,9 @@ class Client(Logger):
         self.closed = True
         return self._failure is None
 
+    def renew_identity(self) -> bool:
+        return not self.closed
+
     def set_level(self, level: int | str) -> None:
         self._level = _severity(level)
 

@@ -126,6 +126,18 @@ public final class Client implements AutoCloseable {
   }
 
   /**
+   * Continues under a new instance ID. Call it in each copy of a process that was restored from a
+   * snapshot (CRaC, Lambda SnapStart), before that copy logs. Otherwise the copies number their
+   * records alike, and readers discard all but one as duplicates. Loggers stay valid, the
+   * statistics restart, and earlier records are flushed as by a close.
+   *
+   * @return {@code CLOSED}, or {@code STARTING} if the new files cannot be created
+   */
+  public Code renewIdentity() {
+    return hasLibrary() ? Code.of(Native.renewIdentity(handle)) : whenDisabled;
+  }
+
+  /**
    * Blocks until every record accepted so far is acknowledged or counted as dropped. Use {@link
    * #flushChecked} to distinguish the two.
    *

@@ -30,7 +30,7 @@ public enum Code {
   DAMAGED("a file is corrupt or has an unsupported format version"),
   /** The background threads could not be started yet. */
   STARTING("the client's threads or rings are not ready yet; retry the log call"),
-  /** More than 90 % of the spool is in use and the record is below WARN ({@code spool.full}). */
+  /** The spool is nearly full, and the rest is kept for more severe records ({@code spool.full}). */
   SPOOL_FULL("the spool is nearly full and the record is below WARN: raise spool.bytes_max"),
   /** Records go to standard error instead of the destination. See {@link Client#failure}. */
   UNAVAILABLE("the native library could not be loaded: records go to standard error");

@@ -44,6 +44,8 @@ final class Native {
   /** Counts a call with invalid arguments as refused. */
   static native int countInvalid(long logger);
 
+  static native int renewIdentity(long client);
+
   static native int flush(long client, long deadlineMillis);
 
   /** A reply with the code and the numbers of dropped and refused records. */

@@ -175,6 +175,17 @@ class ClientTest {
   }
 
   @Test
+  void aRenewedIdentityKeepsItsLoggers() throws Exception {
+    Logger logger = client.logger();
+    assertEquals(Code.OK, logger.log(Severity.INFO, "before"));
+    assertEquals(Code.OK, client.renewIdentity());
+    assertEquals(Code.OK, logger.log(Severity.INFO, "after"));
+    assertEquals(Code.OK, client.flush(PATIENCE));
+    assertEquals(1, client.stats().accepted());
+    assertEquals(2, receiver.verified());
+  }
+
+  @Test
   void whatIsTooLargeIsRefusedAndCounted() {
     Logger logger = client.logger();
     assertEquals(Code.RECORD_TOO_LARGE, logger.log(Severity.INFO, "x".repeat(300_000)));

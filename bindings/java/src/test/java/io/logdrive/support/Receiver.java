@@ -83,9 +83,9 @@ public final class Receiver implements AutoCloseable {
     return lines("text");
   }
 
-  /** All records as JSON, each once. */
+  /** All records as JSON, each once, without reports of refused calls. */
   public List<String> json() throws IOException {
-    return lines("json");
+    return lines("json").stream().filter(line -> !line.contains("\"logdrive.refused\"")).toList();
   }
 
   /** The JSON of the one record with this in it. */

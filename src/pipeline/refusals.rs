@@ -1,0 +1,169 @@
+//! Reports refused log calls in the stream, from the counters in an arena.
+//!
+//! The arena also holds how many of them a committed report covers. The process that recovers it
+//! reports the rest.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::common::ids::{InstanceId, Moment, StreamId};
+use crate::common::loss;
+use crate::common::refused::{self, Refused};
+use crate::record::{Record, Severity};
+use crate::ring::{Arena, Refusal, Slice};
+use crate::stats::Counters;
+use crate::stats::health::records;
+
+/// How often the counters are read, besides at a flush.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Periodic reports pause while this many are undelivered, so that they do not fill the spool in an
+/// outage. The next one includes what was refused meanwhile.
+const PERIODIC_PENDING_MAX: usize = 64;
+/// The same limit for the reports of flushes.
+const PENDING_MAX: usize = 1_024;
+
+/// Calls after `close` have no stream to be reported in.
+fn reasons() -> impl Iterator<Item = Refusal> {
+    Refusal::ALL.into_iter().filter(|reason| *reason != Refusal::Closed)
+}
+
+/// Appends a report, which `reporter` will number.
+fn push(slice: &mut Slice, refused: &Refused, reporter: InstanceId, ticks: u64) {
+    let (Refused { instance, reason, total }, value) = (refused, refused.to_string());
+    let records = records(*total);
+    let body = format!("logdrive: {instance} has refused {records} in total ({reason})");
+    slice.push(&Record {
+        severity: Severity::Error,
+        stream: StreamId(0),
+        ticks,
+        key: None,
+        attributes: &[
+            (loss::HEADER_NAME, &refused::loss_header(reporter)),
+            (refused::HEADER_NAME, value.as_bytes()),
+        ],
+        body: body.as_bytes(),
+    });
+}
+
+/// The refusals that a dead process did not report.
+pub(super) struct Unreported {
+    arena: Arc<Arena>,
+    totals: Vec<(Refusal, u64)>,
+    /// How many calls no earlier report covers.
+    pub(super) count: u64,
+}
+
+impl Unreported {
+    pub(super) fn of(arena: &Arc<Arena>) -> Self {
+        let (mut totals, mut count) = (Vec::new(), 0u64);
+        for (reason, total) in reasons().map(|reason| (reason, arena.refused(reason))) {
+            let new = total.saturating_sub(arena.reported_refusals(reason));
+            totals.extend((new > 0).then_some((reason, total)));
+            count = count.saturating_add(new);
+        }
+        Self { arena: arena.clone(), totals, count }
+    }
+
+    /// Appends the reports for the spool of `reporter`, unless they are committed.
+    pub(super) fn report(&self, slice: &mut Slice, reporter: InstanceId, ticks: u64) {
+        for &(reason, total) in &self.totals {
+            let (instance, reason) = (self.arena.instance(), reason.name().to_owned());
+            push(slice, &Refused { instance, reason, total }, reporter, ticks);
+        }
+    }
+
+    pub(super) fn note_committed(&mut self) {
+        for (reason, total) in self.totals.drain(..) {
+            self.arena.store_reported_refusals(reason, total);
+        }
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct Count {
+    /// The arena's counter at the last look.
+    seen: u64,
+    /// What earlier arenas had counted before their files were lost.
+    before: u64,
+    is_due: bool,
+}
+
+/// Reports the refusals of this process. The reports form groups of their own, which fixes their
+/// record numbers in advance.
+pub(super) struct Reporter {
+    /// The first arena: another may have taken its place.
+    arena: Arc<Arena>,
+    counters: Arc<Counters>,
+    counts: [Count; Refusal::ALL.len()],
+    looked_at: Option<Moment>,
+    /// The record number of each uncommitted report, and the arena's count that it covers.
+    uncommitted: VecDeque<(u64, Refusal, u64)>,
+}
+
+impl Reporter {
+    pub(super) fn new(arena: Arc<Arena>, counters: Arc<Counters>) -> Self {
+        let (counts, uncommitted) = Default::default();
+        Self { arena, counters, counts, looked_at: None, uncommitted }
+    }
+
+    /// Reads the counters, if that is due. During `close` only its flushes do, because nothing
+    /// would wait for a later report.
+    pub(super) fn look(&mut self, now: Moment, is_flush: bool) {
+        let arena = self.arena.current();
+        let is_due = self.looked_at.is_none_or(|at| now.since(at) >= INTERVAL);
+        if !is_flush && (!is_due || arena.is_closed()) {
+            return;
+        }
+        self.looked_at = Some(now);
+        let mut reports = self.counters.refusal_reports.lock();
+        if reports.pending.len() >= if is_flush { PENDING_MAX } else { PERIODIC_PENDING_MAX } {
+            return;
+        }
+        for reason in reports.to_repeat.drain(..) {
+            self.counts[reason].is_due = true;
+        }
+        for reason in reasons() {
+            let (count, seen) = (&mut self.counts[reason as usize], arena.refused(reason));
+            if seen < count.seen {
+                count.before = count.before.saturating_add(std::mem::take(&mut count.seen));
+            }
+            count.is_due |= seen > count.seen.max(arena.reported_refusals(reason));
+            count.seen = seen;
+        }
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.counts.iter().any(|count| count.is_due)
+    }
+
+    /// Fills an empty slice, whose first record will have the number `first_record`.
+    pub(super) fn report(&mut self, slice: &mut Slice, first_record: u64, ticks: u64, now: Moment) {
+        let (instance, mut reports) = (self.arena.instance(), self.counters.refusal_reports.lock());
+        for (reason, count) in Refusal::ALL.into_iter().zip(&mut self.counts) {
+            if std::mem::take(&mut count.is_due) {
+                let number = first_record + u64::from(slice.records());
+                reports.pending.insert(number, reason as usize);
+                self.uncommitted.push_back((number, reason, count.seen));
+                let (reason, total) =
+                    (reason.name().into(), count.before.saturating_add(count.seen));
+                push(slice, &Refused { instance, reason, total }, instance, ticks);
+            }
+        }
+        self.looked_at = Some(now);
+    }
+
+    /// Notes that the records below `next_record` are committed, and returns how many of the new
+    /// ones are reports. Those that are only in memory are repeated after a crash.
+    pub(super) fn note_committed(
+        &mut self,
+        next_record: u64,
+        is_in_file: impl Fn() -> bool,
+    ) -> u64 {
+        let count = self.uncommitted.partition_point(|(number, ..)| *number < next_record);
+        for (_, reason, total) in self.uncommitted.drain(..count).filter(|_| is_in_file()) {
+            self.arena.current().store_reported_refusals(reason, total);
+        }
+        count as u64
+    }
+}
