@@ -2,11 +2,14 @@
 
 import copy
 import logging.config
+import pathlib
 import pickle
+import re
 
 import pytest
 
 import logdrive
+from logdrive.loguru import Sink
 from logdrive.structlog import LoggerFactory, to_attributes
 
 structlog = pytest.importorskip("structlog")
@@ -96,6 +99,42 @@ def test_loguru_by_the_handler(client, receiver):
     assert failed["value"].startswith("failed")
     assert "ValueError: x" in failed["value"] + failed["attributes"].get("exception.stacktrace", "")
     assert not client.closed
+
+
+def test_the_loguru_sink_redacts_a_custom_format():
+    client = logdrive.Client("memory://?redact=password")
+    loguru.logger.remove()
+    sink = loguru.logger.add(Sink(client), format="{level} {message}")
+    loguru.logger.info("login with {password}", password="sesame", user="ada")
+    loguru.logger.remove(sink)
+    [record] = client.take_records()
+    assert record.text == "INFO login with [REDACTED]" and "user" not in record.attributes
+
+
+def test_the_queue_of_loguru_is_delivered_after_the_exit_flush(receiver, programs):
+    source = """
+        import sys, time
+        from loguru import logger
+        from logdrive.loguru import Sink
+
+        class Slow(Sink):
+            def write(self, message):
+                time.sleep(0.2)
+                super().write(message)
+
+        logger.remove()
+        logger.add(Slow(sys.argv[1], linger="1s"), format="{message}", enqueue=True)
+        logger.info("queued")
+    """
+    programs.run(source, receiver.url())
+    assert receiver.messages() == ["queued"]
+
+
+def test_bundlers_see_every_module_that_the_native_one_imports(programs):
+    sources = (pathlib.Path(__file__).parent.parent / "src").glob("*.rs")
+    needed = {name for path in sources for name in re.findall(r'"(logdrive\._\w+)"', path.read_text())}
+    loaded = programs.run("import logdrive, sys; print(*sys.modules)").split()
+    assert "logdrive._gevent" in needed and needed <= set(loaded)
 
 
 def test_other_greenlets_run_during_a_flush(programs):

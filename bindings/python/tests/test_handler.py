@@ -6,6 +6,7 @@ import logging
 import logging.config
 import logging.handlers
 import queue
+import signal
 import sys
 import threading
 import time
@@ -354,7 +355,7 @@ def test_what_was_closed_is_opened_anew_at_the_next_record(receiver, log):
     assert len(receiver.verified()["instances"]) == 3
 
 
-def test_reconfiguring_waits_once_for_receivers_that_are_away(rings, programs):
+def test_reconfiguring_with_a_flush_timeout_waits_once_for_receivers_that_are_away(rings, programs):
     """Counted in waits, not in seconds: the first one is for two seconds, the others are for
     none.
     """
@@ -370,7 +371,7 @@ def test_reconfiguring_waits_once_for_receivers_that_are_away(rings, programs):
                 waits.append(timeout)
                 return super().close(timeout and 0.01)
         logdrive._handler.Client = Client
-        handlers = [logdrive.Handler(f"receivers://127.0.0.1:1/{topic}?warnings=false") for topic in ("app", "audit", "access")]
+        handlers = [logdrive.Handler(f"receivers://127.0.0.1:1/{topic}?warnings=false", flush_timeout=5) for topic in ("app", "audit", "access")]
         logging.basicConfig(handlers=handlers, format="%(message)s")
         logging.error("nobody takes it")
         logging.config.dictConfig({"version": 1})
@@ -378,6 +379,33 @@ def test_reconfiguring_waits_once_for_receivers_that_are_away(rings, programs):
         """
     )
     assert output == "[2.0, 0.0, 0.0, 0.0, 0.0, 0.0]\n"
+
+
+def test_a_close_during_a_stall_continues_until_exit(receiver, programs):
+    source = """
+        import logging, sys, logdrive
+        handler = logdrive.Handler(sys.argv[1], close_deadline="60s")
+        logging.basicConfig(handlers=[handler], format="%(message)s")
+        logging.error("last words")
+        handler.close()
+        print(handler.target.closed, flush=True)
+    """
+    receiver.process.send_signal(signal.SIGSTOP)
+    with programs.start(source, receiver.url()) as process:
+        assert process.stdout.readline() == "True\n"
+        receiver.process.send_signal(signal.SIGCONT)
+    assert receiver.messages() == ["last words"]
+
+
+@pytest.mark.parametrize("extras, names", [(True, {"user", "extra", "exception.stacktrace"}), (False, set())])
+def test_the_thread_name_does_not_depend_on_extras(extras, names):
+    handler = logdrive.Handler("memory://", thread_name=True, extras=extras)
+    record = logging.makeLogRecord({"name": "app", "levelno": 20, "threadName": "worker", "user": "ada", "extra": 1, "exc_text": "trace"})
+    before = dict(vars(record))
+    handler.handle(record)
+    [sent] = handler.target.take_records()
+    assert sent.attributes["thread"] == "worker" and set(sent.attributes) == {"logger", "thread", *names}
+    assert vars(record) == before
 
 
 def test_closing_leaves_a_client_of_others_open(client, receiver, log):

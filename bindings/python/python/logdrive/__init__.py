@@ -5,7 +5,8 @@
     with logdrive.Client("receivers://127.0.0.1:9092/app-logs") as log:
         log.info("request served", path="/cart", status=200)
 
-Use `logdrive.Handler` with the `logging` module, and `logdrive.structlog` with structlog.
+Use `logdrive.Handler` with the `logging` module, `logdrive.structlog` with structlog, and
+`logdrive.loguru` with loguru.
 """
 
 from logdrive import _backend  # noqa: F401 (must precede every import of _native)

@@ -19,4 +19,5 @@ def _select() -> None:
 _select()
 
 # The native module needs these during interpreter shutdown, when new imports can fail.
-from logdrive import _exceptions, _values, _warnings  # noqa: E402, F401
+# Bundlers such as PyInstaller do not see its imports either.
+from logdrive import _exceptions, _formatting, _gevent, _values, _warnings  # noqa: E402, F401

@@ -19,10 +19,17 @@ def of_info(info: ExceptionInfo) -> dict[str, str]:
     kind, error, trace = info
     if kind is None:
         return {}
+    return described(kind, error, "".join(traceback.format_exception(kind, error, trace)).rstrip("\n"))
+
+
+def described(kind: type[BaseException] | None, error: BaseException | None, trace: str) -> dict[str, str]:
+    """Returns the attributes of an exception whose traceback is already formatted."""
+    if kind is None:
+        return {}
     return {
         "exception.type": f"{kind.__module__}.{kind.__qualname__}",
         "exception.message": _formatting.text(error),
-        "exception.stacktrace": "".join(traceback.format_exception(kind, error, trace)).rstrip("\n"),
+        "exception.stacktrace": trace,
     }
 
 

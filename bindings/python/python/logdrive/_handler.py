@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import copy
+import functools
 import logging
-from collections.abc import Callable
 from typing import Any
 
-from logdrive import _exit, _formatting, _native, _trace
+from logdrive import _exit, _formatting, _native, _stall, _trace
 from logdrive._client import Client
 from logdrive._errors import Error
 from logdrive._native import Logger
@@ -22,8 +23,9 @@ class Handler(_native.RecordHandler, logging.Handler):
     opens its own client with `options`.
 
     The logger name, `extra=` and exception details become attributes; `location=True` adds file,
-    line and function. A custom formatter or an overridden `format` may hide data, so extras and
-    exception details are then omitted. Set `extras` to True or False to decide explicitly.
+    line and function, and `thread_name=True` the thread. A custom formatter or an overridden
+    `format` may hide data, so extras and exception details are then omitted. Set `extras` to True
+    or False to decide explicitly.
 
     Oversized records are truncated. Formatting errors and refused records go to `handleError`;
     refusals are reported once a minute per reason.
@@ -38,6 +40,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         level: int | str = logging.NOTSET,
         *,
         location: bool = False,
+        thread_name: bool = False,
         extras: bool | None = None,
         flush_timeout: float | None = None,
         **options: Any,
@@ -56,7 +59,10 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._reports = Reports()
         self._extras = extras
         self._redacts = target._redacts
-        self._bind(target, location, extras is False or self._redacts)
+        self._thread_name = thread_name
+        self._needs_emit = extras is False or self._redacts or thread_name
+        self._stalls = _stall.StallDetector()
+        self._bind(target, location, self._needs_emit)
         if target._sends_types:
             _trace.capture_at_creation()
 
@@ -74,7 +80,11 @@ class Handler(_native.RecordHandler, logging.Handler):
             shown = _formatting.redact_record(record, self.target._is_redacted) if self._redacts else record
             is_custom = self._has_custom_format()
             text = self.format(shown) if self.formatter or is_custom else shown.getMessage()
-            self._write(record, text, not is_custom if self._extras is None else self._extras)
+            sends_extras = not is_custom if self._extras is None else self._extras
+            if self._thread_name:
+                self._write(_with_thread(record, sends_extras), text)
+            else:
+                self._write(record, text, sends_extras)
         except Exception:
             self.handleError(record)
 
@@ -87,31 +97,40 @@ class Handler(_native.RecordHandler, logging.Handler):
         return type(formatter) is not logging.Formatter or not _FORMAT_METHODS.isdisjoint(vars(formatter))
 
     def flush(self) -> None:
-        """Waits for acknowledgements for up to `flush_timeout` seconds (default: `close.deadline`).
+        """Waits for acknowledgements for up to `close.deadline`, but not during a stall or an outage.
 
-        In `logging.shutdown`, `dictConfig` and `fileConfig`, all handlers together wait at most two
-        seconds.
+        With `flush_timeout`, it waits that many seconds whatever the destination's state. In
+        `logging.shutdown`, `dictConfig` and `fileConfig`, it waits at most two seconds.
         """
-        target = getattr(self, "target", None)
-        if target is not None:
-            self._wait(target.flush)
+        if hasattr(self, "target"):
+            _exit.wait(self._flush_target, self.flush_timeout)
 
     def close(self) -> None:
-        """Flushes and closes the client, if the handler opened it. The next record reopens it."""
+        """Flushes and closes the client, if the handler opened it. The next record reopens it.
+
+        During a stall or an outage, the close continues in the background.
+        """
         own = getattr(self, "_own", None)
         if own is not None and not own.closed:
-            self._wait(own.close)
+            _exit.wait(functools.partial(self._close_client, own), self.flush_timeout)
         super().close()
 
-    def _wait(self, flush: Callable[[float | None], bool]) -> None:
-        def is_in_time(timeout: float | None) -> bool:
-            # A timeout makes the other handlers skip their wait, but dropped records must not.
-            if flush(timeout):
-                return True
-            stats = self.target.stats()
-            return bool(stats["dropped"]) and not stats["stored"]
+    def _flush_target(self, timeout: float | None) -> bool:
+        """Returns False after a timeout, which makes the other handlers skip their wait."""
+        return self._skips_wait(timeout) or self.target.flush(timeout) or self._has_only_drops()
 
-        _exit.wait(is_in_time, self.flush_timeout)
+    def _close_client(self, own: Client, timeout: float | None) -> bool:
+        if self._skips_wait(timeout):
+            _stall.close_in_background(own, timeout)
+            return True
+        return own.close(timeout) or self._has_only_drops()
+
+    def _skips_wait(self, timeout: float | None) -> bool:
+        return self.flush_timeout is None and timeout != 0 and self._stalls.is_stalled(self.target)
+
+    def _has_only_drops(self) -> bool:
+        stats = self.target.stats()
+        return bool(stats["dropped"]) and not stats["stored"]
 
     def _open_again(self) -> None:
         """Called for a record where the target is closed."""
@@ -119,7 +138,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         try:
             if self._own is not None and self._own.closed:
                 self.target = self._own = self._own._opened_again()
-                self._bind(self.target, self._location, self._extras is False or self._redacts)
+                self._bind(self.target, self._location, self._needs_emit)
         finally:
             self.release()
 
@@ -146,3 +165,16 @@ class Handler(_native.RecordHandler, logging.Handler):
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.target!r} ({logging.getLevelName(self.level)})>"
+
+
+def _with_thread(record: logging.LogRecord, keeps_extras: bool) -> logging.LogRecord:
+    """Returns a copy with the thread's name in `extra`, whose entries become attributes."""
+    record = copy.copy(record)
+    fields = vars(record)
+    if not keeps_extras:
+        for name in fields.keys() - _formatting.STANDARD_FIELDS - {_trace._FIELD}:
+            del fields[name]
+        fields.update(args=None, exc_info=None, exc_text=None, stack_info=None)
+    extra = fields.get("extra", {})
+    fields["extra"] = {"thread": record.threadName, **(extra if isinstance(extra, dict) else {"extra": extra})}
+    return record
