@@ -18,10 +18,13 @@
     <!-- The jar is compiled against these; make java runs tests with other versions, too. -->
     <logback.version>1.3.16</logback.version>
     <log4j.version>2.25.3</log4j.version>
+    <!-- Only the tests use these. -->
+    <juli.version>11.0.29</juli.version>
+    <jboss.version>2.1.19.Final</jboss.version>
     <!-- Receiver and tools for the tests; make java sets it. -->
     <tests.binary>${project.basedir}/../../target/debug/logdrive</tests.binary>
-    <!-- What the JVM at hand cannot do; see the profile. -->
-    <tests.excluded></tests.excluded>
+    <!-- Tags of tests that need other dependencies or another JVM; see the profile. -->
+    <tests.excluded>unsupported-versions</tests.excluded>
   </properties>
 
   <dependencies>
@@ -57,6 +60,24 @@
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
       <version>2.19.0</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.tomcat</groupId>
+      <artifactId>tomcat-juli</artifactId>
+      <version>${juli.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.jboss.logmanager</groupId>
+      <artifactId>jboss-logmanager</artifactId>
+      <version>${jboss.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.jboss.logging</groupId>
+      <artifactId>jboss-logging</artifactId>
+      <version>3.5.3.Final</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -168,7 +189,7 @@
     <profile>
       <id>without-virtual-threads</id>
       <activation><jdk>[1.8,24)</jdk></activation>
-      <properties><tests.excluded>virtual-threads</tests.excluded></properties>
+      <properties><tests.excluded>unsupported-versions,virtual-threads</tests.excluded></properties>
     </profile>
   </profiles>
 </project>

@@ -1,5 +1,6 @@
 package io.logdrive;
 
+import io.logdrive.internal.Threads;
 import java.nio.ByteBuffer;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
@@ -15,14 +16,13 @@ final class WarningPoller {
 
   private final long client;
   private final CountDownLatch stopped = new CountDownLatch(1);
-  private final Thread thread = new Thread(this::run, "logdrive-warnings");
+  private final Thread thread = Threads.daemon("logdrive-warnings", this::run);
 
   WarningPoller(long client) {
     this.client = client;
   }
 
   void start() {
-    thread.setDaemon(true);
     try {
       thread.start();
     } catch (OutOfMemoryError noThreads) {

@@ -6,48 +6,34 @@ import io.logdrive.Code;
 import io.logdrive.Logdrive;
 import io.logdrive.Logger;
 import io.logdrive.Severity;
-import io.logdrive.Stats;
 import java.io.PrintWriter;
 import java.io.StringWriter;
-import java.time.Duration;
 import java.time.Instant;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
-import java.util.StringJoiner;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
-/**
- * What the appenders of the logging frameworks share: a client with one logger, what they report of
- * refused records, and the names of attributes. Not API.
- */
+/** An appender's stream on a shared client, and the attributes that all appenders use. Not API. */
 public final class Outlet {
-  /** How often a close looks whether the receivers are away. */
-  private static final Duration STEP = Duration.ofMillis(100);
-  /** So many steps without any address of a receiver mean that there is none. */
-  private static final int STEPS_WITHOUT_ADDRESS = 20;
-  /** Longer than any connection is being made. */
-  private static final int STEPS_MAX = 300;
-  /** How long the background tries, which holds up nobody. */
-  private static final Duration BACKGROUND_MAX = Duration.ofSeconds(5);
-
+  private final SharedClient.Lease lease;
   private final Client client;
   private final Logger logger;
   private final EventBuffer.Pool buffers;
   /** Later refusals are left to the client's warnings, which count them. */
   private final Set<Code> reported = ConcurrentHashMap.newKeySet();
 
-  private Outlet(Client client, Logger logger) {
-    this.client = client;
-    this.logger = logger;
+  private Outlet(SharedClient.Lease lease) {
+    this.lease = lease;
+    client = lease.shared.client;
+    logger = lease.logger;
     buffers = new EventBuffer.Pool(logger);
   }
 
   /**
-   * Opens the client. A null URL is read from the environment, and a null or empty stream means the
-   * topic of the URL. Throws like {@link Logdrive#open}.
+   * Opens or shares a client. A null URL is read from the environment, and a null or empty stream
+   * means the topic of the URL. Throws like {@link Logdrive#open}.
    */
   public static Outlet open(String url, Map<String, String> options, String stream, Consumer<String> warnings) {
     Map<String, String> all = new HashMap<>(options);
@@ -55,22 +41,7 @@ public final class Outlet {
     if (!isInUrl && System.getenv("LOGDRIVE_RECORD_TRUNCATE") == null) {
       all.putIfAbsent("record.truncate", "true");
     }
-    Client client = url == null ? Logdrive.fromEnvironment(all) : Logdrive.open(url, all);
-    AtomicBoolean hasRefusals = new AtomicBoolean();
-    client.onWarning(
-        warning -> {
-          // The appender reports the first refusal itself, on the thread that logs.
-          if (!warning.kind().equals("refused") || hasRefusals.getAndSet(true) || warning.count() > 1) {
-            warnings.accept(warning.message());
-          }
-        });
-    try {
-      boolean isOwn = stream == null || stream.isEmpty();
-      return new Outlet(client, isOwn ? client.logger() : client.stream(stream));
-    } catch (RuntimeException refused) {
-      client.close();
-      throw refused;
-    }
+    return new Outlet(SharedClient.lease(url, all, stream, warnings));
   }
 
   /** The client behind it. */
@@ -120,68 +91,27 @@ public final class Outlet {
     return reported.add(Code.INVALID_ARGUMENT);
   }
 
+  /** Waits for acknowledgements for up to two seconds, but not during a stall or an outage. */
+  public void flush() {
+    lease.shared.backlog.flush();
+  }
+
   /**
-   * Closes the client, for {@code close.deadline} at most while a receiver is connected. Where none
-   * can be reached it returns at once: frameworks stop one appender after the other when they are
-   * configured anew, and none of them logs meanwhile. A background thread then waits for the
-   * receivers, and after it the end of the JVM; what is left is sent by the next client of this
-   * name.
+   * Flushes, and releases the client. Delivery of any backlog continues in the background.
    *
-   * @return what to report: why no receiver can be reached; null where one can
+   * @return a report if the destination cannot be reached, otherwise null
    */
   public String close() {
-    Code flushed = client.flush(STEP);
-    for (int step = 1; flushed == Code.DEADLINE_EXCEEDED && step < STEPS_MAX; step++) {
-      Stats stats = client.stats();
-      if (stats.value("receivers_connected") > 0) {
-        break;
-      }
-      if (isAway(stats, step)) {
-        closeInBackground();
-        return "cannot reach the destination; records remain in the spool: " + failures(stats);
-      }
-      flushed = client.flush(STEP);
-    }
-    client.close();
-    return null;
+    Backlog backlog = lease.shared.backlog;
+    boolean isFlushed = backlog.flush();
+    String outage = isFlushed ? null : backlog.outage();
+    lease.release(isFlushed);
+    return outage == null ? null : "cannot reach the destination; records remain in the spool: " + outage;
   }
 
-  /** Why the last connection to each receiver failed. */
-  private static String failures(Stats stats) {
-    StringJoiner reasons = new StringJoiner(", ").setEmptyValue("no address was found");
-    stats.texts().forEach(
-        (name, text) -> {
-          if (name.startsWith("receiver.") && name.endsWith(".last_failure")) {
-            reasons.add(name.substring("receiver.".length(), name.length() - ".last_failure".length()) + ": " + text);
-          }
-        });
-    return reasons.toString();
-  }
-
-  private static boolean isAway(Stats stats, int step) {
-    boolean isKnown = false;
-    for (Map.Entry<String, Long> figure : stats.values().entrySet()) {
-      if (figure.getKey().startsWith("receiver.") && figure.getKey().endsWith(".failures")) {
-        isKnown = true;
-        if (figure.getValue() > 0) {
-          return true;
-        }
-      }
-    }
-    return !isKnown && step >= STEPS_WITHOUT_ADDRESS;
-  }
-
-  private void closeInBackground() {
-    Thread closer =
-        new Thread(
-            () -> {
-              // Still open meanwhile, so that the end of the JVM flushes it too.
-              client.flush(BACKGROUND_MAX);
-              client.close(Duration.ZERO);
-            },
-            "logdrive-close");
-    closer.setDaemon(true);
-    closer.start();
+  /** Releases the client without any wait. Delivery continues in the background. */
+  public void release() {
+    lease.release(false);
   }
 
   /** Splits {@code name=value}, as options are written in the frameworks' files. */
@@ -209,6 +139,26 @@ public final class Outlet {
   public void levelName(Attributes attributes, String name) {
     if (client.sendsTypes()) {
       attributes.put("level_name", name);
+    }
+  }
+
+  /** Adds the known parts of a source location, named as in OpenTelemetry's conventions. */
+  public static void location(Attributes attributes, String className, String method, String file, int line) {
+    if (file != null) {
+      attributes.put("code.file.path", file);
+    }
+    if (line > 0) {
+      attributes.put("code.line.number", line);
+    }
+    if (className != null) {
+      attributes.put("code.function.name", method == null ? className : className + "." + method);
+    }
+  }
+
+  /** Adds a source location, which may be null. */
+  public static void location(Attributes attributes, StackTraceElement caller) {
+    if (caller != null) {
+      location(attributes, caller.getClassName(), caller.getMethodName(), caller.getFileName(), caller.getLineNumber());
     }
   }
 

@@ -3,13 +3,11 @@ package io.logdrive.jul;
 import io.logdrive.Attributes;
 import io.logdrive.Client;
 import io.logdrive.Code;
-import io.logdrive.LogdriveException;
 import io.logdrive.Severity;
 import io.logdrive.internal.EventBuffer;
 import io.logdrive.internal.Outlet;
 import io.logdrive.internal.Texts;
 import java.nio.charset.StandardCharsets;
-import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.logging.ErrorManager;
@@ -25,14 +23,14 @@ import java.util.logging.SimpleFormatter;
  * A java.util.logging handler. It copies each record on the calling thread.
  *
  * <p>It reads these properties, prefixed with its class name: {@code url} (default {@code
- * LOGDRIVE_URL}), {@code stream}, {@code options} ({@code linger=5ms, codec=zstd}), {@code level},
- * {@code filter} and {@code formatter}. With a formatter, only its output is sent.
+ * LOGDRIVE_URL}), {@code stream}, {@code options} ({@code linger=5ms, codec=zstd}), {@code
+ * threadName}, {@code location}, {@code level}, {@code filter} and {@code formatter}. JBoss
+ * LogManager uses the setters instead. With a formatter, only its output is sent.
  *
  * <p>Errors, outages and losses go to the {@link ErrorManager}. The JVM closes handlers in a
  * shutdown hook, so records from other hooks may be ignored.
  */
 public final class LogdriveHandler extends Handler {
-  private static final Duration FLUSH_MAX = Duration.ofSeconds(2);
   private static final int WARNING = Level.WARNING.intValue();
   private static final int INFO = Level.INFO.intValue();
   private static final int FINE = Level.FINE.intValue();
@@ -40,21 +38,31 @@ public final class LogdriveHandler extends Handler {
   /** Formats messages with their parameters and resource bundle; its layout is not used. */
   private final Formatter messages = new SimpleFormatter();
 
+  /** Guards the settings below and changes to {@link #outlet}. */
+  private final Object lifecycle = new Object();
+
+  private String url;
+  private String stream;
+  private Map<String, String> options = new HashMap<>();
+  /** Whether the next record opens the outlet. A log manager does not say which setter is last. */
+  private boolean isPending;
+
   private volatile Outlet outlet;
+  private volatile boolean threadName;
+  private volatile boolean location;
+  /** JBoss LogManager flushes after every record. */
+  private volatile boolean isAutoFlushed;
 
   /** Creates a handler from the log manager's properties. */
   public LogdriveHandler() {
     LogManager manager = LogManager.getLogManager();
     String prefix = LogdriveHandler.class.getName() + ".";
     try {
-      Map<String, String> options = new HashMap<>();
-      String listed = manager.getProperty(prefix + "options");
-      if (listed != null) {
-        // A comma inside a value, as in redact=a,b, is not followed by a name and an equals sign.
-        for (String option : listed.split(",(?=[^,=]*=|\\s*$)")) {
-          Outlet.option(options, option);
-        }
-      }
+      url = manager.getProperty(prefix + "url");
+      stream = manager.getProperty(prefix + "stream");
+      options = parse(manager.getProperty(prefix + "options"));
+      threadName = isTrue(manager.getProperty(prefix + "threadName"));
+      location = isTrue(manager.getProperty(prefix + "location"));
       String level = manager.getProperty(prefix + "level");
       if (level != null) {
         setLevel(Level.parse(level.trim()));
@@ -67,9 +75,12 @@ public final class LogdriveHandler extends Handler {
       if (formatter != null) {
         setFormatter((Formatter) instance(formatter));
       }
-      open(manager.getProperty(prefix + "url"), options, manager.getProperty(prefix + "stream"));
+      isPending = true;
     } catch (ReflectiveOperationException | RuntimeException refused) {
-      reportError("the handler logs nothing: " + refused.getMessage(), as(refused), ErrorManager.OPEN_FAILURE);
+      reportRefusal(refused);
+    }
+    if (url != null || System.getenv("LOGDRIVE_URL") != null) {
+      outlet();
     }
   }
 
@@ -77,10 +88,77 @@ public final class LogdriveHandler extends Handler {
    * Creates a handler. A null stream means the topic of the URL. Throws like {@code Logdrive.open}.
    */
   public LogdriveHandler(String url, Map<String, String> options, String stream) {
-    open(url, options, stream);
+    this.url = url;
+    this.options = new HashMap<>(options);
+    this.stream = stream;
+    open();
   }
 
-  private void open(String url, Map<String, String> options, String stream) throws LogdriveException {
+  /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. */
+  public void setUrl(String url) {
+    reconfigure(() -> this.url = url);
+  }
+
+  /** Sets a topic other than the one in the URL. */
+  public void setStream(String stream) {
+    reconfigure(() -> this.stream = stream);
+  }
+
+  /** Sets the client options, written as {@code linger=5ms, codec=zstd}. */
+  public void setOptions(String options) {
+    reconfigure(() -> this.options = parse(options));
+  }
+
+  /** Adds the name of the logging thread. */
+  public void setThreadName(boolean threadName) {
+    this.threadName = threadName;
+  }
+
+  /** Adds the caller's method, and under JBoss LogManager its file and line. Walks the stack. */
+  public void setLocation(boolean location) {
+    this.location = location;
+  }
+
+  private void reconfigure(Runnable change) {
+    Outlet previous;
+    synchronized (lifecycle) {
+      change.run();
+      previous = detach(true);
+    }
+    close(previous);
+  }
+
+  private Outlet detach(boolean reopens) {
+    Outlet previous = outlet;
+    isPending = reopens;
+    outlet = null;
+    return previous;
+  }
+
+  /** Returns null if the handler is closed or its settings were refused. */
+  private Outlet outlet() {
+    Outlet open = outlet;
+    if (open != null) {
+      return open;
+    }
+    synchronized (lifecycle) {
+      if (isPending) {
+        isPending = false;
+        try {
+          open();
+        } catch (RuntimeException refused) {
+          reportRefusal(refused);
+        }
+      }
+      return outlet;
+    }
+  }
+
+  private void reportRefusal(Exception refused) {
+    reportError("the handler logs nothing: " + refused.getMessage(), refused, ErrorManager.OPEN_FAILURE);
+  }
+
+  private void open() {
     outlet = Outlet.open(url, options, stream, this::warn);
     outlet.client().failure().ifPresent(reason -> reportError(reason, null, ErrorManager.OPEN_FAILURE));
   }
@@ -96,26 +174,30 @@ public final class LogdriveHandler extends Handler {
 
   /** Returns the underlying client, or null after {@link #close}. */
   public Client client() {
-    Outlet open = outlet;
+    Outlet open = outlet();
     return open == null ? null : open.client();
   }
 
   @Override
   public void publish(LogRecord record) {
-    Outlet open = outlet;
+    Outlet open = outlet();
     if (open == null || !isLoggable(record)) {
       return;
     }
-    Severity severity = severity(record.getLevel().intValue());
+    Severity severity = severity(record.getLevel());
     if (!open.isEnabled(severity)) {
       return;
     }
     long time = Outlet.nanos(RecordTime.of(record));
     try (EventBuffer buffer = open.buffer(time)) {
+      JbossRecord jboss = JbossRecord.readerOf(record);
+      if (jboss != null && !isAutoFlushed) {
+        isAutoFlushed = true;
+      }
       Formatter formatter = getFormatter();
       Code code =
           formatter == null
-              ? open.log(severity, null, text(record), describe(record, time, open, buffer.attributes))
+              ? open.log(severity, null, text(record, jboss), describe(record, jboss, time, open, buffer.attributes))
               : open.log(severity, null, formatter.format(record).getBytes(StandardCharsets.UTF_8), buffer.attributes);
       // Closed meanwhile by the JVM's hook: nobody's error.
       String report = code == Code.CLOSED ? null : open.report(code);
@@ -129,41 +211,49 @@ public final class LogdriveHandler extends Handler {
     }
   }
 
-  /** Waits up to two seconds for acknowledgements. */
+  /**
+   * Waits up to two seconds for acknowledgements, but not during a stall or an outage, or under
+   * JBoss LogManager. Accepted records survive a crash without it.
+   */
   @Override
   public void flush() {
     Outlet open = outlet;
-    if (open != null && open.client().flush(FLUSH_MAX) == Code.DEADLINE_EXCEEDED) {
-      reportError(Code.DEADLINE_EXCEEDED.text(), null, ErrorManager.FLUSH_FAILURE);
+    if (open != null && !isAutoFlushed) {
+      open.flush();
     }
   }
 
-  /** Flushes for up to {@code close.deadline}, but does not wait during an outage. */
+  /** Flushes. During a stall or an outage, delivery continues in the background. */
   @Override
   public void close() {
-    Outlet open = outlet;
-    if (open != null) {
-      outlet = null;
-      String report = open.close();
-      if (report != null) {
-        reportError(report, null, ErrorManager.CLOSE_FAILURE);
-      }
+    Outlet previous;
+    synchronized (lifecycle) {
+      previous = detach(false);
+    }
+    close(previous);
+  }
+
+  private void close(Outlet previous) {
+    String report = previous == null ? null : previous.close();
+    if (report != null) {
+      reportError(report, null, ErrorManager.CLOSE_FAILURE);
     }
   }
 
   /** Without its parameters where one of them throws, as the formatter does of exceptions. */
-  private String text(LogRecord record) {
+  private String text(LogRecord record, JbossRecord jboss) {
     try {
-      return messages.formatMessage(record);
+      return jboss == null ? messages.formatMessage(record) : jboss.message(record);
     } catch (Throwable thrown) {
       Texts.rethrowIfFatal(thrown);
       return record.getMessage();
     }
   }
 
-  private static Severity severity(int level) {
+  private static Severity severity(Level named) {
+    int level = named.intValue();
     if (level > WARNING) {
-      return Severity.ERROR;
+      return named.getName().equals("FATAL") ? Severity.FATAL : Severity.ERROR;
     } else if (level > INFO) {
       return Severity.WARN;
     } else if (level == INFO) {
@@ -172,22 +262,58 @@ public final class LogdriveHandler extends Handler {
     return level >= FINE ? Severity.DEBUG : Severity.TRACE;
   }
 
-  private static Attributes describe(LogRecord record, long time, Outlet outlet, Attributes attributes) {
+  private Attributes describe(LogRecord record, JbossRecord jboss, long time, Outlet outlet, Attributes attributes)
+      throws ReflectiveOperationException {
     attributes.put("logger", record.getLoggerName());
     attributes.put("thread.id", record.getThreadID());
+    if (threadName && jboss != null) {
+      attributes.put("thread", jboss.threadName(record));
+    } else if (threadName && record.getThreadID() == Thread.currentThread().getId()) {
+      // The record has only the ID, and a queue may have passed it to another thread.
+      attributes.put("thread", Thread.currentThread().getName());
+    }
     Outlet.time(attributes, time);
+    if (location && jboss != null) {
+      jboss.putLocation(record, attributes);
+    } else if (location) {
+      Outlet.location(attributes, record.getSourceClassName(), record.getSourceMethodName(), null, 0);
+    }
     if (record.getLevel().getClass() != Level.class) {
       outlet.levelName(attributes, record.getLevel().getName());
     }
     if (record.getThrown() != null) {
       Outlet.exception(attributes, record.getThrown());
     }
+    if (jboss != null) {
+      jboss.putContext(record, attributes);
+    }
     return attributes;
   }
 
+  private static Map<String, String> parse(String listed) {
+    Map<String, String> options = new HashMap<>();
+    if (listed != null) {
+      // A comma inside a value, as in redact=a,b, is not followed by a name and an equals sign.
+      for (String option : listed.split(",(?=[^,=]*=|\\s*$)")) {
+        Outlet.option(options, option);
+      }
+    }
+    return options;
+  }
+
+  private static boolean isTrue(String property) {
+    return property != null && Boolean.parseBoolean(property.trim());
+  }
+
+  /** In Tomcat, only the context class loader sees a web application's classes. */
   private static Object instance(String className) throws ReflectiveOperationException {
-    ClassLoader loader = ClassLoader.getSystemClassLoader();
-    return Class.forName(className.trim(), true, loader).getDeclaredConstructor().newInstance();
+    Class<?> type;
+    try {
+      type = Class.forName(className.trim(), true, Thread.currentThread().getContextClassLoader());
+    } catch (ClassNotFoundException absent) {
+      type = Class.forName(className.trim(), true, ClassLoader.getSystemClassLoader());
+    }
+    return type.getDeclaredConstructor().newInstance();
   }
 
   private static Exception as(Throwable thrown) {

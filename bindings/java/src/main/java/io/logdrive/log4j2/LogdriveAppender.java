@@ -15,7 +15,6 @@ import org.apache.logging.log4j.Level;
 import org.apache.logging.log4j.Marker;
 import org.apache.logging.log4j.core.Appender;
 import org.apache.logging.log4j.core.Core;
-import org.apache.logging.log4j.core.Filter;
 import org.apache.logging.log4j.core.Layout;
 import org.apache.logging.log4j.core.LogEvent;
 import org.apache.logging.log4j.core.appender.AbstractAppender;
@@ -45,6 +44,7 @@ import org.apache.logging.log4j.message.ReusableMessage;
 public final class LogdriveAppender extends AbstractAppender {
   private final LogdriveManager manager;
   private final String mdcKey;
+  private final boolean location;
 
   private LogdriveAppender(Builder<?> builder, LogdriveManager manager) {
     super(
@@ -55,6 +55,7 @@ public final class LogdriveAppender extends AbstractAppender {
         builder.getPropertyArray());
     this.manager = manager;
     mdcKey = builder.mdcKey;
+    location = builder.location;
   }
 
   /** Returns a new builder. */
@@ -66,6 +67,11 @@ public final class LogdriveAppender extends AbstractAppender {
   /** Returns the underlying client. */
   public Client client() {
     return manager.outlet.client();
+  }
+
+  @Override
+  public boolean requiresLocation() {
+    return location || super.requiresLocation();
   }
 
   @Override
@@ -153,7 +159,7 @@ public final class LogdriveAppender extends AbstractAppender {
     return parameters == null ? 0 : parameters.length;
   }
 
-  private static Attributes describe(LogEvent event, long time, Outlet outlet, EventBuffer buffer) {
+  private Attributes describe(LogEvent event, long time, Outlet outlet, EventBuffer buffer) {
     Attributes attributes = buffer.attributes;
     attributes.put("logger", event.getLoggerName()).put("thread", event.getThreadName());
     Message message = event.getMessage();
@@ -165,6 +171,9 @@ public final class LogdriveAppender extends AbstractAppender {
     Level level = event.getLevel();
     if (!level.name().equals(level.getStandardLevel().name())) {
       outlet.levelName(attributes, level.name());
+    }
+    if (location) {
+      Outlet.location(attributes, event.getSource());
     }
     // Before the context, which can exceed the attribute limit.
     if (event.getThrown() != null) {
@@ -197,6 +206,8 @@ public final class LogdriveAppender extends AbstractAppender {
 
     @PluginBuilderAttribute private String mdcKey;
 
+    @PluginBuilderAttribute private boolean location;
+
     /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. */
     public B setUrl(String url) {
       this.url = url;
@@ -215,9 +226,19 @@ public final class LogdriveAppender extends AbstractAppender {
       return asBuilder();
     }
 
+    /** Adds the caller's file, line and method, at the cost of a stack trace per event. */
+    public B setLocation(boolean location) {
+      this.location = location;
+      return asBuilder();
+    }
+
     /** Returns the appender, or null after reporting an error to the status logger. */
     @Override
     public LogdriveAppender build() {
+      if (!isSupported()) {
+        LOGGER.error("appender '{}' cannot start: logdrive needs Log4j 2.12 or newer; upgrade log4j-core", getName());
+        return null;
+      }
       Map<String, String> options = new TreeMap<>();
       Property[] properties = getPropertyArray() == null ? Property.EMPTY_ARRAY : getPropertyArray();
       for (Property property : properties) {
@@ -232,6 +253,16 @@ public final class LogdriveAppender extends AbstractAppender {
         LOGGER.error("appender '{}' cannot start: {}", getName(), refused.getMessage(), refused);
         return null;
       }
+    }
+  }
+
+  /** Tests for the newest API in use, because shading removes version information. */
+  private static boolean isSupported() {
+    try {
+      AbstractAppender.Builder.class.getMethod("getPropertyArray");
+      return true;
+    } catch (NoSuchMethodException absent) {
+      return false;
     }
   }
 

@@ -6,8 +6,8 @@ import java.util.concurrent.TimeUnit;
 import org.apache.logging.log4j.core.appender.AbstractManager;
 
 /**
- * The client behind an appender, which survives a reconfiguration: the new appender of the same
- * URL, options and stream gets it before the old one lets go, so no record is refused in between.
+ * Carries an appender's outlet across a reconfiguration, which then neither flushes nor refuses
+ * records: the new appender acquires it before the old one releases it.
  */
 final class LogdriveManager extends AbstractManager {
   final Outlet outlet;

@@ -12,6 +12,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.logging.ErrorManager;
 import java.util.logging.Level;
 import java.util.logging.LogManager;
@@ -160,6 +161,39 @@ class LogdriveHandlerTest {
     LogManager.getLogManager().readConfiguration(new ByteArrayInputStream(new byte[0]));
     new LogdriveHandler().publish(new LogRecord(Level.INFO, "a handler without a URL drops"));
     assertEquals(1, receiver.verified());
+  }
+
+  @Test
+  void aFormatterIsLoadedByTheContextClassLoader() throws Exception {
+    String prefix = LogdriveHandler.class.getName();
+    String file = prefix + ".url=memory://\n" + prefix + ".formatter=" + SimpleFormatter.class.getName();
+    LogManager.getLogManager().readConfiguration(new ByteArrayInputStream(file.getBytes(StandardCharsets.UTF_8)));
+    List<String> requested = new ArrayList<>();
+    ClassLoader previous = Thread.currentThread().getContextClassLoader();
+    Thread.currentThread().setContextClassLoader(
+        new ClassLoader() {
+          @Override
+          public Class<?> loadClass(String name) throws ClassNotFoundException {
+            requested.add(name);
+            return super.loadClass(name);
+          }
+        });
+    try {
+      new LogdriveHandler().close();
+    } finally {
+      Thread.currentThread().setContextClassLoader(previous);
+      LogManager.getLogManager().reset();
+    }
+    assertTrue(requested.contains(SimpleFormatter.class.getName()), requested::toString);
+  }
+
+  @Test
+  void theThreadNameAndLocationAreOptional() {
+    LogdriveHandler handler = new LogdriveHandler("memory://", Map.of(), null);
+    logger.addHandler(handler);
+    logger.info("text");
+    assertEquals(Set.of("logger", "thread.id", "event.time_ns"), handler.client().takeRecords().get(0).attributes().keySet());
+    handler.close();
   }
 
   /** The JVM's hook closes handlers while others log: whatever arrives, nothing fails. */

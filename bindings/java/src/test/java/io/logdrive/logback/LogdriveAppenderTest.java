@@ -10,6 +10,7 @@ import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.LoggerContext;
 import ch.qos.logback.classic.joran.JoranConfigurator;
 import ch.qos.logback.core.joran.spi.JoranException;
+import ch.qos.logback.core.layout.EchoLayout;
 import ch.qos.logback.core.status.Status;
 import io.logdrive.Client;
 import io.logdrive.support.Endless;
@@ -17,8 +18,16 @@ import io.logdrive.support.Program;
 import io.logdrive.support.Receiver;
 import java.io.ByteArrayInputStream;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.nio.file.attribute.FileTime;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.AfterEach;
@@ -118,6 +127,20 @@ class LogdriveAppenderTest {
   }
 
   @Test
+  void theAccessAppenderNeedsALayoutAndTakesAnyEvent() throws Exception {
+    LogdriveAccessAppender<Object> appender = new LogdriveAccessAppender<>();
+    appender.setContext(context);
+    appender.setUrl(receiver.url());
+    appender.start();
+    assertTrue(statuses(Status.ERROR).toString().contains("needs an <encoder>"), statuses(Status.ERROR)::toString);
+    appender.setLayout(new EchoLayout<>());
+    appender.start();
+    appender.doAppend("GET /cart 200");
+    appender.stop();
+    assertEquals(List.of("GET /cart 200"), receiver.texts());
+  }
+
+  @Test
   void aRefusedRecordIsReportedOnceAndNeverThrown() throws Exception {
     LogdriveAppender appender = configure(receiver.url() + "&record.truncate=false&warnings=false", "");
     for (int number = 0; number < 3; number++) {
@@ -160,6 +183,53 @@ class LogdriveAppenderTest {
     client.close(Duration.ZERO);
     String said = statuses(Status.WARN).toString();
     assertTrue(said.contains("cannot reach") && said.contains("127.0.0.1:1: ") && said.contains("refused"), said);
+  }
+
+  /** Records how long each stop took. */
+  public static class Timed extends LogdriveAppender {
+    static final BlockingQueue<Duration> STOPS = new LinkedBlockingQueue<>();
+
+    @Override
+    public void stop() {
+      long start = System.nanoTime();
+      boolean wasStarted = isStarted();
+      super.stop();
+      if (wasStarted) {
+        STOPS.add(Duration.ofNanos(System.nanoTime() - start));
+      }
+    }
+  }
+
+  /** Detecting the stall would take 500 ms in every attempt; a busy machine delays only some. */
+  @Test
+  void aScanDoesNotWaitToDetectAStall() throws Exception {
+    receiver.pause();
+    Path file = receiver.dir().resolve("logback.xml");
+    for (int attempt = 0; ; attempt++) {
+      assertTrue(attempt < 10, "every reload waited");
+      Files.writeString(
+          file,
+          "<configuration scan='true' scanPeriod='20 milliseconds'><appender name='drive' class='" + Timed.class.getName()
+              + "'><url>" + receiver.url().replace("&", "&amp;") + "</url><option>name=n" + attempt + "</option></appender>"
+              + "<root><appender-ref ref='drive'/></root></configuration>");
+      LoggerContext scanning = new LoggerContext();
+      scanning.setMDCAdapter(context.getMDCAdapter());
+      JoranConfigurator configurator = new JoranConfigurator();
+      configurator.setContext(scanning);
+      configurator.doConfigure(file.toFile());
+      scanning.getLogger("app").info("waits");
+      Timed.STOPS.clear();
+      Path empty = Files.writeString(file.resolveSibling("empty.xml"), "<configuration/>");
+      Files.setLastModifiedTime(empty, FileTime.from(Instant.now().plusSeconds(60)));
+      Files.move(empty, file, StandardCopyOption.ATOMIC_MOVE);
+      Duration stop = Timed.STOPS.poll(Program.PATIENCE_SECONDS, TimeUnit.SECONDS);
+      scanning.stop();
+      if (stop.toMillis() < 400) {
+        break;
+      }
+    }
+    receiver.resume();
+    assertTrue(receiver.texts().contains("waits"));
   }
 
   @Test

@@ -23,6 +23,11 @@ public final class Program {
 
   /** A JVM as the one that runs the tests, with its class path. */
   public static List<String> java(List<String> options, String... arguments) {
+    return java(Workload.class, options, arguments);
+  }
+
+  /** Like {@link #java(List, String...)}, for another main class. */
+  public static List<String> java(Class<?> main, List<String> options, String... arguments) {
     List<String> command = new ArrayList<>();
     command.add(Path.of(System.getProperty("java.home"), "bin", "java").toString());
     command.add("-Xmx128m");
@@ -31,7 +36,7 @@ public final class Program {
       command.add("--enable-native-access=ALL-UNNAMED");
     }
     command.addAll(options);
-    command.addAll(List.of("-cp", System.getProperty("java.class.path"), Workload.class.getName()));
+    command.addAll(List.of("-cp", System.getProperty("java.class.path"), main.getName()));
     command.addAll(List.of(arguments));
     return command;
   }

@@ -3,6 +3,7 @@ package io.logdrive.support;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -45,9 +46,42 @@ public final class Receiver implements AutoCloseable {
    * directory.
    */
   public void restart() throws IOException, InterruptedException {
+    kill();
+    start();
+  }
+
+  /** Starts an outage. */
+  public void kill() throws InterruptedException {
     process.destroyForcibly();
     assertTrue(process.waitFor(Program.PATIENCE_SECONDS, TimeUnit.SECONDS));
-    start();
+  }
+
+  /** Starts a stall: connections are accepted, but nothing is answered. */
+  public void pause() throws IOException {
+    Program.output(List.of("sh", "-c", "kill -STOP " + process.pid()));
+  }
+
+  public void resume() throws IOException {
+    Program.output(List.of("sh", "-c", "kill -CONT " + process.pid()));
+  }
+
+  public void awaitRecords(int count) {
+    Program.await(
+        count + " records",
+        () -> {
+          try {
+            return json().size() >= count;
+          } catch (IOException failed) {
+            throw new UncheckedIOException(failed);
+          }
+        });
+  }
+
+  /** On a busy machine, stopping an appender leaves its backlog to a background thread. */
+  public static void awaitClosers() {
+    Program.await(
+        "clients are closed",
+        () -> Thread.getAllStackTraces().keySet().stream().noneMatch(it -> it.getName().equals("logdrive-close")));
   }
 
   /** Apart from other tests' slots. */
@@ -64,6 +98,7 @@ public final class Receiver implements AutoCloseable {
    * included.
    */
   public long verified(String... arguments) throws IOException {
+    awaitClosers();
     List<String> command = new ArrayList<>(List.of(TOOL, "verify", "--json", dir.resolve("in").toString()));
     command.addAll(List.of(arguments));
     String json = Program.output(command);
@@ -96,6 +131,7 @@ public final class Receiver implements AutoCloseable {
   }
 
   private List<String> lines(String format) throws IOException {
+    awaitClosers();
     return Program.output(List.of(TOOL, "cat", "--format", format, dir.resolve("in").toString())).lines().toList();
   }
 

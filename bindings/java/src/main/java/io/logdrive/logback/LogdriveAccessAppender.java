@@ -1,0 +1,33 @@
+package io.logdrive.logback;
+
+import io.logdrive.Code;
+import io.logdrive.Severity;
+import io.logdrive.internal.EventBuffer;
+import io.logdrive.internal.Outlet;
+
+/**
+ * An appender for logback-access. It requires an {@code <encoder>} or a {@code <layout>}, and sends
+ * that output at INFO.
+ *
+ * @param <E> the access event, whose package differs between versions
+ */
+public class LogdriveAccessAppender<E> extends LogdriveAppenderBase<E> {
+  @Override
+  public void start() {
+    if (encoder == null) {
+      refuse("it needs an <encoder> or a <layout>", null);
+    } else {
+      super.start();
+    }
+  }
+
+  @Override
+  Code log(Outlet open, E event) {
+    if (!open.isEnabled(Severity.INFO)) {
+      return Code.OK;
+    }
+    try (EventBuffer buffer = open.buffer(0)) {
+      return open.log(Severity.INFO, null, encoder.encode(event), buffer.attributes);
+    }
+  }
+}

@@ -1,0 +1,185 @@
+package io.logdrive.logback;
+
+import ch.qos.logback.core.CoreConstants;
+import ch.qos.logback.core.Layout;
+import ch.qos.logback.core.UnsynchronizedAppenderBase;
+import ch.qos.logback.core.encoder.Encoder;
+import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
+import io.logdrive.Code;
+import io.logdrive.internal.Outlet;
+import io.logdrive.internal.Texts;
+import java.nio.charset.StandardCharsets;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/**
+ * The settings and lifecycle of the Logback appenders. It uses only logback-core, because
+ * logback-access runs without logback-classic.
+ *
+ * @param <E> the event type
+ */
+public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase<E> {
+  private static final Pattern UNDEFINED = Pattern.compile("[\\w.-]+" + CoreConstants.UNDEFINED_PROPERTY_SUFFIX);
+
+  Encoder<E> encoder;
+
+  private final Map<String, String> options = new HashMap<>();
+  private String url;
+  private String stream;
+  private boolean failFast;
+  private volatile Outlet outlet;
+
+  LogdriveAppenderBase() {}
+
+  /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. */
+  public void setUrl(String url) {
+    this.url = url;
+  }
+
+  /** Sets a topic other than the one in the URL. */
+  public void setStream(String stream) {
+    this.stream = stream;
+  }
+
+  /** Reports a missing native library as an error status, which stops Spring Boot's startup. */
+  public void setFailFast(boolean failFast) {
+    this.failFast = failFast;
+  }
+
+  /** Adds a client option, written as {@code name=value}. */
+  public void addOption(String option) {
+    Outlet.option(options, option);
+  }
+
+  /** Sets an encoder, whose output replaces the message and attributes. */
+  public void setEncoder(Encoder<E> encoder) {
+    this.encoder = encoder;
+  }
+
+  /** Sets a layout in place of an encoder. Its output is sent as UTF-8. */
+  public void setLayout(Layout<E> layout) {
+    LayoutWrappingEncoder<E> wrapper = new LayoutWrappingEncoder<>();
+    wrapper.setContext(getContext());
+    wrapper.setLayout(layout);
+    wrapper.setCharset(StandardCharsets.UTF_8);
+    wrapper.start();
+    encoder = wrapper;
+  }
+
+  /** Returns the underlying client, or null unless the appender is running. */
+  public io.logdrive.Client client() {
+    Outlet open = outlet;
+    return open == null ? null : open.client();
+  }
+
+  @Override
+  public void start() {
+    if (isStarted()) {
+      return;
+    }
+    // Logback 1.2 made encoders return bytes.
+    if (!hasMethod(Encoder.class, "headerBytes")) {
+      refuse("logdrive needs Logback 1.2 or newer; upgrade logback-core and logback-classic", null);
+      return;
+    }
+    warnOfUndefined(url);
+    warnOfUndefined(stream);
+    options.values().forEach(this::warnOfUndefined);
+    try {
+      outlet = Outlet.open(url, options, stream, this::warn);
+    } catch (RuntimeException refused) {
+      refuse(refused.getMessage(), refused);
+      return;
+    }
+    outlet.client().failure()
+        .map(reason -> "appender '" + getName() + "' writes to standard error: " + reason)
+        .ifPresent(failFast ? this::addError : this::addWarn);
+    super.start();
+  }
+
+  void refuse(String reason, Throwable cause) {
+    addError("appender '" + getName() + "' cannot start: " + reason, cause);
+  }
+
+  private void warn(String message) {
+    String text = "appender '" + getName() + "': " + message;
+    addWarn(text);
+    printUnlessListened(text);
+  }
+
+  /** Once it is configured, Logback shows statuses only to listeners, and has none by default. */
+  private void printUnlessListened(String text) {
+    if (getStatusManager() == null || getStatusManager().getCopyOfStatusListenerList().isEmpty()) {
+      System.err.println("logdrive: " + text);
+    }
+  }
+
+  /** Logback puts a text of its own where a variable has no value. */
+  private void warnOfUndefined(String value) {
+    Matcher undefined = UNDEFINED.matcher(String.valueOf(value));
+    // Only the variable is shown, because the rest of the value may be a credential.
+    while (undefined.find()) {
+      addWarn("appender '" + getName() + "': a variable is not defined: " + undefined.group());
+    }
+  }
+
+  @Override
+  public void stop() {
+    super.stop();
+    Outlet open = outlet;
+    outlet = null;
+    if (open != null && isReloading()) {
+      open.release();
+    } else if (open != null) {
+      String report = open.close();
+      if (report != null) {
+        warn(report);
+      }
+    }
+  }
+
+  /** Whether {@code scan="true"} is reloading the file. Meanwhile Logback discards all events. */
+  private static boolean isReloading() {
+    for (StackTraceElement frame : new Throwable().getStackTrace()) {
+      if (frame.getClassName().equals("ch.qos.logback.classic.joran.ReconfigureOnChangeTask")) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  @Override
+  protected void append(E event) {
+    Outlet open = outlet;
+    if (open == null) {
+      return;
+    }
+    try {
+      String report = open.report(log(open, event));
+      if (report != null) {
+        warn(report);
+      }
+    } catch (Throwable defect) {
+      // Logback lets errors through to the application.
+      Texts.rethrowIfFatal(defect);
+      if (open.countFailure()) {
+        String text = "appender '" + getName() + "' cannot encode an event: " + Texts.of(defect);
+        addError(text, defect);
+        printUnlessListened(text);
+      }
+    }
+  }
+
+  abstract Code log(Outlet open, E event);
+
+  static boolean hasMethod(Class<?> type, String name) {
+    try {
+      type.getMethod(name);
+      return true;
+    } catch (NoSuchMethodException absent) {
+      return false;
+    }
+  }
+}

@@ -1,0 +1,130 @@
+package io.logdrive.internal;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotSame;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.logdrive.Attributes;
+import io.logdrive.Code;
+import io.logdrive.LogdriveException;
+import io.logdrive.Severity;
+import io.logdrive.support.Program;
+import io.logdrive.support.Receiver;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
+
+class SharedClientTest {
+  @AutoClose private final Receiver receiver = new Receiver();
+
+  SharedClientTest() throws Exception {}
+
+  private static Outlet open(String url, String stream) {
+    return Outlet.open(url, Map.of(), stream, warning -> {});
+  }
+
+  private static void log(Outlet outlet, String text) {
+    assertEquals(Code.OK, outlet.log(Severity.INFO, null, text, new Attributes()));
+  }
+
+  @Test
+  void streamsShareAClientUntilItIsFull() throws Exception {
+    List<Outlet> tenants = IntStream.range(0, 70).mapToObj(n -> open(receiver.url(), "tenant-" + n)).toList();
+    assertEquals(2, tenants.stream().map(Outlet::client).distinct().count());
+    log(tenants.get(0), "first");
+    tenants.subList(0, 69).forEach(Outlet::close);
+    log(tenants.get(69), "last");
+    tenants.get(69).close();
+    assertTrue(receiver.record("first").contains("\"topic\":\"tenant-0\""));
+    assertTrue(receiver.record("last").contains("\"topic\":\"tenant-69\""));
+    tenants.forEach(tenant -> assertEquals(Code.CLOSED, tenant.client().logger().info("late")));
+  }
+
+  @Test
+  void otherOptionsMemoryAndClosedClientsAreNotShared() {
+    Outlet first = open(receiver.url(), null);
+    Outlet other = Outlet.open(receiver.url(), Map.of("linger", "1ms"), null, warning -> {});
+    assertNotSame(first.client(), other.client());
+    first.client().close();
+    Outlet second = open(receiver.url(), null);
+    log(second, "open");
+    Outlet memory = open("memory://", null);
+    Outlet moreMemory = open("memory://", null);
+    assertNotSame(memory.client(), moreMemory.client());
+    List.of(first, other, second, memory, moreMemory).forEach(Outlet::close);
+  }
+
+  @Test
+  void aRefusedStreamAndASecondCloseDoNotAffectOthers() {
+    Outlet kept = open(receiver.url(), null);
+    assertThrows(LogdriveException.class, () -> open(receiver.url(), "not a topic"));
+    Outlet closed = open(receiver.url(), null);
+    closed.close();
+    closed.close();
+    log(kept, "still open");
+    kept.close();
+  }
+
+  @Test
+  void aReloadDuringAStallKeepsTheClient() throws Exception {
+    Outlet before = open(receiver.url(), null);
+    receiver.pause();
+    log(before, "before");
+    before.close();
+    Outlet after = open(receiver.url(), null);
+    assertSame(before.client(), after.client());
+    Receiver.awaitClosers();
+    log(after, "after");
+    receiver.resume();
+    after.close();
+    assertEquals(List.of("before", "after"), receiver.texts());
+  }
+
+  @Test
+  void backgroundThreadsDoNotRetainTheContextClassLoader() throws Exception {
+    ClassLoader application = new ClassLoader() {};
+    ClassLoader previous = Thread.currentThread().getContextClassLoader();
+    receiver.pause();
+    Thread.currentThread().setContextClassLoader(application);
+    try {
+      Outlet outlet = open(receiver.url(), null);
+      log(outlet, "waits");
+      outlet.close();
+    } finally {
+      Thread.currentThread().setContextClassLoader(previous);
+    }
+    assertEquals(
+        List.of(),
+        Thread.getAllStackTraces().keySet().stream().filter(it -> it.getContextClassLoader() == application).toList());
+    receiver.resume();
+    assertEquals(List.of("waits"), receiver.texts());
+  }
+
+  @Test
+  void exitAfterAStopDuringAStallWaitsForTheCloseDeadline() throws Exception {
+    receiver.pause();
+    Process process = new ProcessBuilder(Program.java(SharedClientTest.class, List.of(), receiver.url())).start();
+    try {
+      assertEquals("stopped", process.inputReader().readLine());
+      assertFalse(process.waitFor(3, TimeUnit.SECONDS), "exited after the two seconds of open clients");
+      receiver.resume();
+      assertTrue(process.waitFor(Program.PATIENCE_SECONDS, TimeUnit.SECONDS));
+      assertEquals(List.of("last words"), receiver.texts());
+    } finally {
+      process.destroyForcibly();
+    }
+  }
+
+  public static void main(String[] arguments) {
+    Outlet outlet = open(arguments[0], null);
+    log(outlet, "last words");
+    outlet.close();
+    System.out.println("stopped");
+  }
+}
