@@ -112,6 +112,7 @@ class ContractTest {
       }
       assertEquals("OK, dropped 0, refused 50", appender.client().flushChecked(TIMEOUT).toString());
       appender.stop();
+      Receiver.awaitClosers();
       List<?> statuses = context.getStatusManager().getCopyOfStatusList();
       assertTrue(statuses.size() <= 3 && statuses.toString().matches("(?s).*cannot encode.*refused.*"), statuses.toString());
     }

@@ -1,7 +1,14 @@
 package io.logdrive.internal;
 
 import io.logdrive.Code;
+import io.logdrive.Warning;
+import java.io.PrintStream;
+import java.nio.Buffer;
+import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
 
 /**
  * Closes a client on a background thread. If the JVM exits meanwhile, a shutdown hook waits for the
@@ -12,6 +19,15 @@ final class Closer {
   private static final Duration LINGER = Duration.ofSeconds(5);
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
+
+  /**
+   * Tomcat's class loader refuses all requests after an undeploy, even for JDK classes. These are
+   * the ones that the background threads may not have used by then.
+   */
+  private static final Class<?>[] PRELOADED = {
+    Buffer.class, ByteBuffer.class, CountDownLatch.class, List.class, PrintStream.class, StringBuilder.class,
+    System.class, TimeUnit.class, Warning.class
+  };
 
   private final SharedClient shared;
   private final Thread thread = Threads.daemon("logdrive-close", this::run);

@@ -29,7 +29,7 @@ final class SharedClient {
   private final String url;
   private final Map<String, String> options;
   private final Deque<Lease> leases = new ArrayDeque<>();
-  /** The newest lease's channel, so that each warning is reported once. Outlives the last lease. */
+  /** The newest lease's channel, so that each warning is reported once. */
   private volatile Consumer<String> warnings;
   /** Null while there are leases. */
   private Closer closer;
@@ -140,6 +140,10 @@ final class SharedClient {
         if (!leases.isEmpty()) {
           warnings = leases.getLast().channel;
           return;
+        }
+        if (!isFlushed) {
+          // The framework is stopped, and perhaps undeployed, before the final warnings are due.
+          warnings = message -> System.err.println("logdrive: " + message);
         }
         last = closer = new Closer(shared);
       }

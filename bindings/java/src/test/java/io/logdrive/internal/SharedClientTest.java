@@ -11,15 +11,24 @@ import io.logdrive.Attributes;
 import io.logdrive.Code;
 import io.logdrive.LogdriveException;
 import io.logdrive.Severity;
+import io.logdrive.jul.LogdriveHandler;
 import io.logdrive.support.Program;
 import io.logdrive.support.Receiver;
+import java.net.URL;
+import java.net.URLClassLoader;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
+import java.util.logging.Handler;
+import java.util.logging.Level;
+import java.util.logging.LogRecord;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
+@Tag("frameworks")
 class SharedClientTest {
   @AutoClose private final Receiver receiver = new Receiver();
 
@@ -104,6 +113,41 @@ class SharedClientTest {
         Thread.getAllStackTraces().keySet().stream().filter(it -> it.getContextClassLoader() == application).toList());
     receiver.resume();
     assertEquals(List.of("waits"), receiver.texts());
+  }
+
+  /** Like Tomcat's loader, which refuses every class once its application is stopped. */
+  private static final class Undeployable extends URLClassLoader {
+    final List<String> refused = new CopyOnWriteArrayList<>();
+    volatile boolean isStopped;
+
+    Undeployable() {
+      super(new URL[] {Outlet.class.getProtectionDomain().getCodeSource().getLocation()}, getPlatformClassLoader());
+    }
+
+    @Override
+    protected Class<?> loadClass(String name, boolean resolve) throws ClassNotFoundException {
+      if (isStopped) {
+        refused.add(name);
+        throw new ClassNotFoundException(name);
+      }
+      return super.loadClass(name, resolve);
+    }
+  }
+
+  @Test
+  void theBackgroundCloseLoadsNoClassAfterAnUndeploy() throws Exception {
+    receiver.pause();
+    try (Undeployable loader = new Undeployable()) {
+      Class<?> type = loader.loadClass(LogdriveHandler.class.getName());
+      Handler handler =
+          (Handler) type.getConstructor(String.class, Map.class, String.class)
+              .newInstance(receiver.url(), Map.of("close.deadline", "0s"), null);
+      handler.publish(new LogRecord(Level.INFO, "stays in the spool"));
+      handler.close();
+      loader.isStopped = true;
+      Receiver.awaitClosers();
+      assertEquals(List.of(), loader.refused);
+    }
   }
 
   @Test
