@@ -204,9 +204,9 @@ class LogdriveAppenderTest {
   @Test
   void aScanDoesNotWaitToDetectAStall() throws Exception {
     receiver.pause();
-    Path file = receiver.dir().resolve("logback.xml");
     for (int attempt = 0; ; attempt++) {
       assertTrue(attempt < 10, "every reload waited");
+      Path file = receiver.dir().resolve(attempt + ".xml");
       Files.writeString(
           file,
           "<configuration scan='true' scanPeriod='20 milliseconds'><appender name='drive' class='" + Timed.class.getName()
