@@ -70,6 +70,7 @@ const UNSAFE_IN: &[&str] = &[
     "tests/support/witness.rs",
     "tests/faults/exit.rs",
     "tests/faults/fork.rs",
+    "tests/faults/lifetimes.rs",
 ];
 
 /// Where rustls may be told whom to trust, other than by its own verification.

@@ -130,6 +130,11 @@ impl Node {
         self.pipeline.iter().for_each(exit::unregister);
     }
 
+    /// A binding has completed the exit flush, so only closing is left.
+    pub(super) fn note_exit_flushed(&self) {
+        self.pipeline.iter().for_each(exit::note_flushed);
+    }
+
     /// The pipeline, if there is one; to be held for a moment only.
     pub(crate) fn pipeline(&self) -> Option<MutexGuard<'_, Pipeline>> {
         Some(self.pipeline.as_ref()?.lock())

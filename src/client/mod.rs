@@ -340,7 +340,11 @@ impl Client {
     #[doc(hidden)]
     pub fn finish_exit_flush(&self, is_flushed: bool) {
         if let (Some(node), Some(account)) = (self.node(), self.account()) {
-            node.skip_exit_flush();
+            if is_flushed {
+                node.note_exit_flushed()
+            } else {
+                node.skip_exit_flush()
+            }
             account.warn(Check::Final { has_backlog: !is_flushed });
         }
     }
@@ -351,6 +355,16 @@ impl Client {
         let Some(node) = self.node() else { return };
         for reason in crate::ring::Refusal::ALL.iter().filter(|it| reasons.contains(&it.name())) {
             node.registry().arena().store_reported_refusals(*reason, u64::MAX);
+        }
+    }
+
+    /// For bindings, after their exit flush has succeeded: delivers the records of dead processes,
+    /// and warns of those that remain after `deadline`.
+    #[doc(hidden)]
+    pub fn recover_at_exit(&self, deadline: Duration) {
+        let recovery = self.node().and_then(|node| Some(node.pipeline()?.request_recovery()));
+        if let (Some(recovery), Some(account)) = (recovery, self.account()) {
+            account.warn(Check::Final { has_backlog: !recovery.wait(deadline) });
         }
     }
 

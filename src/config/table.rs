@@ -194,7 +194,7 @@ options! {
             Kind::Bytes(16 * MIB, 1024 * GIB),
             "automatic: 3/4 of the available disk space, up to 1 GiB; up to 64 MiB on tmpfs",
         ));
-        /// Size of a preallocated segment file, the unit in which space is freed. At most half of
+        /// Size to which segment files grow, and the unit in which space is freed. At most half of
         /// `spool.bytes_max`. The default shrinks on a small tmpfs, to 512 KiB on 64 MiB.
         segment_bytes: u64 = (
             "spool.segment_bytes", "4MiB", Accepts::of(Kind::Pages(4 * MIB, 256 * MIB))

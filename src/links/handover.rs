@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::MutexGuard;
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::thread::{self, Thread};
 
 use thiserror::Error;
 
@@ -77,6 +79,13 @@ pub(crate) struct Handover {
     batcher_stops: AtomicBool,
     sender_stops: AtomicBool,
     adoption_done: AtomicBool,
+    /// The number of requests to scan for orphans, and how many of them are finished.
+    scans_requested: AtomicU64,
+    scans_finished: AtomicU64,
+    /// The thread that adopts orphans.
+    adopter: OnceLock<Thread>,
+    /// The bytes that adopted spools should give up to keep the quota.
+    overdraft_bytes: AtomicU64,
     /// Adopted sources that were given and are not removed yet.
     adopted_slots: AtomicUsize,
     parking: Mutex<Parking>,
@@ -113,6 +122,10 @@ impl Handover {
             batcher_stops: AtomicBool::new(false),
             sender_stops: AtomicBool::new(false),
             adoption_done: AtomicBool::new(false),
+            scans_requested: AtomicU64::new(0),
+            scans_finished: AtomicU64::new(0),
+            adopter: OnceLock::new(),
+            overdraft_bytes: AtomicU64::new(0),
             adopted_slots: AtomicUsize::new(0),
             parking: Mutex::default(),
             oldest_flowing_ms: AtomicU64::new(0),
@@ -169,6 +182,50 @@ impl Handover {
     pub(crate) fn note_adopted_removed(&self) {
         // Relaxed: as in `give`.
         self.adopted_slots.fetch_sub(1, Ordering::Relaxed);
+        self.wake_adopter();
+    }
+
+    /// Names the calling thread as the one that adopts orphans.
+    pub(crate) fn set_adopter(&self) {
+        self.adopter.get_or_init(thread::current);
+    }
+
+    pub(crate) fn wake_adopter(&self) {
+        self.adopter.get().into_iter().for_each(Thread::unpark);
+    }
+
+    /// Asks for a scan for orphans now, whoever's turn it is.
+    pub(crate) fn request_scan(&self) {
+        // Relaxed: a counter that publishes nothing.
+        self.scans_requested.fetch_add(1, Ordering::Relaxed);
+        self.wake_adopter();
+    }
+
+    pub(crate) fn scans_requested(&self) -> u64 {
+        // Relaxed: as in `request_scan`.
+        self.scans_requested.load(Ordering::Relaxed)
+    }
+
+    /// The orphans that were found for the first `requests` are handed over.
+    pub(crate) fn finish_scans(&self, requests: u64) {
+        // Release: pairs with `is_scan_pending`, which then sees what was given.
+        self.scans_finished.store(requests, Ordering::Release);
+    }
+
+    pub(crate) fn is_scan_pending(&self) -> bool {
+        // Acquire: pairs with `finish_scans`.
+        self.scans_finished.load(Ordering::Acquire) < self.scans_requested()
+    }
+
+    pub(crate) fn set_overdraft_bytes(&self, bytes: u64) {
+        // Relaxed: a figure that publishes nothing.
+        self.overdraft_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Takes the bytes that adopted spools should give up to keep the quota.
+    pub(crate) fn take_overdraft_bytes(&self) -> u64 {
+        // Relaxed: as above.
+        self.overdraft_bytes.swap(0, Ordering::Relaxed)
     }
 
     /// Whether [`Handover::take`] would return a spool.

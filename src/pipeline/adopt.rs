@@ -83,7 +83,13 @@ impl Options {
         let ring = prepare::ring_options(&settings, prepare::ARENA_BYTES_MAX);
         // No quota for what must go somewhere. No memory, for the rings it comes from are removed.
         let headroom = spool::Headroom::default();
-        let spool = spool::Options { bytes_max: u64::MAX, memory_bytes_max: 0, headroom, ..spool };
+        let spool = spool::Options {
+            bytes_max: u64::MAX,
+            memory_bytes_max: 0,
+            headroom,
+            is_trimmed: true,
+            ..spool
+        };
         Self { settings, spool, ring }
     }
 }

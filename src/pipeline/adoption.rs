@@ -3,6 +3,7 @@
 //!
 //! * Every `adoption.interval` one process of the name lists its slots (see `slots/lookout.rs`). A
 //!   slot is left when its record lock is free; of several that try, the kernel lets one have it.
+//! * Orphans that still have an arena come first, and are sealed however many are open.
 //! * At most `adoption.slots_max` adopted slots are open at a time. If more wait, the sender parks
 //!   one that it does not need yet, and recalls it later.
 //! * It works in small steps between the batcher's own rounds, so that a left slot with much in it
@@ -49,7 +50,11 @@ pub(crate) struct Adoption {
     listed_at: Option<Moment>,
     /// Whether a slot could not be adopted since the last look: others may fare better.
     has_failed: bool,
-    /// Listed and not looked at yet.
+    /// The requests for a scan that the last one has covered.
+    scans: u64,
+    /// Listed with an arena, and not looked at yet.
+    unsealed: Vec<Candidate>,
+    /// Those that wait for a place among the open ones.
     waiting: VecDeque<Candidate>,
     current: Option<(Candidate, Box<Adopting>)>,
     /// Slots that could not be adopted or held nothing, and when.
@@ -71,6 +76,8 @@ impl Adoption {
             roots,
             listed_at: None,
             has_failed: false,
+            scans: 0,
+            unsealed: Vec::new(),
             waiting: VecDeque::new(),
             current: None,
             refused: BTreeMap::new(),
@@ -84,6 +91,7 @@ impl Adoption {
         self.searched = roots.searched();
         self.lookout = roots.lookout();
         self.roots = roots;
+        self.unsealed.clear();
         self.waiting.clear();
         self.listed_at = None;
     }
@@ -105,8 +113,13 @@ impl Adoption {
             self.go_on();
             return true;
         }
-        if self.waiting.is_empty() {
+        self.shared.handover.set_adopter();
+        if self.unsealed.is_empty() {
             self.list_if_due();
+        }
+        if let Some(candidate) = self.unsealed.pop() {
+            self.begin(candidate);
+            return true;
         }
         let recalled = mem::take(&mut self.shared.handover.parking().recalled);
         for instance in recalled {
@@ -114,8 +127,7 @@ impl Adoption {
             let roots = self.searched.iter().position(is_there).unwrap_or(0);
             self.waiting.insert(self.recalled_waiting(), Candidate::new(roots, instance));
         }
-        let slots_max = self.shared.settings.spool.adoption_slots_max as usize;
-        let has_room = self.shared.handover.adopted_slots() < slots_max;
+        let has_room = self.has_room();
         let wants_slot = !has_room && !self.waiting.is_empty();
         if !mem::replace(&mut self.shared.handover.parking().wants_slot, wants_slot) && wants_slot {
             self.shared.sender.wake();
@@ -124,11 +136,19 @@ impl Adoption {
             self.begin(candidate);
             return true;
         }
-        if self.waiting.is_empty() && !self.shared.handover.adoption_done() {
-            self.shared.handover.finish_adoption();
-            self.shared.sender.wake();
+        if self.waiting.is_empty() {
+            self.shared.handover.finish_scans(self.scans);
+            if !self.shared.handover.adoption_done() {
+                self.shared.handover.finish_adoption();
+                self.shared.sender.wake();
+            }
         }
         false
+    }
+
+    fn has_room(&self) -> bool {
+        let slots_max = self.shared.settings.spool.adoption_slots_max as usize;
+        self.shared.handover.adopted_slots() < slots_max
     }
 
     /// The number of recalled slots at the front of the queue.
@@ -149,17 +169,26 @@ impl Adoption {
     fn list_if_due(&mut self) {
         let now = self.shared.clock.moment();
         let interval = self.shared.settings.spool.adoption_interval;
-        if self.listed_at.is_some_and(|at| now.since(at) < interval) {
+        let scans = self.shared.handover.scans_requested();
+        let is_requested = mem::replace(&mut self.scans, scans) != scans;
+        if !is_requested && self.listed_at.is_some_and(|at| now.since(at) < interval) {
             return;
         }
-        let is_first = self.listed_at.replace(now).is_none();
         // The first one is everybody's own: by it the figures include what was left.
-        if !self.lookout.is_our_turn() && !is_first {
+        let is_extra = self.listed_at.replace(now).is_none() || is_requested;
+        if !self.lookout.is_our_turn() && !is_extra {
             return;
         }
-        if !mem::take(&mut self.has_failed) {
+        self.list(now);
+        // Others skip their turn only if there is nothing to do. A process that has found work, has
+        // just started or is exiting may be gone in a moment.
+        if !is_extra && self.unsealed.is_empty() && self.waiting.is_empty() && !self.has_failed {
             self.lookout.note();
         }
+        self.has_failed = false;
+    }
+
+    fn list(&mut self, now: Moment) {
         self.roots.make_slots_of_lost_rings();
         let mut candidates = Vec::new();
         for (index, roots) in self.searched.iter().enumerate() {
@@ -172,9 +201,14 @@ impl Adoption {
         candidates.retain(|candidate| !self.refused.contains_key(&candidate.instance));
         let parking = self.shared.handover.parking();
         candidates.retain(|candidate| !parking.parked.contains(&candidate.instance));
+        // Recalled ones keep their place.
+        self.waiting.retain(|candidate| parking.parked.contains(&candidate.instance));
         drop(parking);
         let (ours, others) = candidates.into_iter().partition::<Vec<_>, _>(|c| self.is_ours(c));
-        self.waiting = ours.into();
+        let has_arena = |it: &Candidate| self.searched[it.roots].has_arena(it.instance);
+        let (unsealed, sealed) = ours.into_iter().partition::<Vec<_>, _>(has_arena);
+        self.unsealed = unsealed;
+        self.waiting.extend(sealed);
         self.tell_of_others(others);
     }
 
@@ -205,7 +239,7 @@ impl Adoption {
                     self.tell_of_unreadable(candidate.instance);
                 }
                 let moved = adopting.rings_moved_to();
-                self.waiting.extend(moved.map(|instance| Candidate::new(rings_to, instance)));
+                self.unsealed.extend(moved.map(|instance| Candidate::new(rings_to, instance)));
                 self.current = Some((candidate, Box::new(adopting)));
             }
             Err(failure) => self.note(candidate, failure),
@@ -251,6 +285,8 @@ impl Adoption {
         match finished {
             // Files that nobody knows keep its directory: no reason to look at it all the time.
             Ok(None) => self.refuse(candidate.instance),
+            // It is sealed, and any process may deliver it.
+            Ok(Some(_closed)) if !self.has_room() => self.waiting.push_back(candidate),
             Ok(Some(source)) => {
                 let (instance, stored) =
                     (candidate.instance, source.reader.totals().stored_records);
@@ -273,7 +309,7 @@ impl Adoption {
             Failure::Refused(_kept) => {
                 counters.spool_errors.add(1);
                 if !candidate.moves_rings && self.searched.len() > 2 {
-                    return self.waiting.push_front(Candidate { moves_rings: true, ..candidate });
+                    return self.unsealed.push(Candidate { moves_rings: true, ..candidate });
                 }
             }
             Failure::Panic => counters.panics.add(1),

@@ -441,7 +441,9 @@ impl Batcher {
     /// What keeps the commit free of waiting, and others informed.
     fn housekeep(&mut self) {
         let now = self.shared.clock.moment();
-        self.pressure.look(now, &mut self.writer, self.blocked.is_some());
+        if let Some(bytes) = self.pressure.look(now, &mut self.writer, self.blocked.is_some()) {
+            self.shared.handover.set_overdraft_bytes(bytes);
+        }
         let limited = self.pressure.limit(&self.writer, &self.shared.handover, &self.streams);
         let (limited, from) = match self.sheds_debug() {
             true => (StreamSet::ALL, Severity::Info),
@@ -458,6 +460,10 @@ impl Batcher {
         if looks {
             self.looked_at = Some(now);
             self.look_after_files();
+            if self.blocked.is_some() || self.writer.condition().is_memory_mode() {
+                // Orphans may hold the space that is missing.
+                self.shared.handover.request_scan();
+            }
         }
         // Once a second too: streams come up.
         if self.shared.placement.take_news() || looks {

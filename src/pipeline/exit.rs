@@ -1,38 +1,61 @@
-//! Flushes the open pipelines when the process exits normally.
+//! Flushes the open pipelines when the process exits normally, and removes their files.
 //!
-//! They are not closed: later exit handlers and destructors may still log, and those records are
-//! kept for the next process, as after a crash.
+//! The flush runs in an exit handler, but later handlers and destructors may still log. So
+//! pipelines are closed in a second step, after those. A pipeline whose flush has timed out stays
+//! open: its files are needed anyway, and keep late records for the next process.
 
 use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
 use crate::pipeline::Pipeline;
 use crate::stats::monitor::Check;
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
-use crate::sys::{cancel, process};
+use crate::sys::{cancel, exit};
 
-/// The longest flush at exit, for all pipelines together.
+/// The longest wait at exit, for all pipelines and both steps together.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-static OPEN: PerProcess<Mutex<Vec<Weak<Mutex<Pipeline>>>>> = PerProcess::new();
+static OPEN: PerProcess<Mutex<Open>> = PerProcess::new();
 /// Not a `Once`, on which a child that was forked during registration would block.
 static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 
-/// Flushes `pipeline` at exit, unless it is unregistered before.
+#[derive(Default)]
+struct Open {
+    unflushed: Vec<Weak<Mutex<Pipeline>>>,
+    /// Pipelines whose exit flush has delivered all of their own records.
+    flushed: Vec<Weak<Mutex<Pipeline>>>,
+    /// How much of [`TIMEOUT`] is spent.
+    waited: Duration,
+}
+
+fn open() -> MutexGuard<'static, Open> {
+    OPEN.get_or_init(Mutex::default).lock()
+}
+
+/// Flushes and closes `pipeline` at exit, unless it is unregistered before.
 pub(crate) fn register(pipeline: &Arc<Mutex<Pipeline>>) {
-    OPEN.get_or_init(Mutex::default).lock().push(Arc::downgrade(pipeline));
+    open().unflushed.push(Arc::downgrade(pipeline));
     // Relaxed: only elects one thread.
     if !HAS_HANDLER.swap(true, Ordering::Relaxed) {
-        process::at_exit(at_exit);
+        exit::register(at_exit, after_destructors);
     }
 }
 
 pub(crate) fn unregister(pipeline: &Arc<Mutex<Pipeline>>) {
-    OPEN.get_or_init(Mutex::default).lock().retain(|open| open.as_ptr() != Arc::as_ptr(pipeline));
+    let is_other = |other: &Weak<Mutex<Pipeline>>| other.as_ptr() != Arc::as_ptr(pipeline);
+    let mut open = open();
+    open.unflushed.retain(is_other);
+    open.flushed.retain(is_other);
+}
+
+/// Skips the exit flush of `pipeline`, because a binding has completed its own.
+pub(crate) fn note_flushed(pipeline: &Arc<Mutex<Pipeline>>) {
+    unregister(pipeline);
+    open().flushed.push(Arc::downgrade(pipeline));
 }
 
 extern "C" fn at_exit() {
@@ -40,24 +63,56 @@ extern "C" fn at_exit() {
     let _reported_by_the_panic_hook = catch_unwind(flush_all);
 }
 
+fn after_destructors() {
+    let _held = cancel::hold_off();
+    let _reported_by_the_panic_hook = catch_unwind(|| {
+        // A later exit handler may have opened a client.
+        flush_all();
+        close_all();
+    });
+}
+
 fn flush_all() {
-    let open = std::mem::take(&mut *OPEN.get_or_init(Mutex::default).lock());
+    let unflushed = std::mem::take(&mut open().unflushed);
+    let timeout = TIMEOUT.saturating_sub(open().waited);
     // Request all flushes first, so that they run in parallel.
     let mut flushes = Vec::new();
-    for pipeline in open.iter().filter_map(Weak::upgrade) {
+    for weak in unflushed {
+        let Some(pipeline) = weak.upgrade() else { continue };
         let pipeline = pipeline.lock();
         let (clock, settings) = (pipeline.shared.clock, &pipeline.shared.settings);
-        let timeouts = [settings.client.close_deadline.min(TIMEOUT), TIMEOUT];
+        let timeouts = [settings.client.close_deadline.min(timeout), timeout];
         let ends = timeouts.map(|timeout| clock.moment().after(timeout));
         pipeline.account().warnings.use_stderr();
-        flushes.push((pipeline.request_flush(), pipeline.account(), clock, ends));
+        let requests = (pipeline.request_recovery(), pipeline.request_flush());
+        flushes.push((weak, requests, pipeline.account(), clock, ends));
     }
-    for (request, account, clock, [end, latest_end]) in flushes {
-        let mut has_backlog = !request.wait(end.since(clock.moment()));
+    for (pipeline, (recovery, flush), account, clock, [end, latest_end]) in flushes {
+        let start = clock.moment();
+        let mut is_flushed = flush.wait(end.since(start));
         // Records are counted, and can be reported, only after the batcher has seen them.
-        while has_backlog && account.read().sender.stored == 0 && clock.moment() < latest_end {
-            has_backlog = !request.wait(POLL_INTERVAL);
+        while !is_flushed && account.read().sender.stored == 0 && clock.moment() < latest_end {
+            is_flushed = flush.wait(POLL_INTERVAL);
         }
-        account.warn(Check::Final { has_backlog });
+        let is_recovered = is_flushed && recovery.wait(end.since(clock.moment()));
+        account.warn(Check::Final { has_backlog: !is_recovered });
+        let mut open = open();
+        open.waited += clock.moment().since(start);
+        open.flushed.extend(is_flushed.then_some(pipeline));
+    }
+}
+
+fn close_all() {
+    let flushed = std::mem::take(&mut open().flushed);
+    let mut timeout = TIMEOUT.saturating_sub(open().waited);
+    for pipeline in flushed.iter().filter_map(Weak::upgrade) {
+        let Some(stopping) = pipeline.lock().begin_stop() else { continue };
+        let (clock, settings) = (stopping.shared.clock, stopping.shared.settings.clone());
+        let start = clock.moment();
+        stopping.finish_at_exit(settings.client.close_deadline.min(timeout));
+        timeout = timeout.saturating_sub(clock.moment().since(start));
+        if settings.client.warnings {
+            exit::warn_of_late_records();
+        }
     }
 }

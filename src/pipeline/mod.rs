@@ -32,6 +32,7 @@ use crate::pipeline::intake::Intake;
 use crate::pipeline::intake::Rings;
 use crate::pipeline::pressure::Pressure;
 use crate::pipeline::promises::Promises;
+use crate::pipeline::recovery::Recovery;
 use crate::pipeline::stop::FlushRequest;
 use crate::pipeline::stop::Stopping;
 use crate::pipeline::threads::Threads;
@@ -64,6 +65,8 @@ mod mapping;
 pub(crate) mod prepare;
 mod pressure;
 mod promises;
+mod reclaim;
+pub(crate) mod recovery;
 mod refusals;
 pub(crate) mod relay;
 pub(crate) mod stop;
@@ -155,6 +158,7 @@ impl Pipeline {
     ) -> Result<Self, StartError> {
         let _held_back = signals::hold_back_file_size();
         let roots = Roots::of(&settings);
+        reclaim::seal_orphans(&roots, &settings, &clock);
         let placement = prepare::placement(&settings);
         // What others have logged is not of this process.
         let pid = others.is_empty().then(std::process::id);
@@ -233,6 +237,14 @@ impl Pipeline {
         let request = FlushRequest::new(&self.shared.gate);
         self.threads.wake_batcher();
         request
+    }
+
+    /// Asks for a scan for orphans, such as children that have ended since the last one.
+    pub(crate) fn request_recovery(&self) -> Recovery {
+        let is_needed = !self.threads.are_parked()
+            || Roots::of(&self.shared.settings).has_left_slots() && self.threads.start().is_ok();
+        self.shared.handover.request_scan();
+        Recovery { shared: is_needed.then(|| self.shared.clone()) }
     }
 
     /// Whether all left slots were looked at, so that `stored` includes them.

@@ -151,6 +151,7 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
         segment_bytes,
         bytes_max: settings.spool.bytes_max.unwrap_or_else(automatic_bytes).max(2 * segment_bytes),
         headroom: headroom.map(|share| share.headroom()).unwrap_or_default(),
+        is_trimmed: false,
         sync: settings.spool.sync,
         store: match settings.spool.store {
             SpoolStore::Auto => None,

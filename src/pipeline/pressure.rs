@@ -124,8 +124,15 @@ impl Pressure {
 
     /// Tells the writer what others use, and notes whether the spool is down to its reserve.
     ///
-    /// Looks at the disk only where a segment is to be allocated next.
-    pub(crate) fn look(&mut self, now: Moment, writer: &mut spool::Writer, is_blocked: bool) {
+    /// Looks at the disk only where a segment is to be allocated next. It then returns the bytes
+    /// that orphans should give up, if the policy allows that.
+    pub(crate) fn look(
+        &mut self,
+        now: Moment,
+        writer: &mut spool::Writer,
+        is_blocked: bool,
+    ) -> Option<u64> {
+        let mut overdraft_bytes = None;
         if !is_blocked {
             self.note_room(now);
         }
@@ -135,10 +142,14 @@ impl Pressure {
         let is_due = is_limited && now.since(self.looked_at) >= OTHERS_INTERVAL;
         if is_blocked || is_due || (!self.only_urgent && writer.will_allocate()) {
             self.looked_at = now;
-            writer.set_other_bytes(self.roots.bytes_beside(self.own));
+            let segment_bytes = self.roots.bytes_beside(self.own);
+            writer.set_other_bytes(segment_bytes + self.roots.orphan_overhead_bytes());
+            // Arenas are about to be sealed, so no record is evicted for them ahead of need.
+            overdraft_bytes = self.drops_oldest().then(|| writer.overdraft_bytes(segment_bytes));
         }
         let is_scarce = is_blocked || writer.room_bytes() < reserve_bytes(writer);
         self.only_urgent = is_scarce && !self.drops_oldest();
+        overdraft_bytes
     }
 
     /// Whether the spool is down to its reserve and headroom.

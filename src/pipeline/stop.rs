@@ -5,15 +5,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::clock::Clock;
 use crate::links::gate::Gate;
 use crate::pipeline::account::Account;
 use crate::pipeline::assembly::Shared;
+use crate::pipeline::recovery::Recovery;
 use crate::pipeline::threads::BatcherThread;
 use crate::pipeline::threads::Ended;
 use crate::ring::Registry;
 use crate::sender::Sender;
-use crate::stats::Counters;
 use crate::stats::monitor::Check;
 use crate::sys::signals;
 
@@ -21,11 +20,6 @@ use crate::sys::signals;
 /// in a call, on a disk that does not answer, is left behind then, with its slot, which waits for
 /// the end of the process.
 const GRACE: Duration = Duration::from_secs(10);
-
-/// How long adopted slots may stand still before a close waits for them no longer.
-const STANDSTILL_MAX: Duration = Duration::from_secs(1);
-/// Pause between two looks at it.
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A flush that was asked for.
 pub(crate) struct FlushRequest {
@@ -71,19 +65,31 @@ impl Stopping {
     /// True where everything of this run was acknowledged or accounted for; the slot is gone then.
     /// Then the event callback is told what is left, and never called again.
     pub(crate) fn finish(self, deadline: Duration) -> bool {
-        // The last account of the spool is stored on the host's thread.
-        let _held_back = signals::hold_back_file_size();
         let (clock, notifier) = (self.shared.clock, self.shared.notifier.clone());
         let start = clock.moment();
-        let (gate, account) = (self.shared.gate.clone(), self.account.clone());
-        let is_resolved = self.end_threads(deadline);
-        gate.close(is_resolved);
-        account.warn(Check::Final { has_backlog: true });
+        let is_resolved = self.end(deadline, true);
         notifier.stop(deadline.saturating_sub(clock.moment().since(start)));
         is_resolved
     }
 
-    fn end_threads(self, deadline: Duration) -> bool {
+    /// Like [`Stopping::finish`], after the exit flush has waited for recovery. It leaves the
+    /// callbacks alone, because their runtime or their data may be gone.
+    pub(super) fn finish_at_exit(self, deadline: Duration) {
+        self.account.warnings.use_stderr();
+        self.end(deadline, false);
+    }
+
+    fn end(self, deadline: Duration, awaits_recovery: bool) -> bool {
+        // The last account of the spool is stored on the host's thread.
+        let _held_back = signals::hold_back_file_size();
+        let (gate, account) = (self.shared.gate.clone(), self.account.clone());
+        let is_resolved = self.end_threads(deadline, awaits_recovery);
+        gate.close(is_resolved);
+        account.warn(Check::Final { has_backlog: true });
+        is_resolved
+    }
+
+    fn end_threads(self, deadline: Duration, awaits_recovery: bool) -> bool {
         let (batcher, sender) = self.threads;
         let arena = self.registry.arena();
         let start = self.shared.clock.moment();
@@ -95,9 +101,9 @@ impl Stopping {
             request
         };
         let mut is_resolved = if runs { flush().wait(deadline) } else { !arena.has_rings() };
-        if runs && is_resolved {
+        if runs && is_resolved && awaits_recovery {
             let rest = deadline.saturating_sub(self.shared.clock.moment().since(start));
-            wait_for_adopted(&self.shared.counters, self.shared.clock, rest);
+            Recovery { shared: Some(self.shared.clone()) }.wait(rest);
             // What was given up on the way there is reported in-band; the batcher may have begun
             // to, behind what was waited for.
             let rest = deadline.saturating_sub(self.shared.clock.moment().since(start));
@@ -148,27 +154,5 @@ impl Stopping {
             // Everything is resolved; what could not be removed is removed by the next process.
             Err(_kept) => is_resolved,
         }
-    }
-}
-
-/// What is in adopted slots is delivered too, as far as the time allows and as long as it moves: a
-/// program that never runs for long would never get to it.
-fn wait_for_adopted(counters: &Counters, clock: Clock, deadline: Duration) {
-    let start = clock.moment();
-    let (mut last, mut moved_at) = (None, start);
-    loop {
-        let stats = counters.sender().clone();
-        if stats.adoption_done && stats.adopted_slots == 0 {
-            return;
-        }
-        let now = clock.moment();
-        let place = (stats.adopted_delivered, stats.adopted_dropped, stats.adopted_slots);
-        if last.replace(place) != Some(place) {
-            moved_at = now;
-        }
-        if now.since(start) >= deadline || now.since(moved_at) >= STANDSTILL_MAX {
-            return;
-        }
-        std::thread::sleep(LOOK_INTERVAL);
     }
 }

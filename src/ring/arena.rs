@@ -307,6 +307,7 @@ impl Arena {
     pub fn count_refused_without_ring(&self, reason: Refusal) {
         let slot = layout::REFUSED_WITHOUT_RING_AT + reason as usize * 8;
         let counter = if reason == Refusal::Closed {
+            crate::sys::exit::note_refused_as_closed();
             &self.refused_as_closed
         } else {
             self.memory.word(slot)

@@ -315,7 +315,9 @@ impl Backlog {
             .filter(|it| it.claims.is_empty() && matches!(it.state, State::Open(_)))
             .collect();
         let has_candidates = !unclaimed.is_empty() || self.handover.has_adopted();
-        let is_idle = |it: &Spool| it.used_at.is_none_or(|at| now.since(at) >= PARK_AFTER);
+        let is_idle = |it: &Spool| {
+            it.used_at.is_none_or(|at| now.since(at) >= PARK_AFTER) || it.queues().is_empty()
+        };
         unclaimed.retain(|it| it.is_restored && !it.is_loading(now) && is_idle(it));
         self.is_unavailable = true;
         let Some(spool) = unclaimed.into_iter().min_by_key(|it| it.used_at) else {
@@ -332,10 +334,19 @@ impl Backlog {
         true
     }
 
-    /// Whether a parked spool has room to be opened again.
-    pub(super) fn awaits_recall(&self) -> bool {
-        let open = self.open_spools().len();
-        open < self.spools.len() && open - 1 < self.slots_max
+    /// Recalls the oldest parked spools that hold a `wanted` queue. Returns whether one of them
+    /// will be open in a moment, which needs a free place or an open spool that can be parked.
+    pub(super) fn recall_queues(&mut self, wanted: impl Fn(&QueueKey) -> bool) -> bool {
+        let is_wanted = |spool: &Spool| match &spool.state {
+            State::Parked { queues, .. } => queues.keys().any(&wanted),
+            State::Open(_) => false,
+        };
+        let busy = self.spools.range(..OWN).filter(|(_, spool)| !spool.claims.is_empty());
+        let is_coming = busy.count() < self.slots_max && self.spools.values().any(is_wanted);
+        if is_coming {
+            self.recall(self.slots_max, |_, spool| is_wanted(spool));
+        }
+        is_coming
     }
 
     /// Has the oldest `count` parked spools that are `wanted` adopted again.
@@ -347,6 +358,7 @@ impl Backlog {
                 && !std::mem::replace(is_recalled, true)
             {
                 self.handover.parking().recalled.push(spool.instance);
+                self.handover.wake_adopter();
             }
         }
     }

@@ -445,6 +445,7 @@ impl Sender {
 impl Sender {
     fn maintain_spools(&mut self) {
         let now = self.cx.now;
+        self.repay_overdraft();
         self.announce();
         self.remove_drained();
         let is_crowded = self.cx.backlog.own().reader.is_crowded();
@@ -473,6 +474,19 @@ impl Sender {
             if self.cx.limited_at.take_if(|at| now.since(*at) >= age_max).is_some() {
                 self.cx.placement.forget_limits();
             }
+        }
+    }
+
+    /// Evicts from adopted spools what ours takes beyond the quota, unless delivery will free it.
+    fn repay_overdraft(&mut self) {
+        let bytes = self.handover.take_overdraft_bytes();
+        let is_stuck = |loads: &TopicLoads| !loads.is_online || loads.has_blocked();
+        if bytes > 0
+            && self.cx.backlog.adopted_delivered == 0
+            && is_stuck(&self.handover.topic_loads())
+        {
+            self.router.release_unsent(&mut self.cx);
+            quota::shrink_adopted(&mut self.cx.backlog, bytes);
         }
     }
 

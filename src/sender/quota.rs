@@ -78,39 +78,97 @@ pub(super) fn make_space(backlog: &mut Backlog) {
     if compact_any(backlog, true) {
         return;
     }
-    let mut sizes: BTreeMap<QueueKey, u64> = BTreeMap::new();
-    backlog.queues().for_each(|(key, it)| *sizes.entry(key.clone()).or_default() += it.bytes);
-    let largest = sizes.values().copied().max().unwrap_or(0);
+    let Some(segments) = sealed_segments(backlog) else { return };
+    if backlog.own().reader.is_settled() {
+        let large = large_queues(backlog);
+        let (adopted, own) = segments.split_at(segments.partition_point(|it| it.0 != OWN));
+        // Short runs leave small segments, and one of those would not make room.
+        let wanted_bytes = backlog.own().reader.segment_bytes() / 4;
+        let outcome = match evict(backlog, adopted, &large, wanted_bytes) {
+            // Parked spools are older than ours.
+            Eviction::Nothing if backlog.recall_queues(|key| large.contains(key)) => return,
+            Eviction::Nothing => evict(backlog, own, &large, 0),
+            outcome @ (Eviction::Freed | Eviction::NoRoomToCompact) => outcome,
+        };
+        if outcome == Eviction::Freed {
+            return;
+        }
+    }
+    if let Some((id, segment, records)) = segments.into_iter().next() {
+        drop_segment(backlog, id, segment, records);
+    }
+}
+
+/// Evicts about `bytes` from adopted spools, which exceed the quota together with ours.
+pub(super) fn shrink_adopted(backlog: &mut Backlog, bytes: u64) {
+    let mut segments = sealed_segments(backlog).unwrap_or_default();
+    segments.retain(|it| it.0 != OWN);
+    let large = large_queues(backlog);
+    evict(backlog, &segments, &large, bytes);
+}
+
+/// A sealed segment: its spool, its number and its records.
+type Segment = (SpoolId, u64, Range<u64>);
+
+#[derive(PartialEq, Eq)]
+enum Eviction {
+    Nothing,
+    Freed,
+    /// Records were evicted, but the disk has no room for a copy of the others.
+    NoRoomToCompact,
+}
+
+/// The segments of open spools that count towards the quota, oldest first. `None` while an adopted
+/// spool, whose records are older than ours, is still being indexed.
+fn sealed_segments(backlog: &mut Backlog) -> Option<Vec<Segment>> {
     let mut segments = Vec::new();
     for id in spools_in_quota(backlog) {
         let Some(reader) = backlog.reader(id) else { continue };
         if id != OWN && !reader.is_indexed() {
-            // Its records are older than ours, and will be indexed in a moment.
-            return;
+            return None;
         }
         segments.extend(reader.sealed_segments().into_iter().map(|it| (id, it.0, it.1)));
     }
-    let can_compact = backlog.own().reader.is_settled();
-    for (index, (id, segment, records)) in segments.iter().enumerate().filter(|_| can_compact) {
-        let large = sizes.iter().filter(|(_, bytes)| 2 * **bytes >= largest);
-        let bytes: u64 = large.map(|(key, _)| backlog.evict(*id, key, records.clone())).sum();
+    Some(segments)
+}
+
+/// The queues that are at least half as large as the largest.
+fn large_queues(backlog: &Backlog) -> Vec<QueueKey> {
+    let mut sizes: BTreeMap<QueueKey, u64> = BTreeMap::new();
+    backlog.queues().for_each(|(key, it)| *sizes.entry(key.clone()).or_default() += it.bytes);
+    let largest = sizes.values().copied().max().unwrap_or(0);
+    sizes.into_iter().filter(|(_, bytes)| 2 * bytes >= largest).map(|(key, _)| key).collect()
+}
+
+/// Evicts `queues` from one segment after the other, until that has freed at least one of them and
+/// `wanted_bytes`.
+fn evict(
+    backlog: &mut Backlog,
+    segments: &[Segment],
+    queues: &[QueueKey],
+    mut wanted_bytes: u64,
+) -> Eviction {
+    let mut outcome = Eviction::Nothing;
+    for (id, segment, records) in segments {
+        let is_first =
+            |it: &Reader| it.sealed_segments().first().is_some_and(|it| it.0 == *segment);
+        let Some(reader) = backlog.reader(*id) else { continue };
+        let (was_first, used_bytes) = (is_first(reader), reader.used_bytes());
+        let bytes: u64 = queues.iter().map(|key| backlog.evict(*id, key, records.clone())).sum();
         let Some(reader) = backlog.reader(*id).filter(|_| bytes > 0) else { continue };
-        let is_first = index == 0 || segments[index - 1].0 != *id;
-        let is_empty = reader.sealed_segments().first().is_none_or(|it| it.0 != *segment);
-        if reader.compact(true, Some(*segment), thin) || is_first && is_empty {
-            return;
-        }
-        if bytes >= reader.segment_bytes() / 8 {
-            // The disk has no room for a copy.
-            break;
+        let is_released = was_first && !is_first(reader);
+        if reader.compact(true, Some(*segment), thin) || is_released {
+            outcome = Eviction::Freed;
+            let freed_bytes = used_bytes.saturating_sub(reader.used_bytes()).max(bytes);
+            wanted_bytes = wanted_bytes.saturating_sub(freed_bytes);
+            if wanted_bytes == 0 {
+                break;
+            }
+        } else if bytes >= reader.segment_bytes() / 8 {
+            return if outcome == Eviction::Freed { outcome } else { Eviction::NoRoomToCompact };
         }
     }
-    // Parked spools are older than ours, and will be open in a moment.
-    let spares_own = can_compact && backlog.awaits_recall();
-    let oldest = segments.into_iter().next().filter(|(id, ..)| *id != OWN || !spares_own);
-    if let Some((id, segment, records)) = oldest {
-        drop_segment(backlog, id, segment, records);
-    }
+    outcome
 }
 
 /// Drops everything in the oldest segment, including what is in flight, and releases it.

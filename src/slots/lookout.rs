@@ -40,7 +40,7 @@ impl Lookout {
         !is_news
     }
 
-    /// We look.
+    /// Lets the others skip their next turn.
     pub(crate) fn note(&mut self) {
         // Where it cannot be written others look too. Never empty, so that the file system notes a
         // change.

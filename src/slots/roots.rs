@@ -39,6 +39,8 @@ use crate::slots::files::write_slot_file;
 use crate::slots::slot::UNFINISHED_EXTENSION;
 use crate::slots::slot::unfinished_extension;
 use crate::spool;
+use crate::spool::BLOCK_BYTES;
+use crate::spool::ledger::LEDGER_FILE;
 use crate::sys::faults::Point;
 use crate::sys::faults::crash_point;
 use crate::sys::file;
@@ -242,9 +244,33 @@ impl Roots {
 
     /// Whether a left slot is ours to adopt, below any of the [searched](Self::searched) roots.
     pub(crate) fn has_left_slots(&self) -> bool {
-        let is_any_ours =
-            |roots: &Roots| roots.left_slots().into_iter().any(|left| roots.is_ours(left));
-        self.searched().iter().any(is_any_ours)
+        self.searched().iter().any(|roots| {
+            let is_ours = |instance| roots.may_be_adopted(instance) && roots.is_ours(instance);
+            let mut listed = instances_in(&roots.folder(&roots.spool)).into_iter();
+            listed.any(|instance| roots.is_unlocked_slot(instance) && is_ours(instance))
+                || roots.lost_rings().into_iter().any(is_ours)
+        })
+    }
+
+    /// Whether a slot still has its arena, where we would put it.
+    pub(crate) fn has_arena(&self, instance: InstanceId) -> bool {
+        self.ring_dir(instance).join(ARENA_FILE).exists()
+    }
+
+    /// The orphans of our destination that still have an arena.
+    pub(crate) fn unsealed_orphans(&self) -> Vec<InstanceId> {
+        let mut instances = instances_in(&self.folder(&self.spool));
+        instances.retain(|it| self.has_arena(*it) && self.is_our_orphan(*it));
+        instances
+    }
+
+    fn is_our_orphan(&self, instance: InstanceId) -> bool {
+        self.is_unlocked_slot(instance) && self.may_be_adopted(instance) && self.is_ours(instance)
+    }
+
+    fn is_unlocked_slot(&self, instance: InstanceId) -> bool {
+        let dir = self.spool_dir(instance);
+        !SlotLock::probe(&dir).unwrap_or(false) && !is_ring_directory_only(&dir)
     }
 
     fn instances_where(&self, is_wanted: impl Fn(&Path) -> bool) -> Vec<InstanceId> {
@@ -342,6 +368,16 @@ impl Roots {
         [self.clone(), self.of_first_release()].into_iter().map(bytes_in).sum()
     }
 
+    /// Bytes that orphans of our destination occupy in the spool directory apart from segments.
+    pub(crate) fn orphan_overhead_bytes(&self) -> u64 {
+        let mut orphans = instances_in(&self.folder(&self.spool));
+        orphans.retain(|instance| self.is_our_orphan(*instance));
+        let files = [ARENA_FILE, LEDGER_FILE, SLOT_FILE, DESTINATION_FILE];
+        let paths = orphans.into_iter().flat_map(|it| files.map(|f| self.spool_dir(it).join(f)));
+        // An arena is sparse, so its length says nothing.
+        paths.filter_map(|path| path.metadata().ok()).map(|it| it.blocks() * BLOCK_BYTES).sum()
+    }
+
     /// Whether what a slot holds may go where we send to. It may where nobody knows what it was
     /// meant for.
     pub(crate) fn is_ours(&self, instance: InstanceId) -> bool {
@@ -424,12 +460,18 @@ pub(crate) fn check_chosen(
     Ok(())
 }
 
-/// How many slots lie in the root of the slot directory `dir`, of all names, living or left.
+/// How many slots lie in the root of the slot directory `dir`, of all names. Sealed orphans do
+/// not count, since they take next to no space beyond their records.
 pub(crate) fn count_beside(dir: &Path) -> u64 {
     let root = application_dir(dir).parent().map(fs::read_dir);
     let names = root.into_iter().flatten().flatten().flatten().map(|name| name.path());
     let folders = names.flat_map(|name| [name.join(SLOTS_DIR), name]);
-    folders.map(|folder| instances_in(&folder).len() as u64).sum()
+    let slots = folders.flat_map(|folder| {
+        instances_in(&folder).into_iter().map(move |instance| folder.join(instance.to_string()))
+    });
+    let is_sealed =
+        |slot: &Path| !slot.join(ARENA_FILE).exists() && slot.join(LEDGER_FILE).exists();
+    slots.filter(|slot| !is_sealed(slot)).count() as u64
 }
 
 /// Where slots live by default: a directory of ours on the system's tmpfs, else below the temporary

@@ -63,6 +63,8 @@ pub(crate) trait Disk: Debug + Send + std::marker::Sync {
 pub(crate) trait DiskFile: FileExt + Debug + Send + std::marker::Sync {
     /// Its length.
     fn bytes_len(&self) -> io::Result<u64>;
+    /// Shortens it to `bytes`.
+    fn truncate(&self, bytes: u64) -> io::Result<()>;
     /// Makes what was written durable.
     fn sync(&self) -> io::Result<()>;
 }
@@ -133,6 +135,10 @@ impl DiskFile for File {
         Ok(self.metadata()?.len())
     }
 
+    fn truncate(&self, bytes: u64) -> io::Result<()> {
+        self.set_len(bytes)
+    }
+
     fn sync(&self) -> io::Result<()> {
         self.sync_data()
     }
@@ -141,6 +147,10 @@ impl DiskFile for File {
 impl DiskFile for ReopeningFile {
     fn bytes_len(&self) -> io::Result<u64> {
         self.with(File::bytes_len)
+    }
+
+    fn truncate(&self, bytes: u64) -> io::Result<()> {
+        self.with(|file| file.set_len(bytes))
     }
 
     fn sync(&self) -> io::Result<()> {

@@ -104,6 +104,7 @@ pub(crate) use crate::spool::quarantine::QUARANTINE_DIR;
 pub use crate::spool::reader::Reader;
 pub(crate) use crate::spool::recovery::SEGMENT_BYTES_MAX;
 pub(crate) use crate::spool::recovery::is_own_file;
+pub(crate) use crate::spool::segment::BLOCK_BYTES;
 pub(crate) use crate::spool::segment::SEGMENT_EXTENSION;
 pub(crate) use crate::spool::segment::occupied_bytes;
 pub use crate::spool::store::StoreKind;
@@ -119,6 +120,7 @@ impl Default for Options {
             store: None,
             memory_bytes_max: 16 << 20,
             headroom: Headroom::default(),
+            is_trimmed: false,
         }
     }
 }
@@ -240,6 +242,9 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
         .or_else(|| unrecovered.instance())
         .ok_or_else(|| SpoolError::NotASpool { path: dir.to_owned() })?;
     let mut ordered = unrecovered.finish(instance, ledger, &mut quarantine)?;
+    if options.is_trimmed {
+        ordered.trim(&directory);
+    }
     let (ledger_file, ledger) = match found {
         Some(found) => found,
         None => replace_ledger(&directory, instance, &mut quarantine, &mut ordered.report)?,

@@ -826,6 +826,11 @@ impl Reader {
         self.log.segment_bytes
     }
 
+    /// The bytes of its segments.
+    pub(crate) fn used_bytes(&self) -> u64 {
+        self.log.shared.used_bytes()
+    }
+
     /// The number and the records of each sealed segment that has unresolved frames.
     pub(crate) fn sealed_segments(&self) -> Vec<(u64, Range<u64>)> {
         let used = (0..self.log.sealed()).filter(|at| self.log.tracked[*at].unresolved.batches > 0);

@@ -80,6 +80,22 @@ pub(crate) struct Ordered {
     pub segment_bytes: u64,
     /// What was met.
     pub report: Report,
+    /// The length that the newest segment needs, if it was read without any damage.
+    newest_bytes: Option<u64>,
+}
+
+impl Ordered {
+    /// Truncates the newest segment after its last group. A failure only costs space.
+    pub(crate) fn trim(&mut self, directory: &Directory) {
+        let newest = self.tracked.back_mut().map(|tracked| &mut tracked.content);
+        if let Some(Content::Closed { path, file_bytes, .. }) = newest
+            && let Some(bytes) = self.newest_bytes.filter(|bytes| bytes < file_bytes)
+            && directory.disk.open(path).and_then(|file| file.truncate(bytes)).is_ok()
+        {
+            self.segment_bytes -= *file_bytes - bytes;
+            *file_bytes = bytes;
+        }
+    }
 }
 
 impl Unrecovered {
@@ -160,7 +176,7 @@ impl Unrecovered {
             let last = facts.last_segment().unwrap_or(number);
             tracked.push_back(Tracked { last, ..Tracked::new(number, content) });
         }
-        let survey = survey_newest(
+        let (survey, newest_bytes) = survey_newest(
             &self.directory,
             instance,
             &mut tracked,
@@ -168,7 +184,8 @@ impl Unrecovered {
             &mut report,
         )?;
         report.segments = tracked.len();
-        Ok(Ordered { tracked, survey, next_segment: plan.next_segment, segment_bytes, report })
+        let next_segment = plan.next_segment;
+        Ok(Ordered { tracked, survey, next_segment, segment_bytes, report, newest_bytes })
     }
 
     /// Takes a good header for damaged that contradicts the file's name, where groups or frames fit
@@ -216,24 +233,28 @@ impl Unrecovered {
 }
 
 /// Reads segments from the newest down until one holds something; removes those that never did.
+/// Also returns [`Ordered::newest_bytes`].
 fn survey_newest(
     directory: &Directory,
     instance: InstanceId,
     tracked: &mut VecDeque<Tracked>,
     segment_bytes: &mut u64,
     report: &mut Report,
-) -> Result<Survey, SpoolError> {
+) -> Result<(Survey, Option<u64>), SpoolError> {
     let mut index = tracked.len();
     let mut tail_unknown = false;
     while index > 0 {
         index -= 1;
         let Content::Closed { path, file_bytes, .. } = &tracked[index].content else { continue };
         let address = Address { instance, segment: tracked[index].number };
-        let (sections, survey) = survey(directory, path, &address)?;
+        let (sections, survey, is_trimmable) = survey(directory, path, &address)?;
         report.segments_scanned += 1;
         tail_unknown |= survey.tail_unknown;
         if survey.items > 0 {
-            return Ok(Survey { tail_unknown, ..survey });
+            let is_trimmable = is_trimmable && !tail_unknown && index + 1 == tracked.len();
+            let end = sections.ranges.back().filter(|_| is_trimmable).map(|last| last.end);
+            let bytes = end.map(|end| end.next_multiple_of(DATA_START) as u64);
+            return Ok((Survey { tail_unknown, ..survey }, bytes));
         }
         if sections.ranges.is_empty() {
             // Its header is good: made active, and the process died before its first group.
@@ -242,29 +263,31 @@ fn survey_newest(
             tracked.remove(index);
         }
     }
-    Ok(Survey { tail_unknown, ..Survey::default() })
+    Ok((Survey { tail_unknown, ..Survey::default() }, None))
 }
 
-/// Reads a whole segment.
+/// Reads a whole segment. The flag says that nothing of value can lie after its sections.
 fn survey(
     directory: &Directory,
     path: &Path,
     address: &Address,
-) -> Result<(Sections, Survey), SpoolError> {
+) -> Result<(Sections, Survey, bool), SpoolError> {
     let opened = insist(|| Segment::open(directory, path.to_owned(), *address));
     let segment = Arc::new(opened.map_err(SpoolError::io("open", path))?);
     let bytes = insist(|| segment.load(0..segment.view.len()));
     let bytes = bytes.map_err(SpoolError::io("read", path))?;
     let sections = Sections::of(&bytes, address, segment.committed());
     let mut survey = Survey::of(&bytes, address, &sections);
-    if let Some(Summary { end, .. }) = Summary::read(&bytes) {
+    let summary = Summary::read(&bytes);
+    let is_trimmable = summary.is_none() && !segment.is_dead();
+    if let Some(Summary { end, .. }) = summary {
         let Mark { group: next_group, record: next_record, batches } = end;
         survey = Survey { items: 1, next_group, next_record, batches, ..Survey::default() };
     } else {
         // Only the summary knew how many records were omitted after the last frame.
         survey.tail_unknown |= segment.compacted().is_some();
     }
-    Ok((sections, survey))
+    Ok((sections, survey, is_trimmable))
 }
 
 fn set_aside(

@@ -45,7 +45,7 @@ pub(crate) const SEGMENT_EXTENSION: &str = "seg";
 pub(crate) const NEW_SEGMENT_FILE: &str = "next.new";
 
 /// The unit of `st_blocks`, whatever the file system (stat(2)).
-const BLOCK_BYTES: u64 = 512;
+pub(crate) const BLOCK_BYTES: u64 = 512;
 
 /// The file name of a segment.
 pub(crate) fn segment_name(number: u64) -> String {

@@ -28,7 +28,7 @@ pub(crate) const GROUP_BYTES_MAX: u64 = 32 << 20;
 /// How large a spool may get and what it survives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Size of a segment file: a multiple of 4096 from 64 KiB to 1 GiB. Default 4 MiB.
+    /// Full size of a segment file: a multiple of 4096 from 64 KiB to 1 GiB. Default 4 MiB.
     pub segment_bytes: u64,
     /// Bound on the sum of all segment files of this spool, at least two segments.
     pub bytes_max: u64,
@@ -40,6 +40,9 @@ pub struct Options {
     pub memory_bytes_max: u64,
     /// What others are to find on the file system.
     pub headroom: Headroom,
+    /// For an orphaned spool, which keeps no room for later groups: recovery truncates the newest
+    /// segment to its contents, and a new segment just fits its group.
+    pub is_trimmed: bool,
 }
 
 /// What stays free on a file system that others use too. By default nothing.

@@ -35,8 +35,11 @@ use crate::sys::faults::Point;
 use crate::sys::faults::crash_point;
 use crate::sys::faults::is_broken;
 
+mod demand;
 mod room;
 
+use demand::Demand;
+use demand::FIRST_SEGMENT_BYTES;
 use room::RETRY_PAUSE_MIN;
 
 /// With more segments than this, the reader is behind: the pages of a full one are not needed soon.
@@ -65,6 +68,7 @@ pub struct Writer {
     shared: Arc<Shared>,
     active: Option<Active>,
     spare: Option<FreeSegment>,
+    demand: Demand,
     next: Next,
     unpublished: Vec<SourcePosition>,
     /// What other spools take of the same quota.
@@ -93,6 +97,7 @@ impl Writer {
             shared,
             active: None,
             spare: None,
+            demand: Demand::default(),
             next,
             unpublished: Vec::new(),
             other_bytes: 0,
@@ -126,8 +131,23 @@ impl Writer {
     /// Whether the next segment has to be allocated: the moment to say what others take of the
     /// quota.
     pub fn will_allocate(&self) -> bool {
+        self.wants_spare() && self.shared.free_count() == 0
+    }
+
+    fn wants_spare(&self) -> bool {
         let is_half_full = self.active.as_ref().is_none_or(Active::is_half_full);
-        is_half_full && self.spare.is_none() && self.shared.free_count() == 0
+        is_half_full && self.spare.is_none() && !self.demand.is_idle()
+    }
+
+    /// How many bytes other spools should give up, if they take `other_bytes`.
+    ///
+    /// The two segments that are always allowed would otherwise add up over many short runs. A
+    /// spool asks for no more than it uses itself, and for nothing until it has grown.
+    pub(crate) fn overdraft_bytes(&self, other_bytes: u64) -> u64 {
+        let used_bytes = self.shared.used_bytes();
+        let bytes_max = self.options.bytes_max.saturating_add(2 * self.options.segment_bytes);
+        let grown_bytes = used_bytes.saturating_sub(2 * FIRST_SEGMENT_BYTES);
+        (used_bytes + other_bytes).saturating_sub(bytes_max).min(grown_bytes)
     }
 
     /// Other spools take so much of `bytes_max`. Two segments are always allowed, the active one
@@ -149,11 +169,10 @@ impl Writer {
 
     /// Bytes that may still be committed before a commit finds the spool full.
     pub fn room_bytes(&self) -> u64 {
-        let segment_bytes = self.options.segment_bytes;
         let active = self.active.as_ref().map_or(0, |active| active.room() as u64);
-        let unused = self.shared.free_count() + usize::from(self.spare.is_some());
+        let unused = self.unused_bytes();
         let allowed = self.quota_bytes().saturating_sub(self.shared.used_bytes());
-        active + (unused as u64 + allowed / segment_bytes) * segment_bytes
+        active + unused + allowed / FIRST_SEGMENT_BYTES * FIRST_SEGMENT_BYTES
     }
 
     /// Whether its files were removed or moved away, so that an heir would not find them.
@@ -189,7 +208,7 @@ impl Writer {
         // At most once: a disk that fails leads to memory, which does not.
         let committed = loop {
             if self.active.as_ref().is_none_or(|active| active.room() < group_bytes) {
-                self.roll(self.segment_bytes_for(group_bytes))?;
+                self.roll(group_bytes)?;
             }
             let active = self.active.as_mut().expect("just rolled");
             match active.commit(self.instance, group, &plan, durable) {
@@ -204,6 +223,7 @@ impl Writer {
                 Err(error) => self.enter_memory_mode(&error),
             }
         };
+        self.demand.add(group_bytes as u64);
         self.next.group += 1;
         self.next.record += plan.header.record_count;
         self.next.batches += u64::from(plan.header.batch_count);
@@ -232,15 +252,21 @@ impl Writer {
     ///
     /// So `commit` never waits for the kernel. To be called off the hot path. A failure is left to
     /// the commit that needs the segment, where it can be reported. In memory mode it tries the
-    /// disk again from time to time.
+    /// disk again from time to time. Segments that recent traffic does not need are removed.
     pub fn prepare(&mut self, now: Moment) {
+        self.demand.advance(now);
         if self.shared.condition().is_memory_mode() {
             self.try_disk(now);
             return;
         }
-        let is_half_full = self.active.as_ref().is_none_or(Active::is_half_full);
-        if is_half_full && self.spare.is_none() {
-            self.spare = self.free_segment(self.options.segment_bytes).ok();
+        let bytes = self.usual_bytes();
+        let is_oversized = self.unused_bytes() > bytes && bytes < self.options.segment_bytes;
+        if self.demand.is_idle() || is_oversized {
+            // One that cannot be removed stays counted, and recovery removes it.
+            let _kept = self.discard_free();
+        }
+        if self.wants_spare() {
+            self.spare = self.free_segment(self.within_quota(bytes, 0)).ok();
         }
     }
 
@@ -264,7 +290,7 @@ impl Writer {
         self.enter_memory_mode(&source);
         // So that the reader has it whole and can copy it; where there is no segment, the next
         // commit says so.
-        let _ = self.roll(self.options.segment_bytes);
+        let _ = self.roll(0);
         Err(SpoolError::io("sync a segment in", &self.directory.path)(source))
     }
 
@@ -283,9 +309,9 @@ impl Writer {
         }
     }
 
-    /// Makes a free segment of `bytes` the active one. On an error the old one stays active, still
-    /// full.
-    fn roll(&mut self, bytes: u64) -> Result<(), CommitError> {
+    /// Makes a free segment with room for `group_bytes` the active one. On an error the old one
+    /// stays active, still full.
+    fn roll(&mut self, group_bytes: usize) -> Result<(), CommitError> {
         if self.options.sync != Sync::None
             && let Some(active) = &mut self.active
             && let Err(error) = active.sync_rest()
@@ -294,7 +320,7 @@ impl Writer {
         }
         // At most twice: what a disk fails to activate, memory does not.
         loop {
-            let free = self.next_segment(bytes)?;
+            let free = self.next_segment(group_bytes)?;
             match self.activate(free) {
                 Ok(()) => return Ok(()),
                 Err(error) if self.options.memory_bytes_max == 0 => return Err(error),

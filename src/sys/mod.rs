@@ -10,6 +10,7 @@ pub(crate) mod cancel;
 pub(crate) mod descriptor;
 pub(crate) mod downcast;
 pub(crate) mod errno;
+pub(crate) mod exit;
 pub(crate) mod faults;
 pub(crate) mod file;
 pub(crate) mod file_id;

@@ -71,12 +71,6 @@ impl Stat {
     }
 }
 
-/// Registers an exit handler. Failure is harmless: records then wait for the next process.
-pub(crate) fn at_exit(handler: extern "C" fn()) {
-    // SAFETY: the handler cannot unwind, and the C library runs it before unloading its library.
-    unsafe { libc::atexit(handler) };
-}
-
 /// Our effective user as the user namespace around ours knows it; the same number where there is
 /// none.
 pub(crate) fn user_outside() -> String {

@@ -271,13 +271,19 @@ fn spoiled_files_are_kept_and_a_fresh_slot_is_used() {
                 (expected, expected, 0),
                 "{context}"
             );
-            client.close(wait::PATIENCE).unwrap();
+            let is_reported = client.close(wait::PATIENCE).unwrap().loss_reports > 0;
+            // What was cut off a segment is not in its bytes any more.
+            let is_cut = *how == "truncated" && path.extension().is_some_and(|it| it == "seg");
             let kept = files_with_bytes(&site.ring_dir());
             let kept = kept.iter().any(|path| fs::read(path).unwrap() == bytes);
             let found = cat_lines(&[site.receiver_dir(0)]);
             assert!(found.contains(&b"a fresh record".to_vec()), "{context}");
             let all = accepted.by_thread.iter().sum::<u64>() < found.len() as u64;
-            assert!(kept || all, "{context} was deleted, {} of {accepted:?}", found.len());
+            assert!(
+                kept || all || is_cut && is_reported,
+                "{context} was deleted, {} of {accepted:?}",
+                found.len()
+            );
             spoiled += 1;
         }
     }

@@ -73,6 +73,8 @@ fn an_heir_needs_no_room_on_the_disk() {
             let mut heir = Application::start(heir, &url, &site.memory_file("witness"), None);
             heir.wait_for(1 + random.below(1_000));
             accepted.push(heir.kill());
+            // It may have trimmed the orphaned spool.
+            fill(&mount.dir().join("filler"));
         }
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
         site.drain(&url);

@@ -34,6 +34,7 @@ mod fork;
 mod host;
 mod identity;
 mod kill;
+mod lifetimes;
 mod limits;
 mod mount;
 mod odd_file_systems;

@@ -247,7 +247,11 @@ impl LazyClient {
     /// Flushes at interpreter shutdown, and issues the final warnings. Call it detached.
     pub(crate) fn flush_at_exit(&self, deadline: Duration) -> PyResult<()> {
         let Some(client) = self.client.get().filter(|_| !self.is_closed()) else { return Ok(()) };
+        let end = self.clock.moment().after(deadline);
         let flushed = self.wait(client, deadline);
+        if matches!(flushed, Ok(true)) {
+            client.recover_at_exit(end.since(self.clock.moment()).min(self.close_deadline));
+        }
         client.finish_exit_flush(matches!(flushed, Ok(true)));
         flushed.map(drop)
     }

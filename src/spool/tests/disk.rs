@@ -201,6 +201,13 @@ impl DiskFile for MemoryFile {
         Ok(self.disk.look(|image| image.files[self.number].len() as u64))
     }
 
+    fn truncate(&self, bytes: u64) -> io::Result<()> {
+        self.disk.write(|image| {
+            Arc::make_mut(&mut image.files[self.number]).truncate(bytes as usize);
+            Ok(())
+        })
+    }
+
     fn sync(&self) -> io::Result<()> {
         self.disk.write(|image| {
             image.synced_files[self.number] = Arc::clone(&image.files[self.number]);

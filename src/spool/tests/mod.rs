@@ -12,6 +12,7 @@ mod memory;
 mod model;
 mod outcomes;
 mod send_log;
+mod sizes;
 
 use std::fs;
 use std::io;

@@ -12,6 +12,7 @@ use crate::spool::segment::FreeSegment;
 use crate::spool::types::CommitError;
 use crate::spool::types::Headroom;
 use crate::spool::writer::Writer;
+use crate::spool::writer::demand::FIRST_SEGMENT_BYTES;
 
 /// First and longest pause before the disk is tried again: soon enough that ten seconds after its
 /// trouble ended segments are files again.
@@ -19,34 +20,52 @@ pub(crate) const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 impl Writer {
-    /// Length of the segment that a group of so many bytes needs.
-    pub(super) fn segment_bytes_for(&self, group_bytes: usize) -> u64 {
-        let needed = (DATA_START + group_bytes).next_multiple_of(DATA_START);
-        self.options.segment_bytes.max(needed as u64)
+    /// Length of the next segment, unless a group needs more.
+    pub(super) fn usual_bytes(&self) -> u64 {
+        let backlog_bytes = self.shared.used_bytes().saturating_sub(self.unused_bytes());
+        self.demand.segment_bytes(backlog_bytes).min(self.options.segment_bytes)
     }
 
-    /// Makes sure of the next segment. Blocks on the disk.
+    /// Bytes of the segments that are ready for use. Only full-sized ones are recycled.
+    pub(super) fn unused_bytes(&self) -> u64 {
+        let spare_bytes = self.spare.as_ref().map_or(0, FreeSegment::segment_bytes);
+        spare_bytes + self.shared.free_count() as u64 * self.options.segment_bytes
+    }
+
+    /// Makes sure of a next segment of full size. Blocks on the disk.
     ///
     /// # Errors
     ///
     /// As [`Writer::commit`].
     pub fn reserve(&mut self) -> Result<(), CommitError> {
-        self.spare = Some(self.next_segment(self.options.segment_bytes)?);
+        self.spare = Some(self.next_segment(self.options.segment_bytes as usize - DATA_START)?);
         Ok(())
     }
 
-    /// The next segment to be written, of `bytes`.
-    pub(super) fn next_segment(&mut self, bytes: u64) -> Result<FreeSegment, CommitError> {
-        if bytes == self.options.segment_bytes {
-            if let Some(spare) = self.spare.take() {
-                return Ok(spare);
-            }
-        } else {
-            // Those of the usual size are of no use for it, and each takes of the quota. One that
-            // cannot be removed stays counted, and recovery will do it: it holds nothing.
-            let _kept = self.discard_free();
+    /// The next segment to be written, with room for `group_bytes`.
+    pub(super) fn next_segment(&mut self, group_bytes: usize) -> Result<FreeSegment, CommitError> {
+        let needed = (DATA_START + group_bytes).next_multiple_of(DATA_START) as u64;
+        if let Some(spare) = self.spare.take_if(|spare| spare.segment_bytes() >= needed) {
+            return Ok(spare);
         }
-        self.free_segment(bytes)
+        // Segments that are too small still take of the quota. One that cannot be removed stays
+        // counted, and recovery removes it.
+        if needed > self.options.segment_bytes {
+            let _kept = self.discard_free();
+        } else if let Some(spare) = self.spare.take() {
+            let _kept = self.discard(spare);
+        }
+        let usual = self.usual_bytes().max(needed.next_power_of_two());
+        let usual = if self.options.is_trimmed { 0 } else { usual.min(self.options.segment_bytes) };
+        self.free_segment(self.within_quota(usual.max(needed), needed))
+    }
+
+    /// Shortens a segment to what the quota leaves, which is rarely a multiple of the full size,
+    /// provided that it still has `needed_bytes`.
+    pub(super) fn within_quota(&self, bytes: u64, needed_bytes: u64) -> u64 {
+        let rest = self.allowed_bytes(bytes).saturating_sub(self.shared.used_bytes());
+        let rest = rest / FIRST_SEGMENT_BYTES * FIRST_SEGMENT_BYTES;
+        if rest >= needed_bytes.max(FIRST_SEGMENT_BYTES) { bytes.min(rest) } else { bytes }
     }
 
     /// Removes the files of free segments: also for a spool that nobody will write to again.
@@ -79,8 +98,8 @@ impl Writer {
 
     /// What is allowed in any case: the active segment ends only when there is a next one.
     fn least_bytes(&self, bytes: u64) -> u64 {
-        let active = self.active.as_ref().map(|active| active.store.len() as u64);
-        active.unwrap_or(self.options.segment_bytes) + bytes
+        let active = self.active.as_ref().map_or(0, |active| active.store.len() as u64);
+        active.max(self.options.segment_bytes) + bytes.max(self.options.segment_bytes)
     }
 
     /// A released segment, whose pages are in the cache, or else a new one within the quota: a
@@ -94,8 +113,10 @@ impl Writer {
                 free_or_full => return free_or_full,
             }
         }
-        let is_larger = bytes != self.options.segment_bytes;
-        match self.free_memory(bytes) {
+        let is_larger = bytes > self.options.segment_bytes;
+        // Memory takes no pages until it is written to, so it need not start small.
+        let full_bytes = self.within_quota(bytes.max(self.options.segment_bytes), bytes);
+        match self.free_memory(full_bytes) {
             // The disk is in trouble, but a file was released, or removed for a larger one: what
             // gave way must not have done so for nothing.
             Err(full @ CommitError::Full { .. }) if is_larger || self.shared.free_count() > 0 => {
@@ -120,7 +141,7 @@ impl Writer {
     }
 
     fn free_file(&mut self, bytes: u64) -> Result<FreeSegment, CommitError> {
-        while bytes == self.options.segment_bytes
+        while bytes <= self.options.segment_bytes
             && let Some(free) = self.shared.take_free()
         {
             if free.has_its_name(&*self.directory.disk) {
@@ -202,7 +223,7 @@ impl Writer {
                 if self.active.as_ref().is_some_and(|a| a.is_memory || a.is_suspect()) {
                     // So that the reader has it whole and can move it. Where that fails, the mode
                     // is back.
-                    let _ = self.roll(self.options.segment_bytes);
+                    let _ = self.roll(0);
                 }
             }
             Err(_) => {

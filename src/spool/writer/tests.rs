@@ -66,7 +66,7 @@ fn a_batch_that_waited_is_read_from_the_copy_of_a_segment_whose_disk_failed() {
     // A sync failed.
     writer.active.as_ref().unwrap().give_up();
     writer.enter_memory_mode(&"on purpose");
-    writer.roll(options.segment_bytes).unwrap();
+    writer.roll(0).unwrap();
     with_batch(1, b"second", |group| writer.commit(group)).unwrap();
     writer.publish();
     writer.shared.condition().leave_memory_mode();

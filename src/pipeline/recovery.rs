@@ -1,0 +1,42 @@
+//! Waits for the delivery of orphaned spools, at close and at exit.
+
+use std::time::Duration;
+
+use crate::pipeline::assembly::Shared;
+
+/// How long recovery may make no progress before the wait ends.
+const STANDSTILL_MAX: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The recovery of the orphans that a scan finds.
+pub(crate) struct Recovery {
+    /// `None` if there are no orphans, and no threads to look for them.
+    pub(super) shared: Option<Shared>,
+}
+
+impl Recovery {
+    /// Waits while recovery makes progress, because a program that never runs for long would
+    /// otherwise never get to it. Returns whether no orphan remains.
+    pub(crate) fn wait(&self, deadline: Duration) -> bool {
+        let Some(Shared { counters, clock, handover, .. }) = &self.shared else { return true };
+        let start = clock.moment();
+        let (mut last, mut moved_at) = (None, start);
+        loop {
+            // In this order: a scan hands its spools over before it counts as finished.
+            let is_handed_over = !handover.is_scan_pending() && handover.adopted_slots() == 0;
+            let stats = counters.sender().clone();
+            if is_handed_over && stats.adoption_done && stats.adopted_slots == 0 {
+                return true;
+            }
+            let now = clock.moment();
+            let progress = (stats.adopted_delivered, stats.adopted_dropped, stats.adopted_slots);
+            if last.replace(progress) != Some(progress) {
+                moved_at = now;
+            }
+            if now.since(start) >= deadline || now.since(moved_at) >= STANDSTILL_MAX {
+                return false;
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+}

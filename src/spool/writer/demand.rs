@@ -1,0 +1,46 @@
+//! Sizes the next segment by recent traffic and by the backlog, so that memory follows use.
+
+use std::time::Duration;
+
+use crate::common::ids::Moment;
+
+/// The first segment of a spool, and the smallest that is allocated ahead of need.
+pub(crate) const FIRST_SEGMENT_BYTES: u64 = 64 << 10;
+/// Traffic is forgotten after one to two of these intervals.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// A segment is at least this fraction of the backlog, which bounds the number of files.
+const BACKLOG_DIVISOR: u64 = 4;
+
+/// The bytes that were committed recently.
+#[derive(Debug, Default)]
+pub(super) struct Demand {
+    current_bytes: u64,
+    /// `None` during the first interval.
+    previous_bytes: Option<u64>,
+    started_at: Option<Moment>,
+}
+
+impl Demand {
+    pub(super) fn add(&mut self, bytes: u64) {
+        self.current_bytes += bytes;
+    }
+
+    pub(super) fn advance(&mut self, now: Moment) {
+        if now.since(*self.started_at.get_or_insert(now)) >= INTERVAL {
+            self.previous_bytes = Some(std::mem::take(&mut self.current_bytes));
+            self.started_at = Some(now);
+        }
+    }
+
+    /// Whether nothing was committed for a whole interval.
+    pub(super) fn is_idle(&self) -> bool {
+        self.previous_bytes == Some(0) && self.current_bytes == 0
+    }
+
+    /// The length of the next segment, before the configured limit.
+    pub(super) fn segment_bytes(&self, backlog_bytes: u64) -> u64 {
+        let recent_bytes = self.current_bytes + self.previous_bytes.unwrap_or(0);
+        let bytes = (2 * recent_bytes).max(backlog_bytes / BACKLOG_DIVISOR);
+        bytes.next_power_of_two().max(FIRST_SEGMENT_BYTES)
+    }
+}

@@ -1,0 +1,267 @@
+//! Processes that live for a millisecond or for the whole test, in the shared memory of a
+//! container. Every record arrives, and the dead take little more space than their records.
+
+#![allow(unsafe_code, reason = "_exit, raise and destructors are C's")]
+
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use logdrive::{Client, Code, Severity};
+
+use crate::delivered::{self, Delivered};
+use crate::host::{self, Orders, Voice};
+use crate::mount::{Kind, Mount};
+use crate::row::Row;
+use crate::support::oracle::Tally;
+use crate::support::random::Random;
+use crate::support::site::Site;
+use crate::support::witness::Witness;
+use crate::support::{ReceiverProcess, lasting_address, process, wait};
+
+const TOPIC: &str = "lifetimes";
+const OPTIONS: &str = "name=lifetimes&close.deadline=50ms";
+const MIB: u64 = 1 << 20;
+/// The processes of one site, in an outage or not.
+const PHASE_RUNS: u32 = 40;
+
+/// A container's shared memory, and a receiver that starts and stops.
+struct Container {
+    site: Site,
+    url: String,
+    address: std::net::SocketAddr,
+    witness: Witness,
+    _mount: Mount,
+}
+
+impl Container {
+    fn new(runs: u32, options: &str) -> Self {
+        let mount = Mount::new(Kind::Tmpfs);
+        let (site, address) = (Site::with_rings_in(mount.dir().join("rings")), lasting_address());
+        let url = site.url_of_topic(TOPIC, &[address], options);
+        let slots = runs as usize * host::THREADS_MAX;
+        let witness = Witness::create(&site.memory_file("witness"), slots);
+        Self { site, url, address, witness, _mount: mount }
+    }
+
+    fn dirs(&self) -> [PathBuf; 1] {
+        [self.site.receiver_dir(0)]
+    }
+
+    fn receiver(&self) -> ReceiverProcess {
+        ReceiverProcess::start_at(self.address, &self.dirs()[0], &[])
+    }
+
+    /// Runs a host, and returns its standard error.
+    fn run(&self, seed: u64, kind: &str) -> String {
+        let witness = self.site.memory_file("witness");
+        let command = host::command("lifetimes::child_process", &self.url, &witness, seed, kind);
+        String::from_utf8(host::run(command, 0).stderr).unwrap()
+    }
+
+    fn used_bytes(&self) -> u64 {
+        let files = self.site.files_left().into_iter().filter_map(|path| path.metadata().ok());
+        files.map(|file| file.blocks() * 512).sum()
+    }
+
+    fn judge(&self, runs: u32) -> Tally {
+        delivered::assert_accounted(&self.dirs());
+        let promised = host::promised(&self.witness, runs, false);
+        Delivered::read(&self.dirs(), TOPIC).judge(&promised, 0)
+    }
+}
+
+#[test]
+fn mixed_lifetimes_lose_nothing_and_stay_within_the_quota() {
+    let row = Row::begin("34", "mixed lifetimes in 64 MiB", 160, 16_000);
+    let (mut tally, mut peak) = (Tally::default(), 0);
+    for group in 0..row.runs().div_ceil(4 * u64::from(PHASE_RUNS)) {
+        let (mut random, runs) = (row.random(group), 1 + 4 * PHASE_RUNS);
+        let container = Container::new(runs, OPTIONS);
+        let survivor = host::client(&container.url);
+        let mut voice = Voice::new(&container.witness, 0, 0);
+        let first_outage = random.below(2) as u32;
+        for phase in 0..4 {
+            let _receiver = (phase % 2 != first_outage).then(|| container.receiver());
+            for first in (1 + phase * PHASE_RUNS..).step_by(10).take(PHASE_RUNS as usize / 10) {
+                voice.log(&survivor).unwrap();
+                container.run(random.next(), &format!("mixed {first} {}", first + 10));
+                peak = peak.max(container.used_bytes());
+            }
+        }
+        let _receiver = container.receiver();
+        survivor.close(wait::PATIENCE).unwrap();
+        container.site.drain(&container.url);
+        container.site.assert_no_slots(&container.site.ring_dir());
+        tally += container.judge(runs);
+        row.complete(4 * u64::from(PHASE_RUNS));
+    }
+    // What the defaults allow a user's processes together.
+    assert!(peak <= 48 * MIB, "{peak} bytes");
+    row.finish(&format!("at most {} MiB", peak / MIB), &tally);
+}
+
+#[test]
+fn a_crash_loop_in_an_outage_costs_only_its_records() {
+    let row = Row::begin("34", "one-line crashes in an outage", 100, 1_000);
+    let runs = row.runs() as u32;
+    // With arenas of a fixed size, the ones that await sealing can be told from the rest.
+    let container = Container::new(runs, &format!("{OPTIONS}&ring.bytes_max=1MiB"));
+    container.run(0, &format!("crashes 0 {runs}"));
+    let used = container.used_bytes();
+    assert!(used <= 14 * MIB + u64::from(runs) * (32 << 10), "{used} bytes");
+    let _receiver = container.receiver();
+    container.site.drain(&container.url);
+    row.complete(runs.into());
+    row.finish(&format!("{} KiB left", used >> 10), &container.judge(runs));
+}
+
+#[test]
+fn a_parent_delivers_for_a_fork_per_job() {
+    let row = Row::begin("34", "a fork per job", 100, 1_000);
+    let runs = 1 + row.runs() as u32;
+    let container = Container::new(runs, "name=lifetimes");
+    let _receiver = container.receiver();
+    assert_eq!(container.run(0, &format!("jobs 0 {runs}")), "");
+    container.site.assert_no_slots(&container.site.ring_dir());
+    row.complete(row.runs());
+    row.finish("nothing left after the parent's exit", &container.judge(runs));
+}
+
+#[test]
+fn a_normal_exit_delivers_what_earlier_runs_left_and_leaves_nothing() {
+    let container = Container::new(4, "name=lifetimes&adoption.slots_max=2");
+    container.run(0, "crashes 0 3");
+    let stderr = container.run(0, "quiet 0 0");
+    assert!(stderr.contains("logdrive: left 3 records in the spool"), "{stderr}");
+    let _receiver = container.receiver();
+    let stderr = container.run(0, "late 3 4");
+    assert_eq!(stderr.matches("logged after the exit flush").count(), 1, "{stderr}");
+    assert_eq!(container.site.files_left(), [""; 0].map(PathBuf::from));
+    let tally = container.judge(4);
+    tally.assert_clean("after the exit");
+    assert_eq!(tally.delivered, 5);
+}
+
+#[test]
+fn short_runs_share_one_quota_and_lose_before_a_live_process() {
+    let options = "name=lifetimes&codec=none&ring.full=block&spool.bytes_max=16MiB\
+        &adoption.slots_max=4&warnings=false";
+    let (site, address) = (Site::new(), lasting_address());
+    let run = |topic: &str, records: u64| {
+        let client = host::client(&site.url_of_topic(topic, &[address], options));
+        wait::until("the earlier runs are known", || client.stats().sender.adoption_done);
+        (0..records).for_each(|_| client.log(Severity::Info, "x".repeat(1_000)).unwrap());
+        wait::until("the rings are empty", || client.stats().bytes_in >= records * 1_000);
+        client.clone().close(Duration::ZERO).unwrap_err();
+        client.stats()
+    };
+    for _ in 0..16 {
+        run("old", 3_000);
+    }
+    let used = crate::support::site::bytes_below(&site.ring_dir().join("lifetimes"));
+    let arena_bytes = arena_bytes(&site.files_left());
+    // The quota, two segments beyond it, and what the last runs had no time to evict.
+    assert!(used - arena_bytes <= (16 + 8 + 12) * MIB, "{used} bytes, {arena_bytes} in arenas");
+    let stats = run("live", 9_000);
+    assert_eq!(stats.sender.dropped, [], "{stats:?}");
+    assert!(stats.sender.adopted_dropped > 0, "{stats:?}");
+}
+
+fn arena_bytes(files: &[PathBuf]) -> u64 {
+    let arenas = files.iter().map(PathBuf::as_path).filter(|path: &&Path| path.ends_with("arena"));
+    arenas.map(|path| path.metadata().unwrap().len()).sum()
+}
+
+/// No test, but the host of the tests above.
+#[test]
+fn child_process() {
+    let Some(Orders { url, witness, seed, kind }) = host::orders() else { return };
+    let words = Vec::from_iter(kind.split(' '));
+    let runs = words[1].parse::<u32>().unwrap()..words[2].parse().unwrap();
+    let log = |client: &Client, run| Voice::new(&witness, run, 0).log(client).unwrap();
+    match words[0] {
+        "mixed" => {
+            let (client, mut random) = (host::client(&url), Random::new(seed));
+            let children = runs.map(|run| {
+                let random = Random::new(random.next());
+                process::fork(|| live(&client, Voice::new(&witness, run, 0), random))
+            });
+            for child in Vec::from_iter(children) {
+                let status = process::status_of(child);
+                assert!(status == 0 || status == libc::SIGKILL, "status {status:#x}");
+            }
+        }
+        "crashes" => runs.for_each(|run| {
+            process::wait_for(process::fork(|| {
+                let client = host::client(&url);
+                log(&client, run);
+                std::mem::forget(client);
+                true
+            }));
+        }),
+        "jobs" => {
+            let client = CLIENT.get_or_init(|| host::client(&url));
+            log(client, 0);
+            for run in runs.skip(1) {
+                process::wait_for(process::fork(|| {
+                    log(client, run);
+                    true
+                }));
+                // The pace of 50 jobs a second.
+                std::thread::sleep(Duration::from_millis(20));
+            }
+        }
+        "quiet" => drop(CLIENT.set(host::client(&url))),
+        "late" => {
+            log(CLIENT.get_or_init(|| host::client(&url)), runs.start);
+            assert!(LATE.set((witness, runs.start)).is_ok());
+        }
+        unknown => panic!("unknown kind {unknown}"),
+    }
+}
+
+/// Logs for up to 100 ms, and ends in one of five ways.
+fn live(client: &Client, mut voice: Voice<'_>, mut random: Random) -> bool {
+    for _ in 0..[0, 0, 1, 10][random.below(4) as usize] {
+        (0..random.below(30)).for_each(|_| voice.log(client).unwrap());
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    voice.log(client).unwrap();
+    match random.below(5) {
+        0 => std::process::exit(0),
+        1 => panic!("{}", Command::new("true").exec()),
+        // SAFETY: ends the process at once.
+        2 => _ = unsafe { libc::raise(libc::SIGKILL) },
+        3 => drop(client.clone().close(Duration::from_millis(20))),
+        _leaves_by_exit => {}
+    }
+    true
+}
+
+static CLIENT: OnceLock<Client> = OnceLock::new();
+static LATE: OnceLock<(Witness, u32)> = OnceLock::new();
+
+/// An application's destructor, which runs after the exit flush.
+#[used]
+#[unsafe(link_section = ".fini_array")]
+static DESTRUCTOR: extern "C" fn() = log_in_a_destructor;
+/// One that runs even after the client is closed.
+#[used]
+#[unsafe(link_section = ".fini_array.00099")]
+static LAST_DESTRUCTOR: extern "C" fn() = log_too_late;
+
+extern "C" fn log_in_a_destructor() {
+    if let Some((client, (witness, run))) = CLIENT.get().zip(LATE.get()) {
+        Voice::new(witness, *run, 1).log(client).unwrap();
+    }
+}
+
+extern "C" fn log_too_late() {
+    if let Some((client, _)) = CLIENT.get().zip(LATE.get()) {
+        (0..2).for_each(|_| assert_eq!(client.log(Severity::Info, "late"), Err(Code::Closed)));
+    }
+}
