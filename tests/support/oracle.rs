@@ -88,7 +88,7 @@ impl Oracle {
     /// The next record.
     pub fn see(&mut self, payload: &[u8]) {
         let Some(id) = Id::of(payload, &mut self.texts) else {
-            self.tally.garbage += 1;
+            self.tally.garbage += u64::from(!is_refusal_report(payload));
             return;
         };
         let thread = self.threads.entry((id.run, id.thread)).or_default();
@@ -126,6 +126,13 @@ impl Oracle {
         tally.phantoms += self.threads.values().map(|thread| thread.delivered).sum::<u64>();
         tally
     }
+}
+
+/// Applications that retry refused calls cause these, and no accepted record is lost by them.
+fn is_refusal_report(payload: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(payload);
+    let is_ours = text.starts_with(crate::support::LOSS_REPORT) || text.starts_with("logdrive: ");
+    is_ours && text.contains(" has refused ")
 }
 
 /// The verdict over lines as `logdrive cat` prints them.
