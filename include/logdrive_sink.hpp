@@ -173,10 +173,10 @@ class sink_base {
  protected:
   ~sink_base() = default;
 
-  void submit(detail::sink_event &entry) noexcept {
+  void submit(detail::sink_event &entry, bool may_wait = true) noexcept {
     entry.log(logger_);
     detail::shared_clients::note_record();
-    if (entry.level() == severity::fatal && is_open()) {
+    if (may_wait && entry.level() == severity::fatal && is_open()) {
       flush_before_abort();
     }
   }

@@ -9,7 +9,9 @@ int main(int count, char **arguments) {
   const scenario run(count, arguments);
   const auto log = spdlog::basic_logger_mt("shop", run.file);
   if (run.url != nullptr) {
-    log->sinks().push_back(std::make_shared<logdrive::spdlog_sink>(run.url));
+    const auto sink = std::make_shared<logdrive::spdlog_sink>(run.url);
+    sink->send_mdc();
+    log->sinks().push_back(sink);
   }
   log->set_pattern("%L %H:%M:%S.%f %t %s:%#] %n: %v");
   log->flush_on(spdlog::level::info);
