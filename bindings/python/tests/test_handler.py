@@ -408,6 +408,23 @@ def test_the_thread_name_does_not_depend_on_extras(extras, names):
     assert vars(record) == before
 
 
+@pytest.mark.parametrize("secret, message", [("hunter2", None), ("absent", "u:hunter2@db")])
+def test_a_traceback_is_sent_as_a_filter_has_masked_it(log, secret, message):
+    def mask(record):
+        trace = logging.Formatter().formatException(record.exc_info)
+        record.exc_text = trace.replace(secret, "***")
+        return True
+
+    handler = logdrive.Handler("memory://")
+    log.addHandler(handler)
+    log.addFilter(mask)
+    log.error("failed", exc_info=ValueError("u:hunter2@db"))
+    [sent] = handler.target.take_records()
+    assert sent.attributes["exception.stacktrace"] == f"ValueError: {message or 'u:***@db'}"
+    assert sent.attributes["exception.type"] == "builtins.ValueError"
+    assert sent.attributes.get("exception.message") == message
+
+
 def test_closing_leaves_a_client_of_others_open(client, receiver, log):
     handler = logdrive.Handler(client.stream("audit"))
     log.addHandler(handler)

@@ -48,8 +48,11 @@ def of_record(record: logging.LogRecord, text: str | None) -> dict[str, Any]:
     attributes: dict[str, Any] = {}
     if record.exc_info:
         attributes.update(of_argument(record.exc_info))
-    if record.exc_text and "exception.stacktrace" not in attributes:
+    if record.exc_text:
+        # As in logging.Formatter, the text wins: a filter may have masked a secret in it.
         attributes["exception.stacktrace"] = record.exc_text
+        if attributes.get("exception.message", "") not in record.exc_text:
+            del attributes["exception.message"]
     if text and _has(text, record.exc_text or attributes.get("exception.stacktrace")):
         attributes.clear()
     if record.stack_info and not (text and _has(text, record.stack_info)):
