@@ -17,6 +17,9 @@ int main(int count, char **arguments) {
   quill::Logger *log = nullptr;
   if (run.url != nullptr) {
     const auto shipped = quill::Frontend::create_or_get_sink<logdrive::quill_sink>("logdrive", run.url);
+    if (run.aborts) {
+      static_cast<logdrive::quill_sink &>(*shipped).set_fatal_timeout(2000);
+    }
     log = quill::Frontend::create_or_get_logger("shop", {file, shipped}, layout);
   } else {
     log = quill::Frontend::create_or_get_logger("shop", file, layout);
