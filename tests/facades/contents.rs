@@ -163,17 +163,26 @@ fn each_name_stands_once_and_what_comes_by_way_of_log_keeps_its_target() {
             log.target = "sqlx::query", log.module_path = "sqlx", log.line = 7, "slow"
         );
         tracing::info!(span = "mine", target = "four", logdrive.x = 1, "clash");
+        tracing::info!(message = "a", "b");
     });
     let attributes = |names: &[(&str, &str)]| {
         names.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect::<Vec<_>>()
     };
     let logged = log.logged();
     assert_eq!(logged[0].text, "slow");
-    let expected = [("target", "sqlx::query"), ("span", "job"), ("path", "/cart")];
+    let expected =
+        [("target", "sqlx::query"), ("span", "job"), ("_target", "outer"), ("path", "/cart")];
     assert_eq!(logged[0].attributes, attributes(&expected));
     assert_eq!(logged[1].text, "clash");
-    let expected = [("span", "mine"), ("target", "four"), ("path", "/cart")];
+    let expected = [
+        ("span", "mine"),
+        ("target", "four"),
+        ("_logdrive.x", "1"),
+        ("_target", "outer"),
+        ("path", "/cart"),
+    ];
     assert_eq!(logged[1].attributes, attributes(&expected));
+    assert_eq!(logged[2].text, "b a");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The options of the adapters, errors as values, and the writer.
 
 use std::io::Write;
+use std::time::{Duration, Instant};
 
 use log::Log;
 use logdrive::facade::{self, Writer};
@@ -9,6 +10,33 @@ use tracing_subscriber::layer::SubscriberExt;
 
 use crate::contents::logged_with;
 use crate::differential::checkout_error;
+use crate::support::site::Site;
+
+#[test]
+fn a_flush_of_log_gives_up_in_a_stall_unless_it_has_a_deadline() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let site = Site::new();
+    let client = site.client(&[silent.local_addr().unwrap()], "");
+    let flush_time = |bridge: &facade::log::Bridge| {
+        bridge.log(&log::Record::builder().build());
+        let start = Instant::now();
+        bridge.flush();
+        start.elapsed()
+    };
+    let bridge = facade::log::Bridge::new(&client);
+    assert!(flush_time(&bridge) >= Duration::from_millis(450));
+    let repeated: Duration = (0..10).map(|_| flush_time(&bridge)).sum();
+    assert!(repeated < Duration::from_secs(5), "a known stall is not awaited: {repeated:?}");
+    let patient = bridge.with_flush_deadline(Duration::from_secs(1));
+    assert!(flush_time(&patient) >= Duration::from_millis(900));
+    assert!(client.close(Duration::ZERO).is_err(), "the records stay stored");
+}
+
+#[test]
+fn a_flush_of_slog_succeeds() {
+    let client = Client::for_tests().unwrap();
+    slog::Logger::root(facade::slog::Drain::new(&client), slog::o!()).flush().unwrap();
+}
 
 #[test]
 fn every_adapter_can_send_location_and_thread_to_another_stream() {

@@ -7,6 +7,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ::log::Level;
@@ -27,6 +29,10 @@ use crate::record::Severity;
 
 /// How long [`Log::flush`] waits, which has no deadline of its own.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
+const FLUSH_STEP: Duration = Duration::from_millis(20);
+/// This long without an acknowledgement is a stall.
+const STALL: Duration = Duration::from_millis(500);
+const NEVER_STALLED: u64 = u64::MAX;
 
 /// Makes `client` the process's logger, for records of `level` and above that the client's own
 /// level lets pass.
@@ -46,13 +52,20 @@ pub struct Bridge {
     adapter: Adapter,
     /// Prefixes of targets with their levels, longest first.
     targets: Vec<(String, LevelFilter)>,
-    flush_deadline: Duration,
+    flush_deadline: Option<Duration>,
+    /// The progress at the last stall, so that only one flush waits to detect it.
+    stalled_at: Arc<AtomicU64>,
 }
 
 impl Bridge {
     /// Creates a logger that keeps `client` open.
     pub fn new(client: &Client) -> Self {
-        Self { adapter: Adapter::new(client), targets: Vec::new(), flush_deadline: FLUSH_DEADLINE }
+        Self {
+            adapter: Adapter::new(client),
+            targets: Vec::new(),
+            flush_deadline: None,
+            stalled_at: Arc::new(AtomicU64::new(NEVER_STALLED)),
+        }
     }
 
     adapter_options!();
@@ -66,10 +79,11 @@ impl Bridge {
         self
     }
 
-    /// Sets how long [`Log::flush`] waits for delivery. The default is five seconds.
+    /// Sets how long [`Log::flush`] waits for delivery, even in a stall. By default it waits up
+    /// to five seconds, and gives up once nothing was acknowledged for half a second.
     #[must_use]
     pub fn with_flush_deadline(mut self, deadline: Duration) -> Self {
-        self.flush_deadline = deadline;
+        self.flush_deadline = Some(deadline);
         self
     }
 
@@ -85,6 +99,25 @@ impl Bridge {
         ::log::set_boxed_logger(Box::new(self))?;
         ::log::set_max_level(level_max);
         Ok(Guard::new(&client))
+    }
+
+    fn flush_unless_stalled(&self) -> Result<(), crate::Error> {
+        let client = &self.adapter.client;
+        let progress = || {
+            let stats = client.stats().sender;
+            stats.delivered + stats.unconfirmed
+        };
+        let (mut before, mut idle) = (progress(), Duration::ZERO);
+        client.flush_in_steps(FLUSH_DEADLINE, FLUSH_STEP, || {
+            let now = progress();
+            idle = if now == before { idle + FLUSH_STEP } else { Duration::ZERO };
+            before = now;
+            if idle >= STALL {
+                // Relaxed, as is the load: the value guards no other data.
+                self.stalled_at.store(now, Ordering::Relaxed);
+            }
+            self.stalled_at.load(Ordering::Relaxed) != now
+        })
     }
 }
 
@@ -111,7 +144,10 @@ impl Log for Bridge {
     fn flush(&self) {
         if !own_thread::is_ours() {
             // There is nobody to tell; what is not acknowledged yet stays stored.
-            let _stored = self.adapter.client.flush(self.flush_deadline);
+            let _stored = match self.flush_deadline {
+                Some(deadline) => self.adapter.client.flush(deadline),
+                None => self.flush_unless_stalled(),
+            };
         }
     }
 }

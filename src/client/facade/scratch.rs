@@ -59,10 +59,13 @@ impl Scratch {
         };
     }
 
-    /// Adds an attribute, unless its name is reserved.
+    /// Adds an attribute. A reserved name gets a leading underscore.
     #[inline]
     pub(super) fn add(&mut self, name: &str, value: impl ToValue) {
-        if let Some(scalar) = value.as_argument().filter(|_| !name.starts_with(RESERVED_PREFIX)) {
+        let Some(scalar) = value.as_argument() else { return };
+        if name.starts_with(RESERVED_PREFIX) {
+            scalar.write_field(["_", name].concat().as_str(), true, 0, &mut self.attributes);
+        } else {
             scalar.write_field(name, true, 0, &mut self.attributes);
         }
     }

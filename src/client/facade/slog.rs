@@ -61,6 +61,11 @@ impl ::slog::Drain for Drain {
         Ok(())
     }
 
+    /// An accepted record already survives a crash, so this does not wait for the network.
+    fn flush(&self) -> Result<(), ::slog::FlushError> {
+        Ok(())
+    }
+
     fn is_enabled(&self, level: Level) -> bool {
         self.adapter.is_enabled(severity(level))
     }

@@ -13,6 +13,8 @@ use crate::client::to_value::Bytes;
 
 /// The field with an event's text.
 const MESSAGE: &str = "message";
+/// A span's field `target`, which the target of every event would shadow.
+const SPAN_TARGET: &str = "_target";
 /// The conventional field for an error, also used by `#[instrument(err)]`.
 const ERROR: &str = "error";
 const EXCEPTION_MESSAGE: &str = "exception.message";
@@ -46,6 +48,7 @@ enum Place {
 impl Fields<'_> {
     fn place(&self, field: &Field) -> Place {
         match (field.name(), self.origin) {
+            (TARGET, Origin::Span) => Place::Attribute(SPAN_TARGET),
             (name, Origin::Span) => Place::Attribute(name),
             (MESSAGE, _) => Place::Text,
             ("log.target", Origin::Bridged { .. }) => Place::Attribute(TARGET),
@@ -66,9 +69,17 @@ impl Fields<'_> {
             })
     }
 
+    /// Separates an event's messages with a space, as `tracing_subscriber::fmt` does.
+    fn start_message(&mut self) -> &mut Scratch {
+        if !self.scratch.text.is_empty() {
+            self.scratch.text.push(' ');
+        }
+        self.scratch
+    }
+
     fn take(&mut self, field: &Field, value: fmt::Arguments<'_>) {
         match self.place(field) {
-            Place::Text => self.scratch.write_text(value),
+            Place::Text => self.start_message().write_text(value),
             Place::Attribute(name) => self.scratch.add(name, value),
             Place::Nowhere => {}
         }
@@ -119,7 +130,7 @@ impl Visit for Fields<'_> {
 
     fn record_str(&mut self, field: &Field, value: &str) {
         match self.place(field) {
-            Place::Text => self.scratch.text.push_str(value),
+            Place::Text => self.start_message().text.push_str(value),
             Place::Attribute(name) => self.scratch.add(name, value),
             Place::Nowhere => {}
         }
