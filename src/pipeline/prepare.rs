@@ -165,6 +165,19 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
     }
 }
 
+/// The quota of the spools below `root`, however much of their file system is in use.
+pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
+    let automatic = || match FileSystem::of(root) {
+        Ok(system) if system.is_tmpfs() => {
+            let share = Share::in_place(&system, memory::limit_bytes(), 1);
+            Share { free_bytes: share.total_bytes, ..share }.spool_bytes()
+        }
+        Ok(system) if system.total_bytes > 0 => DISK_SPOOL_BYTES.min(system.total_bytes / 4 * 3),
+        Ok(_) | Err(_) => DISK_SPOOL_BYTES,
+    };
+    settings.spool.bytes_max.unwrap_or_else(automatic)
+}
+
 /// The space that a file system has for the spools that share a quota.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Volume {

@@ -187,6 +187,9 @@ pub(super) struct Backlog {
     /// Batches of earlier runs that may have been sent, until the router takes them.
     pub(super) restored: Vec<(Selection, EntryId, SavedBatch)>,
     losses: Vec<Loss>,
+    /// Evicted frames that are claimed until our spool has repeated their reports about these
+    /// instances. At most one entry for each frame of the open spools.
+    repeating: Vec<(Selection, DropReason, Vec<InstanceId>)>,
     /// Records of adopted spools that this process has delivered and dropped.
     pub(super) adopted_delivered: u64,
     pub(super) adopted_dropped: u64,
@@ -219,6 +222,7 @@ impl Backlog {
             is_unavailable: false,
             restored: Vec::new(),
             losses: Vec::new(),
+            repeating: Vec::new(),
             adopted_delivered: 0,
             adopted_dropped: 0,
         }
@@ -656,19 +660,38 @@ impl Backlog {
             && entry.first_record < records.end
         {
             let mut reason = DropReason::Quota;
+            records.start = entry.records().end;
             if id != OWN
                 && let Ok(Some(frame)) = self.load(&selection, &selection.ranges[0])
             {
-                // The ledger repeats a spool's own losses, but not those that its owner reported
-                // for a third process, whose spool is gone.
-                self.losses.extend(reported_losses(&frame, id.instance));
                 reason = if frame.binding().is_some() { DropReason::InDoubt } else { reason };
+                // The ledger repeats a spool's own losses, but not those that its owner reported
+                // for a third process, whose spool is gone. This frame is their only record.
+                let reported = reported_losses(&frame, id.instance);
+                if !reported.is_empty() {
+                    self.claim(&selection);
+                    let instances = reported.iter().map(|loss| loss.instance).collect();
+                    self.repeating.push((selection, reason, instances));
+                    self.losses.extend(reported);
+                    continue;
+                }
             }
             self.resolve(&selection, Resolution::Dropped(reason), true);
             bytes += u64::from(entry.bytes);
-            records.start = entry.records().end;
         }
         bytes
+    }
+
+    /// Completes the evictions that waited until no report about their instances `is_pending`.
+    pub(super) fn finish_evictions(&mut self, is_pending: impl Fn(InstanceId) -> bool) {
+        // Losses that were not taken yet are unknown to `is_pending`.
+        if !self.losses.is_empty() {
+            return;
+        }
+        let is_ready = |it: &mut (_, _, Vec<InstanceId>)| !it.2.iter().copied().any(&is_pending);
+        for (selection, reason, _) in Vec::from_iter(self.repeating.extract_if(.., is_ready)) {
+            self.resolve(&selection, Resolution::Dropped(reason), true);
+        }
     }
 
     /// Takes the losses that were found or caused since the last call, and counts I/O errors.
@@ -704,7 +727,7 @@ fn fate(outcome: Resolution) -> Fate {
 }
 
 /// The losses of other processes that a frame of `owner` reports.
-fn reported_losses(frame: &Frame, owner: InstanceId) -> Vec<Loss> {
+pub(super) fn reported_losses(frame: &Frame, owner: InstanceId) -> Vec<Loss> {
     let may_report = frame.severity_max() >= Severity::Error as u8;
     let unpacked = may_report.then(|| Unpacked::new(&frame.header(), frame.body()).ok()).flatten();
     let headers = unpacked.iter().flat_map(Unpacked::records).flatten().flat_map(|it| it.headers());

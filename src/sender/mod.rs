@@ -72,6 +72,7 @@ use dead_letters::{DeadLetters, REJECTED_HEADER};
 use lanes::Lanes;
 use payload::{Payload, PayloadBuilder};
 use quota::Compactor;
+pub(crate) use quota::evict_orphan;
 use router::Router;
 pub(crate) use world::Outside;
 use world::World;
@@ -499,7 +500,10 @@ impl Sender {
         let safe = if own.is_settled() { Some(u64::MAX) } else { own.batch_watermarks().0 };
         // A relay has no records of its own, and so reports nothing.
         let reports = self.arena.is_some();
-        let drained = self.cx.backlog.take_drained(|it| reports && losses.is_pending_of(it, safe));
+        let is_pending = |instance| reports && losses.is_pending_of(instance, safe);
+        let drained = self.cx.backlog.take_drained(is_pending);
+        // Second, so that the losses that it causes are announced before their spool is removed.
+        self.cx.backlog.finish_evictions(is_pending);
         drop(losses);
         for source in drained {
             self.counters.batch.spool_errors.add(source.remove_drained().is_err().into());

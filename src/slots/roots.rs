@@ -264,6 +264,21 @@ impl Roots {
         instances
     }
 
+    /// The sealed orphans of our destination with the bytes of their segments, oldest first. Empty
+    /// unless there are more than `count_min` slots.
+    pub(crate) fn sealed_orphans(&self, count_min: usize) -> Vec<(InstanceId, u64)> {
+        let mut instances = instances_in(&self.folder(&self.spool));
+        if instances.len() <= count_min {
+            return Vec::new();
+        }
+        instances.retain(|it| !self.has_arena(*it) && self.is_our_orphan(*it));
+        let created = |it: &InstanceId| {
+            self.spool_dir(*it).join(DESTINATION_FILE).metadata().and_then(|it| it.modified()).ok()
+        };
+        instances.sort_by_cached_key(created);
+        instances.into_iter().map(|it| (it, spool::occupied_bytes(&self.spool_dir(it)))).collect()
+    }
+
     fn is_our_orphan(&self, instance: InstanceId) -> bool {
         self.is_unlocked_slot(instance) && self.may_be_adopted(instance) && self.is_ours(instance)
     }

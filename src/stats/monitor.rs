@@ -87,8 +87,12 @@ impl Monitor {
             && self.reported.insert("undelivered", (now, 0)).is_none()
         {
             let cause = health.obstacles().unwrap_or_else(|| health::NO_ACKNOWLEDGEMENT.to_owned());
+            let lost = match stats.spool_memory_mode {
+                true => "; those that are only in memory are lost",
+                false => "",
+            };
             let message = format!(
-                "left {} in the spool: {cause}; start a process with the same name, or run \
+                "left {} in the spool: {cause}{lost}; start a process with the same name, or run \
                  `logdrive drain`",
                 records(stored)
             );

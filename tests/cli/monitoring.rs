@@ -214,7 +214,7 @@ fn a_disk_that_refuses_files_shows() {
     let options = format!("name=shop&spool.dir={}", spool.display());
     // No file of a spool can be made.
     let mut shell = Command::new("sh");
-    shell.args(["-c", "ulimit -f 512; exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_logdrive")]);
+    shell.args(["-c", "ulimit -f 64; exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_logdrive")]);
     let mut program = Program::run(shell, &site, address, &options);
     program.log("one\n");
     expect_on_top(&site, &["shop running 1"]);

@@ -27,6 +27,7 @@ const OPTIONS: &str = "name=lifetimes&close.deadline=50ms";
 const MIB: u64 = 1 << 20;
 /// The processes of one site, in an outage or not.
 const PHASE_RUNS: u32 = 40;
+const BULK_RECORDS: u64 = 22;
 
 /// A container's shared memory, and a receiver that starts and stops.
 struct Container {
@@ -120,6 +121,21 @@ fn a_crash_loop_in_an_outage_costs_only_its_records() {
 }
 
 #[test]
+fn jobs_that_never_live_to_send_share_one_quota_and_report_what_it_costs() {
+    const JOBS: u64 = 130;
+    let container = Container::new(1, &format!("{OPTIONS}&codec=none&spool.bytes_max=16MiB"));
+    container.run(0, &format!("bulk 0 {JOBS}"));
+    // The quota, the arenas that await sealing, and the small files of each job.
+    let used = container.used_bytes();
+    assert!(used <= 24 * MIB, "{used} bytes");
+    let _receiver = container.receiver();
+    let delivered = container.site.drain(&container.url).sender.adopted_delivered;
+    let lost = Delivered::read(&container.dirs(), TOPIC).named();
+    assert!(lost > 0 && delivered + lost >= JOBS * BULK_RECORDS, "{delivered} and {lost}");
+    delivered::assert_accounted(&container.dirs());
+}
+
+#[test]
 fn a_parent_delivers_for_a_fork_per_job() {
     let row = Row::begin("34", "a fork per job", 100, 1_000);
     let runs = 1 + row.runs() as u32;
@@ -199,6 +215,14 @@ fn child_process() {
             process::wait_for(process::fork(|| {
                 let client = host::client(&url);
                 log(&client, run);
+                std::mem::forget(client);
+                true
+            }));
+        }),
+        "bulk" => runs.for_each(|_| {
+            process::wait_for(process::fork(|| {
+                let client = host::client(&url);
+                (0..BULK_RECORDS).for_each(|_| client.log(Severity::Info, [b'x'; 10_000]).unwrap());
                 std::mem::forget(client);
                 true
             }));

@@ -160,6 +160,7 @@ impl Arena {
 }
 
 #[cfg(all(test, not(loom), not(miri), not(logdrive_posix), target_os = "linux"))]
+#[allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 mod tests {
     use std::os::unix::fs::MetadataExt;
     use std::sync::Arc;
