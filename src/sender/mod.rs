@@ -502,8 +502,7 @@ impl Sender {
         let reports = self.arena.is_some();
         let is_pending = |instance| reports && losses.is_pending_of(instance, safe);
         let drained = self.cx.backlog.take_drained(is_pending);
-        // Second, so that the losses that it causes are announced before their spool is removed.
-        self.cx.backlog.finish_evictions(is_pending);
+        self.cx.backlog.note_repeated(is_pending);
         drop(losses);
         for source in drained {
             self.counters.batch.spool_errors.add(source.remove_drained().is_err().into());
