@@ -187,9 +187,6 @@ pub(super) struct Backlog {
     /// Batches of earlier runs that may have been sent, until the router takes them.
     pub(super) restored: Vec<(Selection, EntryId, SavedBatch)>,
     losses: Vec<Loss>,
-    /// Frames, by their first record, that an eviction has spared, and the instances whose loss
-    /// reports our spool has yet to repeat. At most one entry for each frame of the spools.
-    repeating: BTreeMap<(SpoolId, u64), Vec<InstanceId>>,
     /// Records of adopted spools that this process has delivered and dropped.
     pub(super) adopted_delivered: u64,
     pub(super) adopted_dropped: u64,
@@ -222,7 +219,6 @@ impl Backlog {
             is_unavailable: false,
             restored: Vec::new(),
             losses: Vec::new(),
-            repeating: BTreeMap::new(),
             adopted_delivered: 0,
             adopted_dropped: 0,
         }
@@ -341,11 +337,7 @@ impl Backlog {
     /// Recalls the oldest parked spools that hold a `wanted` queue. Returns whether one of them
     /// will be open in a moment, which needs a free place or an open spool that can be parked.
     pub(super) fn recall_queues(&mut self, wanted: impl Fn(&QueueKey) -> bool) -> bool {
-        // Their reports need room in our spool, so waiting for these spools might never end.
-        let spared = self.repeating.iter().filter(|(_, instances)| !instances.is_empty());
-        let spared = Vec::from_iter(spared.map(|((spool, _), _)| spool.instance));
         let is_wanted = |spool: &Spool| match &spool.state {
-            State::Parked { .. } if spared.contains(&spool.instance) => false,
             State::Parked { queues, .. } => queues.keys().any(&wanted),
             State::Open(_) => false,
         };
@@ -664,44 +656,19 @@ impl Backlog {
             && entry.first_record < records.end
         {
             let mut reason = DropReason::Quota;
-            records.start = entry.records().end;
             if id != OWN
                 && let Ok(Some(frame)) = self.load(&selection, &selection.ranges[0])
             {
-                reason = if frame.binding().is_some() { DropReason::InDoubt } else { reason };
                 // The ledger repeats a spool's own losses, but not those that its owner reported
-                // for a third process, whose spool is gone. This frame is their only record.
-                if self.spares((id, entry.first_record), &frame) {
-                    continue;
-                }
+                // for a third process, whose spool is gone.
+                self.losses.extend(reported_losses(&frame, id.instance));
+                reason = if frame.binding().is_some() { DropReason::InDoubt } else { reason };
             }
             self.resolve(&selection, Resolution::Dropped(reason), true);
             bytes += u64::from(entry.bytes);
+            records.start = entry.records().end;
         }
         bytes
-    }
-
-    /// Whether a frame must outlive this eviction. The first call has its reports repeated.
-    fn spares(&mut self, key: (SpoolId, u64), frame: &Frame) -> bool {
-        if let Some(instances) = self.repeating.get(&key) {
-            return !instances.is_empty();
-        }
-        let reported = reported_losses(frame, key.0.instance);
-        if reported.is_empty() {
-            return false;
-        }
-        self.repeating.insert(key, reported.iter().map(|loss| loss.instance).collect());
-        self.losses.extend(reported);
-        true
-    }
-
-    /// Lets spared frames be evicted once no report about their instances `is_pending`.
-    pub(super) fn note_repeated(&mut self, is_pending: impl Fn(InstanceId) -> bool) {
-        self.repeating.retain(|(spool, _), _| self.spools.contains_key(spool));
-        // Losses that were not taken yet are unknown to `is_pending`.
-        if self.losses.is_empty() {
-            self.repeating.values_mut().for_each(|it| it.retain(|instance| is_pending(*instance)));
-        }
     }
 
     /// Takes the losses that were found or caused since the last call, and counts I/O errors.

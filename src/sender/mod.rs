@@ -500,9 +500,7 @@ impl Sender {
         let safe = if own.is_settled() { Some(u64::MAX) } else { own.batch_watermarks().0 };
         // A relay has no records of its own, and so reports nothing.
         let reports = self.arena.is_some();
-        let is_pending = |instance| reports && losses.is_pending_of(instance, safe);
-        let drained = self.cx.backlog.take_drained(is_pending);
-        self.cx.backlog.note_repeated(is_pending);
+        let drained = self.cx.backlog.take_drained(|it| reports && losses.is_pending_of(it, safe));
         drop(losses);
         for source in drained {
             self.counters.batch.spool_errors.add(source.remove_drained().is_err().into());
