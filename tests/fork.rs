@@ -292,14 +292,16 @@ fn refusals_just_before_a_crash_are_reported_once_by_the_next_process() {
     let store = dir.path().join("store");
     let receiver = ReceiverProcess::start(&store, &[]);
     let url = format!("receivers://{}/t?ring.dir={}/ring", receiver.address, dir.path().display());
+    let url = format!("{url}&ring.threads_max=1");
     let (sender, warnings) = std::sync::mpsc::channel();
     for unreported in [0, 3] {
         wait_for(fork(|| {
-            let (client, large) = (Client::open(&url).unwrap(), vec![0; 1 << 20]);
+            let client = Client::open(&url).unwrap();
+            let refuse = || std::thread::scope(|it| drop(it.spawn(|| client.info("refused"))));
             client.info("accepted");
-            client.info(&large);
+            refuse();
             client.flush(DEADLINE).unwrap();
-            (0..unreported).for_each(|_| client.info(&large));
+            (0..unreported).for_each(|_| refuse());
             std::mem::forget(client);
             true
         }));

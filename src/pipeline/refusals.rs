@@ -23,9 +23,10 @@ const PERIODIC_PENDING_MAX: usize = 64;
 /// The same limit for the reports of flushes.
 const PENDING_MAX: usize = 1_024;
 
-/// Calls after `close` have no stream to be reported in.
+/// The refusals for lack of capacity. A faulty call adds no record to the stream, since released
+/// programs make such calls and count what arrives. Calls after `close` have no stream.
 fn reasons() -> impl Iterator<Item = Refusal> {
-    Refusal::ALL.into_iter().filter(|reason| *reason != Refusal::Closed)
+    [Refusal::RingFull, Refusal::TooManyThreads, Refusal::SpoolFull, Refusal::Starting].into_iter()
 }
 
 /// Appends a report, which `reporter` will number.

@@ -13,17 +13,24 @@ fn verify_text(dirs: &[PathBuf], arguments: &[&str]) -> (Option<i32>, String) {
     (code, String::from_utf8(out).unwrap())
 }
 
+/// Logs from a second thread to a client with `ring.threads_max=1`.
+fn refuse(client: &logdrive::Client) {
+    let call = || client.log(Severity::Info, "refused");
+    let outcome = std::thread::scope(|scope| scope.spawn(call).join().unwrap());
+    assert_eq!(outcome, Err(Code::TooManyThreads));
+}
+
 #[test]
 fn refusals_are_reported_by_reason_and_change_no_other_count() {
     let site = Site::new();
     let dirs = [site.receiver_dir(0)];
     let receiver = ReceiverProcess::start(&dirs[0], &[]);
-    let client = site.client(&[receiver.address], "record.bytes_max=1KiB");
+    let client = site.client(&[receiver.address], "ring.threads_max=1");
     let (clock, mut refused) = (logdrive::clock::Clock::start(), 0);
     let start = clock.moment();
     client.info("accepted");
     wait::until("two reports arrive without a flush", || {
-        assert_eq!(client.log(Severity::Info, [0; 2_000]), Err(Code::RecordTooLarge));
+        refuse(&client);
         refused += 1;
         client.stats().sender.delivered == 1 && refusal_reports(&dirs) >= 2
     });
@@ -34,10 +41,10 @@ fn refusals_are_reported_by_reason_and_change_no_other_count() {
     assert_eq!(cat_lines(&dirs), [b"accepted"]);
 
     let (code, text) = verify_text(&dirs, &["--expect", &format!("{}:1", stats.instance)]);
-    let verdict = format!("{} records were REFUSED, and reported; no others", refused + 1);
+    let verdict = format!("{refused} records were REFUSED, and reported; no others");
     assert!(code == Some(0) && text.contains(&verdict) && !text.contains("complete"), "{text}");
-    assert!(text.contains("  refused (invalid): 1 record\n"), "{text}");
-    let causes = format!(r#""causes":{{}},"refused":{{"invalid":1,"record_too_large":{refused}}}"#);
+    assert!(text.contains("  refused (too_many_threads): "), "{text}");
+    let causes = format!(r#""causes":{{}},"refused":{{"too_many_threads":{refused}}}"#);
     assert!(verify(&dirs).contains(&causes), "{}", verify(&dirs));
 }
 
@@ -45,11 +52,11 @@ fn refusals_are_reported_by_reason_and_change_no_other_count() {
 fn an_evicted_refusal_report_is_repeated() {
     let (site, address) = (Site::new(), lasting_address());
     let options = "spool.bytes_max=16MiB&codec=none&ring.full=block&ring.full_deadline=1m";
-    let client = site.client(&[address], options);
-    client.log(Severity::Info, vec![0; 1 << 20]).unwrap_err();
+    let client = site.client(&[address], &format!("{options}&ring.threads_max=1"));
+    client.info("first");
+    refuse(&client);
     client.flush(Duration::from_millis(10)).unwrap_err();
-    wait::until("the report is stored", || client.stats().sender.stored_bytes > 0);
-    assert_eq!((client.stats().accepted, client.stats().sender.stored), (0, 0));
+    wait::until("the flush has stored it", || client.stats().sender.stored == 1);
     while client.stats().dropped_total() == 0 {
         client.log(Severity::Info, vec![b'x'; 100_000]).unwrap();
     }
