@@ -1,7 +1,7 @@
 //! The options of the adapters, errors as values, and the writer.
 
 use std::io::Write;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use log::Log;
 use logdrive::facade::{self, Writer};
@@ -19,9 +19,10 @@ fn a_flush_of_log_gives_up_in_a_stall_unless_it_has_a_deadline() {
     let client = site.client(&[silent.local_addr().unwrap()], "");
     let flush_time = |bridge: &facade::log::Bridge| {
         bridge.log(&log::Record::builder().build());
-        let start = Instant::now();
+        let clock = logdrive::clock::Clock::start();
+        let start = clock.moment();
         bridge.flush();
-        start.elapsed()
+        clock.moment().since(start)
     };
     let bridge = facade::log::Bridge::new(&client);
     assert!(flush_time(&bridge) >= Duration::from_millis(450));
