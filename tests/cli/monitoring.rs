@@ -211,13 +211,14 @@ fn retention_by_size_holds_with_the_default_segment_size() {
 fn a_disk_that_refuses_files_shows() {
     let (site, address) = (Site::new(), lasting_address());
     let spool = site.spool_dir();
-    let options = format!("name=shop&spool.dir={}", spool.display());
-    // No file of a spool can be made.
+    let options = format!("name=shop&codec=none&spool.dir={}", spool.display());
+    // Only the first, small segments can be made.
     let mut shell = Command::new("sh");
-    shell.args(["-c", "ulimit -f 64; exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_logdrive")]);
+    shell.args(["-c", "ulimit -f 512; exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_logdrive")]);
     let mut program = Program::run(shell, &site, address, &options);
     program.log("one\n");
     expect_on_top(&site, &["shop running 1"]);
+    program.log(&format!("{}\n", "x".repeat(1_000)).repeat(2_000));
     expect_metrics(&site, &["logdrive_spool_in_memory{name=\"shop\"} 1"]);
 }
 
