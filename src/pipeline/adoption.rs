@@ -314,6 +314,7 @@ impl Adoption {
             }
             Failure::Panic => counters.panics.add(1),
         }
+        counters.recovery_failures.add(1);
         self.refuse(candidate.instance);
     }
 

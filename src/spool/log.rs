@@ -332,7 +332,9 @@ impl Log {
 impl Log {
     /// Accounts for all segments as released, for a spool that is drained and will be removed.
     pub(super) fn release_all(&mut self, end: Mark) -> Result<(), SpoolError> {
-        if self.tracked.is_empty() {
+        let has_no_files = self.ledger_file.is_none()
+            && self.tracked.iter().all(|tracked| matches!(tracked.content, Content::Gone));
+        if self.tracked.is_empty() || has_no_files {
             return Ok(());
         }
         let ledger = self.ledger_after(self.tracked.len(), end);

@@ -246,8 +246,18 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
         ordered.trim(&directory);
     }
     let (ledger_file, ledger) = match found {
-        Some(found) => found,
-        None => replace_ledger(&directory, instance, &mut quarantine, &mut ordered.report)?,
+        Some((file, ledger)) => (Some(file), ledger),
+        None => match replace_ledger(&directory, instance, &mut quarantine, &mut ordered.report) {
+            Ok((file, ledger)) => (Some(file), ledger),
+            // A disk that is still full must not hold up the rings. Without segments, there is no
+            // sequence number or release that the file would have to keep.
+            Err(SpoolError::Io { source, .. })
+                if ordered.tracked.is_empty() && is_full(&source) =>
+            {
+                (None, empty_ledger(instance, true))
+            }
+            Err(error) => return Err(error),
+        },
     };
     let end = Mark {
         group: ordered.survey.next_group.max(ledger.next_group),
@@ -257,7 +267,7 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
     ordered.report.tail_unknown =
         ordered.survey.tail_unknown || ledger.account_unknown && ordered.survey.items == 0;
     let shared = Shared::new(end.record, end.batches, ordered.segment_bytes);
-    let ledger = (Some(ledger_file), ledger);
+    let ledger = (ledger_file, ledger);
     let log = Log::new(directory, options, shared, ledger, quarantine, ordered.tracked);
     let (writer, reader) = start(log, options, ordered.next_segment, end);
     Ok(Recovered {
@@ -323,6 +333,10 @@ fn replace_ledger(
     let file = LedgerFile::create(directory, &ledger)
         .map_err(SpoolError::io("create the ledger in", &directory.path))?;
     Ok((file, ledger))
+}
+
+fn is_full(error: &std::io::Error) -> bool {
+    matches!(error.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded)
 }
 
 fn empty_ledger(instance: InstanceId, account_unknown: bool) -> Ledger {

@@ -77,6 +77,8 @@ pub struct BatchCounters {
     pub adopted_refused: Counter,
     /// Those of them that the dead processes had not reported.
     pub adopted_unreported: Counter,
+    /// Attempts to recover an orphan that failed and are repeated later.
+    pub recovery_failures: Counter,
     /// Slots of dead processes that were meant for another destination, at the last look.
     pub slots_elsewhere: Counter,
     /// Slots of dead processes with rings that this version cannot read.
@@ -285,7 +287,8 @@ impl Counters {
         let problems = self.health_check.lock().assess(&observed, now);
         let cluster_change = self.cluster_change.lock().clone();
         let adopted_unreported = self.batch.adopted_unreported.value();
-        Health { stats, blocked, problems, cluster_change, adopted_unreported }
+        let recovery_failures = self.batch.recovery_failures.value();
+        Health { stats, blocked, problems, cluster_change, adopted_unreported, recovery_failures }
     }
 }
 
@@ -299,6 +302,8 @@ pub(crate) struct Health {
     pub cluster_change: Option<String>,
     /// Records that dead processes refused and did not report.
     pub adopted_unreported: u64,
+    /// Failed attempts to recover an orphan.
+    pub recovery_failures: u64,
     /// Most serious first. Empty if the client is healthy.
     pub problems: Vec<Problem>,
 }

@@ -17,6 +17,9 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// A shorter delay causes no warning, unless no server is reachable.
 const DELAY_MIN: Duration = Duration::from_secs(10);
 
+const UNRECOVERED: &str = "cannot recover an earlier process's records, which stay in its files; \
+    free space or fix the permissions of ring.dir and spool.dir";
+
 /// The occasion of a check.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Check {
@@ -80,6 +83,9 @@ impl Monitor {
                 records(count)
             );
             warn(WarningKind::Refused, count, message);
+        }
+        if self.take_unreported("recovery", health.recovery_failures, now, check) > 0 {
+            warn(WarningKind::Undelivered, 0, UNRECOVERED.to_owned());
         }
         let stored = stats.sender.stored;
         if check == (Check::Final { has_backlog: true })
@@ -227,6 +233,21 @@ mod tests {
     fn queue(topic: &str, partition: Option<i32>, seconds: u64) -> BlockedQueue {
         let (topic, cause) = (topic.to_owned(), "no leader".to_owned());
         BlockedQueue { topic, partition, cause, blocked_for: Duration::from_secs(seconds) }
+    }
+
+    #[test]
+    fn a_failed_recovery_is_reported_at_close() {
+        let mut client = Client::default();
+        client.counters.batch.recovery_failures.add(1);
+        assert_eq!(client.kinds(0, Check::Final { has_backlog: false }), [("undelivered", 0)]);
+    }
+
+    #[test]
+    fn records_in_memory_are_called_lost_at_exit() {
+        let mut client = Client::default();
+        (client.stats.sender.stored, client.stats.spool_memory_mode) = (3, true);
+        let warnings = client.warnings(0, Check::Final { has_backlog: true });
+        assert!(warnings.iter().any(|it| it.message.contains("only in memory are lost")));
     }
 
     #[test]

@@ -95,6 +95,33 @@ fn an_heir_needs_no_room_on_the_disk() {
     row.finish("all delivered while it was full", &tally);
 }
 
+/// The disk fills while a slot is being created, after each of its files in turn.
+#[test]
+fn a_partly_created_slot_is_recovered_on_a_full_disk() {
+    const QUOTA: &str = "spool.bytes_max=16MiB";
+    for free_blocks in 0..8 {
+        let (mount, site, address) = (Mount::new(Kind::Tmpfs), Site::new(), lasting_address());
+        let (dirs, dir) = ([site.receiver_dir(0)], mount.dir().join("spool"));
+        let options = format!("{OPTIONS}&{QUOTA}&spool.dir={}", dir.display());
+        let url = site.url_of_topic("full", &[address], &options);
+        let reserve = mount.dir().join("reserve");
+        fs::write(&reserve, vec![1; free_blocks * 4096]).unwrap();
+        fill(&mount.dir().join("filler"));
+        fs::remove_file(&reserve).unwrap();
+        let mut application = Application::start(0, &url, &site.memory_file("witness"), None);
+        application.wait_for(100);
+        let accepted = application.kill();
+        fill(&mount.dir().join("second filler"));
+        let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
+        site.drain(&url);
+        let delivered = Delivered::read(&dirs, "full");
+        let (named, left) = (delivered.named(), site.slots_left(&dir));
+        let case = format!("{free_blocks} free blocks, left behind: {left:?}");
+        delivered.judge(&[accepted], named).assert_clean(&case);
+        assert!(left.is_empty(), "{case}");
+    }
+}
+
 fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (Tally, Duration) {
     let dir = mount.dir().join("spool");
     // A tmpfs fills below the rings as well, which lie in a directory of their own or, as by
