@@ -169,8 +169,7 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
 pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
     let automatic = || match FileSystem::of(root) {
         Ok(system) if system.is_tmpfs() => {
-            let share = Share::in_place(&system, memory::limit_bytes(), 1);
-            Share { free_bytes: share.total_bytes, ..share }.spool_bytes()
+            Share::in_place(&system, memory::limit_bytes(), 1).spool_bytes()
         }
         Ok(system) if system.total_bytes > 0 => DISK_SPOOL_BYTES.min(system.total_bytes / 4 * 3),
         Ok(_) | Err(_) => DISK_SPOOL_BYTES,
@@ -267,9 +266,9 @@ impl Share {
         usual_bytes.min(own / SEGMENT_BYTES_MIN * SEGMENT_BYTES_MIN)
     }
 
-    /// The quota of the spools of one name.
+    /// The quota of the spools of one name. Free space is checked at each allocation instead.
     pub(crate) fn spool_bytes(&self) -> u64 {
-        SPOOL_BYTES_MAX.min(self.common_bytes() / 2).min(self.free_bytes / 2)
+        SPOOL_BYTES_MAX.min(self.common_bytes() / 2)
     }
 
     /// What a spool has to leave to others.
