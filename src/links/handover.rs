@@ -14,7 +14,7 @@ use std::thread::{self, Thread};
 use thiserror::Error;
 
 use crate::common::ids::InstanceId;
-use crate::common::loss::Loss;
+use crate::common::loss::{Cause, Loss};
 use crate::links::losses::Losses;
 use crate::links::topic_loads::TopicLoads;
 use crate::slots::Roots;
@@ -33,6 +33,18 @@ pub(crate) struct Source {
 }
 
 impl Source {
+    /// Takes the losses that indexing has found, and the number of damaged places among them.
+    pub(crate) fn take_losses(&mut self) -> (Vec<Loss>, u64) {
+        let (mut losses, mut damages) = (Vec::from_iter(self.reader.take_adopted_losses()), 0);
+        while let Some(damage) = self.reader.take_damage() {
+            let instance = self.slot.instance();
+            losses.push(Loss { instance, records: damage.records, cause: Cause::Damaged });
+            damages += 1;
+        }
+        losses.retain(|loss| !loss.records.is_empty());
+        (losses, damages)
+    }
+
     /// Removes spool and slot where everything in them has ended; otherwise leaves them for the
     /// next process of this name. True where they are gone.
     pub(crate) fn remove_drained(self) -> Result<bool, RemoveError> {
@@ -273,8 +285,8 @@ impl Handover {
     }
 
     /// Records were lost; the next group says so.
-    pub(crate) fn add_loss(&self, loss: Loss) {
-        self.losses().add(loss);
+    pub(crate) fn add_loss(&self, loss: Loss) -> bool {
+        self.losses().add(loss)
     }
 
     /// The losses, for the group that reports them.

@@ -6,7 +6,7 @@
 //! * Ranges of one cause that touch are merged. One that grew is reported again as a whole.
 //! * A report is a record like others. Where it may have been lost, what it said is news again.
 //! * Losses of adopted slots are reported under the instance that logged the records.
-//! * Beyond [`RANGES_MAX`] the oldest range is reported no more.
+//! * Beyond [`RANGES_MAX`] or [`ORPHAN_RANGES_MAX`] the oldest range is reported no more.
 //!
 //! A relay also asks for the causes, of more ranges: [`CAUSES_MAX`].
 
@@ -26,6 +26,8 @@ use crate::ring::Slice;
 /// Ranges that are remembered: those that are news, and others to be merged with later ones. About
 /// 80 KiB.
 const RANGES_MAX: usize = 1 << 10;
+/// The same for other instances, of which a crash loop leaves one per run. Up to 1.3 MiB.
+const ORPHAN_RANGES_MAX: usize = 1 << 14;
 
 /// Ranges of our own whose cause is remembered, about 1 MiB.
 ///
@@ -63,9 +65,17 @@ impl Losses {
         Self { own, ranges: Vec::new(), causes: BTreeMap::new(), forgotten_end: 0 }
     }
 
-    /// Notes a loss.
-    pub(crate) fn add(&mut self, mut loss: Loss) {
-        if loss.instance == self.own {
+    /// Notes a loss. Returns false if it is another instance's, and already known.
+    pub(crate) fn add(&mut self, mut loss: Loss) -> bool {
+        let is_own = loss.instance == self.own;
+        let covers = |known: &Loss| {
+            let mut merged = known.clone();
+            merged.merge(&loss) && merged == *known
+        };
+        if !is_own && self.ranges.iter().any(|(known, _)| covers(known)) {
+            return false;
+        }
+        if is_own {
             self.note_cause(&loss);
             let lost = &loss.records;
             let is_lost = |told: &Range<u64>| told.start < lost.end && lost.start < told.end;
@@ -76,10 +86,15 @@ impl Losses {
             }
         }
         self.ranges.retain(|(known, _)| !loss.merge(known));
-        if self.ranges.len() == RANGES_MAX {
-            self.ranges.remove(0);
+        let is_alike = |(known, _): &(Loss, News)| (known.instance == self.own) == is_own;
+        let ranges_max = if is_own { RANGES_MAX } else { ORPHAN_RANGES_MAX };
+        if self.ranges.iter().filter(|it| is_alike(it)).count() == ranges_max
+            && let Some(oldest) = self.ranges.iter().position(is_alike)
+        {
+            self.ranges.remove(oldest);
         }
         self.ranges.push((loss, News::Untold));
+        true
     }
 
     fn note_cause(&mut self, loss: &Loss) {
@@ -127,15 +142,15 @@ impl Losses {
         news.count() >= RANGES_MAX / 2
     }
 
-    /// Whether a crash would destroy the only report of one of this instance's losses.
+    /// Whether the report of another instance's loss is still to be delivered.
     ///
-    /// Batches up to `safe_through` are in a file or have left the spool.
-    pub(crate) fn is_pending_of(&self, instance: InstanceId, safe_through: Option<u64>) -> bool {
+    /// Batches up to `resolved` have left the spool, and those that were lost have been added.
+    pub(crate) fn has_pending_orphans(&self, resolved: Option<u64>) -> bool {
         let is_safe = |news: &News| match news {
-            News::Told { batch, .. } => batch.is_some() && *batch <= safe_through,
+            News::Told { batch, .. } => batch.is_some() && *batch <= resolved,
             News::Untold => false,
         };
-        self.ranges.iter().any(|(loss, news)| loss.instance == instance && !is_safe(news))
+        self.ranges.iter().any(|(loss, news)| loss.instance != self.own && !is_safe(news))
     }
 
     /// The spool has all reports so far, in batches up to `last_batch`.
@@ -147,8 +162,9 @@ impl Losses {
         }
     }
 
-    /// Appends one report per instance and cause, and returns how many. The number of the first
-    /// will be in `first_number`, which may be too large, never too small.
+    /// Appends one report per instance and cause, for up to [`RANGES_MAX`] ranges, and returns how
+    /// many. The number of the first will be in `first_number`, which may be too large, never too
+    /// small.
     pub(crate) fn report(
         &mut self,
         slice: &mut Slice,
@@ -157,7 +173,8 @@ impl Losses {
     ) -> u32 {
         let told = *first_number.start()..first_number.end() + RANGES_MAX as u64;
         let mut reports = BTreeMap::<_, (u64, u64, Vec<u8>)>::new();
-        for (loss, news) in self.ranges.iter_mut().filter(|(_, news)| *news == News::Untold) {
+        let untold = self.ranges.iter_mut().filter(|(_, news)| *news == News::Untold);
+        for (loss, news) in untold.take(RANGES_MAX) {
             *news = News::Told { by: told.clone(), batch: None };
             let (first, count, value) =
                 reports.entry((loss.instance, loss.cause)).or_insert((u64::MAX, 0, Vec::new()));
@@ -210,7 +227,7 @@ mod tests {
     #[test]
     fn scattered_ranges_share_one_report_per_cause() {
         let mut losses = Losses::new(InstanceId([1; 16]));
-        (0..100).for_each(|number| losses.add(loss(number * 2, 1)));
+        (0..100).for_each(|number| _ = losses.add(loss(number * 2, 1)));
         losses.add(Loss { cause: Cause::Damaged, ..loss(1, 1) });
         assert_eq!(losses.report(&mut Slice::default(), 1, 1_000..=1_000), 2);
     }
@@ -231,18 +248,20 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_is_pending_until_its_report_is_stored() {
+    fn a_loss_is_pending_until_its_report_is_resolved() {
         let mut losses = Losses::new(InstanceId([1; 16]));
         let dead = InstanceId([2; 16]);
         losses.add(Loss { instance: dead, ..loss(7, 1) });
-        assert!(losses.is_pending_of(dead, Some(5)));
+        assert!(losses.has_pending_orphans(Some(5)));
         assert_eq!(reported(&mut losses), [(7, 1)]);
-        assert!(losses.is_pending_of(dead, Some(5)), "in a group that a crash would take");
+        assert!(losses.has_pending_orphans(Some(5)), "in a group that a crash would take");
         losses.note_stored(Some(5));
-        assert!(losses.is_pending_of(dead, Some(4)), "only in memory");
-        assert!(!losses.is_pending_of(dead, Some(5)));
+        assert!(losses.has_pending_orphans(Some(4)), "still in the spool");
+        assert!(!losses.has_pending_orphans(Some(5)));
+        assert!(!losses.add(Loss { instance: dead, ..loss(7, 1) }), "it is known");
+        assert!(!losses.has_pending_orphans(Some(5)));
         losses.add(Loss { instance: dead, ..loss(8, 1) });
-        assert!(losses.is_pending_of(dead, Some(5)), "it grew");
+        assert!(losses.has_pending_orphans(Some(5)), "it grew");
     }
 
     #[test]
@@ -280,10 +299,19 @@ mod tests {
     }
 
     #[test]
+    fn thousands_of_orphans_are_reported_in_parts() {
+        let mut losses = Losses::new(InstanceId([1; 16]));
+        for number in 0..2_500 {
+            losses.add(Loss { instance: InstanceId([2; 16]), ..loss(number * 2, 1) });
+        }
+        assert_eq!([(); 4].map(|()| reported(&mut losses).len()), [1_024, 1_024, 452, 0]);
+    }
+
+    #[test]
     fn memory_is_bounded_and_what_is_forgotten_is_known() {
         let mut losses = Losses::new(InstanceId([1; 16]));
         let count = CAUSES_MAX as u64 + 1_000;
-        (0..count).for_each(|number| losses.add(loss(number * 2, 1)));
+        (0..count).for_each(|number| _ = losses.add(loss(number * 2, 1)));
         assert_eq!(reported(&mut losses).len(), RANGES_MAX);
         let first_remembered = 2 * (count - CAUSES_MAX as u64);
         assert!(!losses.remembers(first_remembered - 2) && losses.remembers(first_remembered));

@@ -219,7 +219,8 @@ type OpenedSpool = (Option<(spool::Writer, spool::Reader)>, Vec<SourcePosition>,
 
 fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, AdoptError> {
     match spool::recover(slot.spool_dir(), options) {
-        Ok(found) => {
+        Ok(mut found) => {
+            found.reader.inherit_losses(slot.inherited_losses()?);
             slots::keep_positions(slot, &found.positions)?;
             let next =
                 (!found.report.tail_unknown).then_some((found.next_group, found.next_record));

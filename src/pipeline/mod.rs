@@ -158,8 +158,7 @@ impl Pipeline {
     ) -> Result<Self, StartError> {
         let _held_back = signals::hold_back_file_size();
         let roots = Roots::of(&settings);
-        reclaim::seal_orphans(&roots, &settings, &clock);
-        reclaim::evict_orphans(&roots, &settings, &clock);
+        reclaim::run(&roots, &settings, &clock);
         let placement = prepare::placement(&settings);
         // What others have logged is not of this process.
         let pid = others.is_empty().then(std::process::id);

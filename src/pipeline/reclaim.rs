@@ -1,16 +1,21 @@
-//! Seals and evicts orphans while a client opens, if they pile up or space is short.
+//! Seals, evicts and merges orphans while a client opens, if they pile up or space is short.
 //!
-//! Normally the background threads do that. But in a crash loop, or with a fork per job, no process
-//! may live long enough, and each leaves another arena.
+//! Normally the background threads seal and evict. But in a crash loop, or with a fork per job, no
+//! process may live long enough, and each leaves another arena. What fails here is retried and
+//! reported by the background threads.
 
+use std::cell::OnceCell;
+use std::cmp::Reverse;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use crate::common::clock::Clock;
+use crate::common::ids::InstanceId;
 use crate::config::{Settings, SpoolFull};
+use crate::links::handover::Source;
 use crate::pipeline::adopt::{AdoptError, Adopting, Options};
 use crate::pipeline::prepare;
-use crate::slots::{Roots, Slot};
+use crate::slots::{LOSSES_FULL, Roots};
 use crate::sys::file::FileSystem;
 use crate::sys::guard;
 use crate::{sender, spool};
@@ -29,85 +34,131 @@ const AMPLE_BYTES: u64 = 512 << 20;
 const UNEVICTED_MAX: usize = 64;
 /// Bounds the delay of the caller, and still lets a pile shrink.
 const EVICTED_PER_START: usize = 4;
+const MERGED_PER_START: usize = 2 * EVICTED_PER_START;
+/// The blocks of a sealed orphan's small files.
+const SLOT_OVERHEAD_BYTES: u64 = 16 << 10;
 
-/// Evicts the oldest sealed orphans that exceed the quota, if the policy allows that and they are
-/// many or fill their file system.
-pub(super) fn evict_orphans(roots: &Roots, settings: &Arc<Settings>, clock: &Clock) {
-    if settings.spool.full != SpoolFull::DropOldest {
-        return;
-    }
+/// Frees space that orphans below `roots` hold.
+pub(super) fn run(roots: &Roots, settings: &Arc<Settings>, clock: &Clock) {
+    let reclaimer = Reclaimer { roots, settings, clock, options: OnceCell::new() };
+    reclaimer.seal();
     let is_filling = FileSystem::of(&roots.spool).is_ok_and(|system| {
         system.total_bytes > 0 && system.free_bytes < (system.total_bytes / 4).min(AMPLE_BYTES)
     });
     let mut orphans = roots.sealed_orphans(if is_filling { 1 } else { UNEVICTED_MAX });
-    orphans.retain(|(_, bytes)| *bytes > 0);
-    if orphans.is_empty() {
-        return;
+    if settings.spool.full == SpoolFull::DropOldest && !orphans.is_empty() {
+        reclaimer.evict(&mut orphans, if is_filling { SLOT_OVERHEAD_BYTES } else { 0 });
     }
-    let bytes: u64 = orphans.iter().map(|(_, bytes)| bytes).sum();
-    let mut excess = bytes.saturating_sub(prepare::nominal_quota_bytes(&roots.spool, settings));
-    let mut evicted = 0;
-    for (instance, bytes) in orphans.into_iter().take(ATTEMPTS_MAX) {
-        if excess == 0 || evicted == EVICTED_PER_START {
-            return;
-        }
-        let Some(slot) = roots.adopt(instance) else { continue };
-        settings.spool.sigbus_guard.then(guard::install);
-        let options = Options::new(settings.clone(), prepare::spool_options(&slot, settings));
-        // Unwind safety: as in `seal_orphans`.
-        let _retried_later = catch_unwind(AssertUnwindSafe(|| evict(slot, &options, clock, roots)));
-        let freed = bytes.saturating_sub(spool::occupied_bytes(&roots.spool_dir(instance)));
-        excess = excess.saturating_sub(freed);
-        evicted += usize::from(freed > 0);
-    }
+    reclaimer.merge(orphans.iter().filter(|(_, bytes)| *bytes == 0).map(|it| it.0).collect());
 }
 
-fn evict(slot: Slot, options: &Options, clock: &Clock, roots: &Roots) -> Result<(), AdoptError> {
-    let instance = slot.instance();
-    if let Some(mut source) = Adopting::begin(slot, options, clock, roots, false)?.finish()? {
-        sender::evict_orphan(&mut source.reader, instance);
-    }
-    Ok(())
+struct Reclaimer<'a> {
+    roots: &'a Roots,
+    settings: &'a Arc<Settings>,
+    clock: &'a Clock,
+    options: OnceCell<Options>,
 }
 
-/// Seals arenas below `roots`. What fails here is retried and reported by the background threads.
-pub(super) fn seal_orphans(roots: &Roots, settings: &Arc<Settings>, clock: &Clock) {
-    let searched = roots.searched();
-    let unsealed = searched.iter().flat_map(|roots| {
-        roots.unsealed_orphans().into_iter().map(move |instance| (roots, instance))
-    });
-    let unsealed = Vec::from_iter(unsealed);
-    let mut owed = unsealed.len().saturating_sub(UNSEALED_MAX).min(SEALED_PER_START);
-    let mut options = None;
-    for (place, instance) in unsealed.into_iter().take(ATTEMPTS_MAX) {
-        if owed == 0 && !is_short_of_space(roots, settings) {
-            return;
-        }
-        let Some(slot) = place.adopt(instance) else { continue };
-        let options = options.get_or_insert_with(|| {
-            settings.spool.sigbus_guard.then(guard::install);
-            Options::new(settings.clone(), prepare::spool_options(&slot, settings))
+impl Reclaimer<'_> {
+    /// Locks an orphan below `place` and passes it to `work`. `None` if another process has it, or
+    /// after a failure.
+    fn with_orphan<T>(
+        &self,
+        place: &Roots,
+        instance: InstanceId,
+        work: impl FnOnce(Adopting) -> Result<Option<T>, AdoptError>,
+    ) -> Option<T> {
+        let slot = place.adopt(instance)?;
+        let options = self.options.get_or_init(|| {
+            self.settings.spool.sigbus_guard.then(guard::install);
+            Options::new(self.settings.clone(), prepare::spool_options(&slot, self.settings))
         });
+        let work = || work(Adopting::begin(slot, options, self.clock, self.roots, false)?);
         // Unwind safety: the slot and all that was made of it are dropped with the panic.
-        let sealed = catch_unwind(AssertUnwindSafe(|| seal(slot, options, clock, roots)));
-        owed = owed.saturating_sub(usize::from(matches!(sealed, Ok(Ok(true)))));
+        catch_unwind(AssertUnwindSafe(work)).ok()?.ok()?
     }
-}
 
-/// Returns false if the arena stays, so that a background thread counts its damage.
-fn seal(slot: Slot, options: &Options, clock: &Clock, roots: &Roots) -> Result<bool, AdoptError> {
-    let mut adopting = Adopting::begin(slot, options, clock, roots, false)?;
-    while adopting.commit_next()? {}
-    if adopting.has_damaged_rings() {
-        return Ok(false);
+    fn seal(&self) {
+        let searched = self.roots.searched();
+        let unsealed = searched.iter().flat_map(|roots| {
+            roots.unsealed_orphans().into_iter().map(move |instance| (roots, instance))
+        });
+        let unsealed = Vec::from_iter(unsealed);
+        let mut owed = unsealed.len().saturating_sub(UNSEALED_MAX).min(SEALED_PER_START);
+        for (place, instance) in unsealed.into_iter().take(ATTEMPTS_MAX) {
+            if owed == 0 && !self.is_short_of_space() {
+                return;
+            }
+            let sealed = self.with_orphan(place, instance, |mut adopting| {
+                while adopting.commit_next()? {}
+                // Such an arena stays, so that a background thread counts its damage.
+                if adopting.has_damaged_rings() {
+                    return Ok(None);
+                }
+                adopting.finish().map(|_released| Some(()))
+            });
+            owed = owed.saturating_sub(usize::from(sealed.is_some()));
+        }
     }
-    adopting.finish().map(|_released| true)
-}
 
-fn is_short_of_space(roots: &Roots, settings: &Settings) -> bool {
-    FileSystem::of(&roots.ring).is_ok_and(|system| {
-        let wanted_bytes = settings.ring.bytes_max.unwrap_or(0).saturating_mul(2);
-        let ample_bytes = (system.total_bytes / 2).min(AMPLE_BYTES).max(wanted_bytes);
-        system.total_bytes > 0 && system.free_bytes < ample_bytes
-    })
+    fn is_short_of_space(&self) -> bool {
+        FileSystem::of(&self.roots.ring).is_ok_and(|system| {
+            let wanted_bytes = self.settings.ring.bytes_max.unwrap_or(0).saturating_mul(2);
+            let ample_bytes = (system.total_bytes / 2).min(AMPLE_BYTES).max(wanted_bytes);
+            system.total_bytes > 0 && system.free_bytes < ample_bytes
+        })
+    }
+
+    /// Evicts the oldest of `orphans` that exceed the quota, and updates their sizes.
+    fn evict(&self, orphans: &mut [(InstanceId, u64)], overhead_bytes: u64) {
+        let total: u64 = orphans.iter().map(|(_, bytes)| bytes + overhead_bytes).sum();
+        let quota = prepare::nominal_quota_bytes(&self.roots.spool, self.settings);
+        let (mut excess, mut evicted) = (total.saturating_sub(quota), 0);
+        for (instance, bytes) in orphans.iter_mut().filter(|it| it.1 > 0).take(ATTEMPTS_MAX) {
+            if excess == 0 || evicted == EVICTED_PER_START {
+                return;
+            }
+            self.with_orphan(self.roots, *instance, |adopting| {
+                let Some(mut source) = adopting.finish()? else { return Ok(None) };
+                sender::evict_orphan(&mut source.reader);
+                Ok(source.writer.as_mut().map(spool::Writer::discard_free).transpose()?)
+            });
+            let left = spool::occupied_bytes(&self.roots.spool_dir(*instance));
+            let freed = std::mem::replace(bytes, left).saturating_sub(left);
+            excess = excess.saturating_sub(freed + if left == 0 { overhead_bytes } else { 0 });
+            evicted += usize::from(freed > 0);
+        }
+    }
+
+    /// Moves the losses of orphans without segments into one of them, and removes the others.
+    ///
+    /// Such an orphan stays until its losses are reported, which may take a whole outage.
+    fn merge(&self, empty: Vec<InstanceId>) {
+        let counted = empty.into_iter().map(|it| (self.roots.inherited_loss_count(it), it));
+        let mut counted = Vec::from_iter(counted.filter(|(count, _)| *count < LOSSES_FULL));
+        if counted.len() < 2 {
+            return;
+        }
+        counted.sort_unstable_by_key(|(count, _)| Reverse(*count));
+        let mut sources = counted.into_iter().take(ATTEMPTS_MAX).filter_map(|(_, instance)| {
+            self.with_orphan(self.roots, instance, |adopting| {
+                let is_drained = |source: &mut Source| {
+                    while source.reader.index() {}
+                    source.reader.is_drained()
+                };
+                Ok(adopting.finish()?.take_if(is_drained))
+            })
+        });
+        let Some(keeper) = sources.next() else { return };
+        let is_durable = self.settings.spool.sync != spool::Sync::None;
+        for mut source in sources.take(MERGED_PER_START) {
+            if self.roots.inherited_loss_count(keeper.slot.instance()) >= LOSSES_FULL
+                || keeper.slot.inherit_losses(&source.take_losses().0, is_durable).is_err()
+            {
+                return;
+            }
+            // If it stays, its losses are reported twice, which readers merge.
+            let _kept = source.remove_drained();
+        }
+    }
 }

@@ -9,13 +9,11 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::batch::Unpacked;
 use crate::common::ids::{InstanceId, Moment};
-use crate::common::loss::{self, Cause, Loss};
+use crate::common::loss::{Cause, Loss};
 use crate::config::{Settings, SpoolOrder};
 use crate::links::handover::{Handover, Source};
 use crate::outputs::session::Routing;
-use crate::record::Severity;
 use crate::sender::batch::Selection;
 use crate::spool::send_log::{EntryId, SavedBatch};
 use crate::spool::{
@@ -86,8 +84,8 @@ struct Spool {
     cursors: BTreeMap<QueueKey, Cursor>,
     /// Whether the batches that its owner may have sent were taken.
     is_restored: bool,
-    /// It was open before, so the losses that indexing finds are known.
-    is_reopened: bool,
+    /// Whether its files are the record of a loss.
+    has_losses: bool,
     /// When it was last read or indexed.
     used_at: Option<Moment>,
     indexed_at: Moment,
@@ -101,7 +99,7 @@ impl Spool {
             claims: BTreeMap::new(),
             cursors: BTreeMap::new(),
             is_restored: false,
-            is_reopened: false,
+            has_losses: false,
             used_at: None,
             indexed_at: now,
         }
@@ -269,7 +267,7 @@ impl Backlog {
             let spool = Spool::new(source, self.now);
             // Another process may have sent some of it meanwhile, and left saved batches.
             let cursors = std::mem::take(&mut parked.cursors);
-            *parked = Spool { cursors, is_reopened: true, used_at: Some(self.now), ..spool };
+            *parked = Spool { cursors, used_at: Some(self.now), ..spool };
             return;
         }
         let created_ms = source.reader.created_ms().unwrap_or_else(|| {
@@ -363,13 +361,11 @@ impl Backlog {
         }
     }
 
-    /// Takes out the adopted spools that are resolved, unless they `must_stay`.
-    pub(super) fn take_drained(&mut self, must_stay: impl Fn(InstanceId) -> bool) -> Vec<Source> {
+    /// Takes out the adopted spools that are resolved, except those with losses if it `keeps_losses`.
+    pub(super) fn take_drained(&mut self, keeps_losses: bool) -> Vec<Source> {
         let is_drained = |_: &SpoolId, spool: &mut Spool| {
-            let (instance, is_unclaimed) = (spool.instance, spool.claims.is_empty());
-            spool
-                .source()
-                .is_some_and(|it| is_unclaimed && it.reader.is_drained() && !must_stay(instance))
+            let is_needed = !spool.claims.is_empty() || keeps_losses && spool.has_losses;
+            !is_needed && spool.source().is_some_and(|it| it.reader.is_drained())
         };
         let drained = self.spools.extract_if(..OWN, is_drained);
         drained.filter_map(|(_, spool)| spool.into_source()).collect()
@@ -625,8 +621,8 @@ impl Backlog {
         is_reported: bool,
     ) {
         self.unclaim(selection);
-        let Some(State::Open(source)) =
-            self.spools.get_mut(&selection.spool).map(|it| &mut it.state)
+        let Some(Spool { state: State::Open(source), has_losses, .. }) =
+            self.spools.get_mut(&selection.spool)
         else {
             return;
         };
@@ -642,6 +638,7 @@ impl Backlog {
                     continue;
                 };
                 self.adopted_dropped += adopted;
+                *has_losses |= is_reported;
                 let (instance, cause) = (source.slot.instance(), Cause::Dropped(reason));
                 self.losses.extend(is_reported.then_some(Loss { instance, records, cause }));
             }
@@ -655,15 +652,12 @@ impl Backlog {
         while let Ok(Some(Offer { entry, selection, .. })) = self.offer(id, key, records.start)
             && entry.first_record < records.end
         {
-            let mut reason = DropReason::Quota;
-            if id != OWN
-                && let Ok(Some(frame)) = self.load(&selection, &selection.ranges[0])
-            {
-                // The ledger repeats a spool's own losses, but not those that its owner reported
-                // for a third process, whose spool is gone.
-                self.losses.extend(reported_losses(&frame, id.instance));
-                reason = if frame.binding().is_some() { DropReason::InDoubt } else { reason };
-            }
+            let is_bound = |frame: Frame| frame.binding().is_some();
+            let may_be_sent = id != OWN
+                && self
+                    .load(&selection, &selection.ranges[0])
+                    .is_ok_and(|it| it.is_some_and(is_bound));
+            let reason = if may_be_sent { DropReason::InDoubt } else { DropReason::Quota };
             self.resolve(&selection, Resolution::Dropped(reason), true);
             bytes += u64::from(entry.bytes);
             records.start = entry.records().end;
@@ -674,18 +668,11 @@ impl Backlog {
     /// Takes the losses that were found or caused since the last call, and counts I/O errors.
     pub(super) fn take_losses(&mut self) -> Vec<Loss> {
         for spool in self.spools.values_mut() {
-            let (instance, State::Open(source)) = (spool.instance, &mut spool.state) else {
-                continue;
-            };
-            let mut found: Vec<Loss> = source.reader.take_adopted_losses().collect();
-            if spool.is_reopened {
-                found.clear();
-            }
-            while let Some(damage) = source.reader.take_damage() {
-                self.counters.batch.spool_damages.add(1);
-                found.push(Loss { instance, records: damage.records, cause: Cause::Damaged });
-            }
-            self.losses.extend(found.into_iter().filter(|loss| !loss.records.is_empty()));
+            let State::Open(source) = &mut spool.state else { continue };
+            let (found, damages) = source.take_losses();
+            self.counters.batch.spool_damages.add(damages);
+            spool.has_losses |= !found.is_empty();
+            self.losses.extend(found);
             self.counters.batch.spool_errors.add(source.reader.take_error().is_some().into());
         }
         self.losses.sort_unstable_by_key(|loss| (loss.instance, loss.records.start));
@@ -701,15 +688,4 @@ fn fate(outcome: Resolution) -> Fate {
         Resolution::Dropped(DropReason::Rejected | DropReason::TooLarge) => Fate::Rejected,
         Resolution::Dropped(_) => Fate::Lost,
     }
-}
-
-/// The losses of other processes that a frame of `owner` reports.
-pub(super) fn reported_losses(frame: &Frame, owner: InstanceId) -> Vec<Loss> {
-    let may_report = frame.severity_max() >= Severity::Error as u8;
-    let unpacked = may_report.then(|| Unpacked::new(&frame.header(), frame.body()).ok()).flatten();
-    let headers = unpacked.iter().flat_map(Unpacked::records).flatten().flat_map(|it| it.headers());
-    let values = headers.filter(|(name, _)| *name == loss::HEADER_NAME.as_bytes());
-    let losses =
-        values.flat_map(|(_, value)| Loss::all_from_header(value.unwrap_or_default(), owner));
-    losses.filter(|loss| loss.instance != owner).collect()
 }

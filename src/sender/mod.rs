@@ -374,8 +374,10 @@ impl Sender {
             if loss.instance == self.cx.backlog.own().slot.instance() {
                 self.counters.resolve_refusal_reports(loss.records.clone(), Fate::Lost);
             }
-            self.handover.add_loss(loss.clone());
-            self.announcer.announce_loss(loss);
+            // A parked spool lists its losses again when it is reopened.
+            if self.handover.add_loss(loss.clone()) {
+                self.announcer.announce_loss(loss);
+            }
         }
     }
 
@@ -491,17 +493,14 @@ impl Sender {
         }
     }
 
-    /// Removes adopted spools that are resolved. One stays while its ledger is the only record of a
-    /// loss: until our spool has the report, or has delivered it if it is in memory.
+    /// Removes adopted spools that are resolved. Those with losses stay until the reports are
+    /// delivered, because a spooled report may be evicted in turn.
     fn remove_drained(&mut self) {
-        // Locked first: the spool enters memory mode before the report is noted as stored.
-        let losses = self.handover.losses();
-        let own = &self.cx.backlog.own().reader;
-        let safe = if own.is_settled() { Some(u64::MAX) } else { own.batch_watermarks().0 };
+        let (resolved, _) = self.cx.backlog.own().reader.batch_watermarks();
         // A relay has no records of its own, and so reports nothing.
-        let reports = self.arena.is_some();
-        let drained = self.cx.backlog.take_drained(|it| reports && losses.is_pending_of(it, safe));
-        drop(losses);
+        let keeps_losses =
+            self.arena.is_some() && self.handover.losses().has_pending_orphans(resolved);
+        let drained = self.cx.backlog.take_drained(keeps_losses);
         for source in drained {
             self.counters.batch.spool_errors.add(source.remove_drained().is_err().into());
             self.handover.note_adopted_removed();

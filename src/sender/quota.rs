@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::batch::Unpacked;
 use crate::batch::merge::Merger;
-use crate::common::ids::{InstanceId, Moment};
-use crate::sender::backlog::{Backlog, OWN, SpoolId, reported_losses};
+use crate::common::ids::Moment;
+use crate::sender::backlog::{Backlog, OWN, SpoolId};
 use crate::sender::batch::Selection;
 use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame};
 
@@ -108,14 +108,14 @@ pub(super) fn shrink_adopted(backlog: &mut Backlog, bytes: u64) {
 }
 
 /// Evicts what it can from an orphan that no sender has adopted. Its ledger keeps the loss for the
-/// process that does. What may have been sent, and reports about other processes, stay.
-pub(crate) fn evict_orphan(reader: &mut Reader, instance: InstanceId) {
+/// process that does. What may have been sent stays.
+pub(crate) fn evict_orphan(reader: &mut Reader) {
     while reader.index() {}
     if reader.take_saved_batches().is_none_or(|saved| !saved.is_empty()) {
         return;
     }
     while let Some(frame) = reader.next() {
-        if frame.binding().is_none() && reported_losses(&frame, instance).is_empty() {
+        if frame.binding().is_none() {
             reader.resolve(&frame, Resolution::Dropped(DropReason::Quota));
         }
     }

@@ -18,6 +18,7 @@ use crate::common::ids::SourceId;
 use crate::common::ids::SourcePosition;
 use crate::config::Destination;
 use crate::slots::figures;
+use crate::slots::inherited::LOSSES_FILE;
 use crate::spool;
 use crate::sys::file;
 use crate::sys::file::remove_if_there;
@@ -128,7 +129,8 @@ fn is_pending_delete(name: &OsStr) -> bool {
 /// Whether a directory holds a file that is a slot's, or a spool's: something to deliver or to
 /// remove.
 pub(crate) fn holds_slot_files(dir: &Path) -> bool {
-    let slot_files = [ARENA_FILE, UNREADABLE_ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE];
+    let slot_files =
+        [ARENA_FILE, UNREADABLE_ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE, LOSSES_FILE];
     let is_known = |name: &OsStr| slot_files.iter().any(|file| name == *file);
     let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.any(|entry| is_known(&entry.file_name()) || spool::is_own_file(&entry.path()))

@@ -36,6 +36,7 @@ use crate::slots::files::remove_emptied;
 use crate::slots::files::remove_unused;
 use crate::slots::files::sync_destination;
 use crate::slots::files::write_slot_file;
+use crate::slots::inherited;
 use crate::slots::slot::UNFINISHED_EXTENSION;
 use crate::slots::slot::unfinished_extension;
 use crate::spool;
@@ -277,6 +278,11 @@ impl Roots {
         };
         instances.sort_by_cached_key(created);
         instances.into_iter().map(|it| (it, spool::occupied_bytes(&self.spool_dir(it)))).collect()
+    }
+
+    /// How many losses of removed orphans a slot holds.
+    pub(crate) fn inherited_loss_count(&self, instance: InstanceId) -> usize {
+        inherited::count(&self.spool_dir(instance))
     }
 
     fn is_our_orphan(&self, instance: InstanceId) -> bool {

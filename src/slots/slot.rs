@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use crate::common::ids::InstanceId;
 use crate::common::ids::SourcePosition;
+use crate::common::loss::Loss;
 use crate::config::Destination;
 use crate::slots::Roots;
 use crate::slots::files::ARENA_FILE;
@@ -29,6 +30,7 @@ use crate::slots::files::remove_unused;
 use crate::slots::files::write_destination;
 use crate::slots::files::write_positions;
 use crate::slots::files::write_slot_file;
+use crate::slots::inherited::{self, LOSSES_FILE};
 use crate::slots::roots::random_instance;
 use crate::sys::faults::Point;
 use crate::sys::faults::crash_point;
@@ -182,6 +184,16 @@ impl Slot {
         fs::rename(self.arena_path(), self.ring_dir.join(DAMAGED_ARENA_FILE))
     }
 
+    /// The losses of removed orphans, which are to be reported with this slot's own.
+    pub(crate) fn inherited_losses(&self) -> io::Result<Vec<Loss>> {
+        inherited::read(&self.spool_dir)
+    }
+
+    /// Stores the losses of an orphan that is about to be removed.
+    pub(crate) fn inherit_losses(&self, losses: &[Loss], is_durable: bool) -> io::Result<()> {
+        inherited::append(&self.spool_dir, losses, is_durable)
+    }
+
     /// Removes a slot that was never used: its owner could not start. A spool in it stays.
     pub(crate) fn discard(self) {
         // What stays is removed by the next process of this name. The error that counts is why we
@@ -206,6 +218,7 @@ impl Slot {
         }
         // Of a disk that was full to the end.
         remove_unused(&self.unfinished_dir())?;
+        remove_if_there(&self.spool_dir.join(LOSSES_FILE))?;
         remove_if_there(&self.spool_dir.join(SLOT_FILE))?;
         crash_point(Point::SlotEmptied);
         remove_empty(&self.spool_dir)?;

@@ -65,6 +65,8 @@ pub struct Reader {
     ended_before: Ended,
     /// Losses that the dead owner may not have reported.
     adopted_losses: LostRanges,
+    /// Losses of other instances, which are reported with those of an adopted spool.
+    inherited_losses: Vec<Loss>,
 }
 
 impl Reader {
@@ -88,6 +90,7 @@ impl Reader {
             account_unknown: log.ledger.account_unknown,
             ended_before: Ended::default(),
             adopted_losses: log.ledger.lost.clone(),
+            inherited_losses: Vec::new(),
             log,
         }
     }
@@ -167,7 +170,13 @@ impl Reader {
 
     /// Losses that the dead owner may not have reported, as far as they are indexed.
     pub fn take_adopted_losses(&mut self) -> impl Iterator<Item = Loss> + use<> {
-        std::mem::take(&mut self.adopted_losses).into_iter()
+        let inherited = std::mem::take(&mut self.inherited_losses);
+        std::mem::take(&mut self.adopted_losses).into_iter().chain(inherited)
+    }
+
+    /// Adds losses of other instances to [`Reader::take_adopted_losses`].
+    pub(crate) fn inherit_losses(&mut self, losses: Vec<Loss>) {
+        self.inherited_losses = losses;
     }
 
     /// The latest I/O error since the last call.

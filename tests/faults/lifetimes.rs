@@ -128,11 +128,30 @@ fn jobs_that_never_live_to_send_share_one_quota_and_report_what_it_costs() {
     // The quota, the arenas that await sealing, and the small files of each job.
     let used = container.used_bytes();
     assert!(used <= 24 * MIB, "{used} bytes");
+    // About 50 jobs were evicted, and one slot holds the losses of all of them.
+    let slots = crate::support::site::slots_below(&container.site.ring_dir()).len();
+    assert!(slots <= 95, "{slots} slots");
     let _receiver = container.receiver();
     let delivered = container.site.drain(&container.url).sender.adopted_delivered;
+    container.site.assert_no_slots(&container.site.ring_dir());
     let lost = Delivered::read(&container.dirs(), TOPIC).named();
     assert!(lost > 0 && delivered + lost >= JOBS * BULK_RECORDS, "{delivered} and {lost}");
     delivered::assert_accounted(&container.dirs());
+}
+
+/// Each run evicts earlier ones, and their loss reports with them, and dies before it can send.
+#[test]
+fn losses_outlive_the_eviction_of_their_reports() {
+    const RUNS: u64 = 8;
+    let options = "name=lifetimes&codec=none&ring.full=block&spool.bytes_max=16MiB&warnings=false";
+    let container = Container::new(1, options);
+    (0..RUNS).for_each(|_| drop(container.run(0, "evicting 0 0")));
+    let _receiver = container.receiver();
+    let delivered = container.site.drain(&container.url).sender.adopted_delivered;
+    container.site.assert_no_slots(&container.site.ring_dir());
+    delivered::assert_accounted(&container.dirs());
+    let lost = Delivered::read(&container.dirs(), TOPIC).named();
+    assert!(lost > 0 && delivered + lost >= RUNS * 1_400, "{delivered} and {lost}");
 }
 
 #[test]
@@ -227,6 +246,14 @@ fn child_process() {
                 true
             }));
         }),
+        "evicting" => process::wait_for(process::fork(|| {
+            let client = host::client(&url);
+            wait::until("the earlier runs are known", || client.stats().sender.adoption_done);
+            (0..1_400).for_each(|_| client.log(Severity::Info, [b'x'; 10_000]).unwrap());
+            wait::until("the rings are empty", || client.stats().bytes_in >= 14_000_000);
+            std::mem::forget(client);
+            true
+        })),
         "jobs" => {
             let client = CLIENT.get_or_init(|| host::client(&url));
             log(client, 0);
