@@ -26,13 +26,27 @@ if(LOGDRIVE_CARGO_TARGET)
   list(APPEND arguments "--target=${LOGDRIVE_CARGO_TARGET}")
 endif()
 
+set(cargo_archive "${PROJECT_BINARY_DIR}/liblogdrive-cargo.a")
 add_custom_target(logdrive_cargo
   COMMAND "${LOGDRIVE_CARGO}" build --locked -p logdrive-c ${arguments} --target-dir "${LOGDRIVE_CARGO_TARGET_DIR}"
   COMMAND "${CMAKE_COMMAND}" -E copy_if_different "${built}${CMAKE_SHARED_LIBRARY_SUFFIX}" "${shared}"
-  COMMAND "${CMAKE_COMMAND}" -E copy_if_different "${built}.a" "${archive}"
-  BYPRODUCTS "${shared}" "${archive}"
+  COMMAND "${CMAKE_COMMAND}" -E copy_if_different "${built}.a" "${cargo_archive}"
+  BYPRODUCTS "${shared}" "${cargo_archive}"
   WORKING_DIRECTORY "${PROJECT_SOURCE_DIR}"
   USES_TERMINAL VERBATIM)
+
+if(APPLE)
+  set(localize "${CMAKE_COMMAND}" -E copy)
+else()
+  set(localize "${CMAKE_COMMAND}" -E env "LD=${CMAKE_LINKER}" "OBJCOPY=${CMAKE_OBJCOPY}" "AR=${CMAKE_AR}"
+    "${PROJECT_SOURCE_DIR}/bindings/c/localize.sh")
+endif()
+add_custom_command(OUTPUT "${archive}"
+  COMMAND ${localize} "${cargo_archive}" "${archive}"
+  DEPENDS "${cargo_archive}"
+  VERBATIM)
+add_custom_target(logdrive_archive DEPENDS "${archive}")
+add_dependencies(logdrive_archive logdrive_cargo)
 
 add_library(logdrive::logdrive SHARED IMPORTED GLOBAL)
 set_target_properties(logdrive::logdrive PROPERTIES IMPORTED_LOCATION "${shared}")
@@ -46,5 +60,6 @@ endif()
 
 foreach(library logdrive::logdrive logdrive::static)
   target_include_directories(${library} INTERFACE "${PROJECT_SOURCE_DIR}/include")
-  add_dependencies(${library} logdrive_cargo)
 endforeach()
+add_dependencies(logdrive::logdrive logdrive_cargo)
+add_dependencies(logdrive::static logdrive_archive)

@@ -12,7 +12,7 @@ SYSTEM := privileged network faults models loom fuzz-smoke posix
 CHECKS := $(TEST) $(LINT) $(BINDINGS) $(PEERS) $(SYSTEM)
 TASKS := setup soak miri audit release bench bench-bindings
 
-.PHONY: help demo test lint test-bindings test-peers test-system test-all \
+.PHONY: help demo install test lint test-bindings test-peers test-system test-all \
 	docs-generate header-generate $(CHECKS) $(TASKS)
 
 help: ## list the targets
@@ -23,6 +23,11 @@ demo: ## log to three receivers, kill one, verify delivery (FILES="..." to use y
 	@echo "Eight threads log for 16 seconds to three receivers, one of which is killed and restarted."
 	@echo "Then each line is read back and compared. The first time this is built, which takes a minute or two."
 	@cargo run --profile demo -p logdrive-demo -- $(FILES)
+
+PREFIX ?= /usr/local
+install: ## build the command and install it, stripped, in PREFIX/bin (PREFIX=/usr/local)
+	cargo build --locked --release --features cli --bin logdrive
+	packaging/install-stripped.sh "$${CARGO_TARGET_DIR:-target}/release/logdrive" "$(DESTDIR)$(PREFIX)/bin/logdrive"
 
 test: $(TEST) ## the main tests; needs only Rust and a C compiler
 lint: $(LINT) ## formatting, linters and API documentation

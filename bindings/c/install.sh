@@ -6,7 +6,8 @@
 # Usage: install.sh [PREFIX]      default: /usr/local
 #
 # PROFILE=dist makes a library that is a third smaller, in several times the time;
-# CARGO_BUILD_TARGET names another platform.
+# CARGO_BUILD_TARGET names another platform, and LD, OBJCOPY and AR its binutils.
+# LIBRARY_DIR names a directory with libraries that cargo has already built.
 # FEATURES=zookeeper adds ZooKeeper discovery.
 set -eu
 [ "$(uname)" = Linux ] || { echo "install.sh supports only Linux; use CMake's FetchContent or add_subdirectory" >&2 && exit 1; }
@@ -18,21 +19,29 @@ if [ -n "${CI:-}" ]; then locked=--locked; fi
 
 profile=${PROFILE:-release}
 
-cargo build --manifest-path "$repository/Cargo.toml" --profile "$profile" $locked -p logdrive-c --features "${FEATURES:-}"
-built=${CARGO_TARGET_DIR:-$repository/target}/${CARGO_BUILD_TARGET:+$CARGO_BUILD_TARGET/}$profile
-if [ "$profile" = dev ]; then built=${built%dev}debug; fi
+built=${LIBRARY_DIR:-}
+if [ -z "$built" ]; then
+    # rustc builds shared libraries for musl only with this flag.
+    case ${CARGO_BUILD_TARGET:-$(rustc --print host-tuple)} in
+    *-musl) export RUSTFLAGS="${RUSTFLAGS:-} -Ctarget-feature=-crt-static" ;;
+    esac
+    cargo build --manifest-path "$repository/Cargo.toml" --profile "$profile" $locked -p logdrive-c --features "${FEATURES:-}"
+    built=${CARGO_TARGET_DIR:-$repository/target}/${CARGO_BUILD_TARGET:+$CARGO_BUILD_TARGET/}$profile
+    if [ "$profile" = dev ]; then built=${built%dev}debug; fi
+fi
 version=$(sed -n '/^\[workspace.package\]/,/^version/s/^version = "\(.*\)"/\1/p' "$repository/Cargo.toml")
 # As build.rs names it.
 soname=$(readelf -d "$built/liblogdrive.so" | sed -n 's/.*SONAME.*\[\(.*\)\]/\1/p')
 
 mkdir -p "$prefix/lib/pkgconfig" "$prefix/include" "$prefix/share/cmake/logdrive"
-install -m 755 "$built/liblogdrive.so" "$prefix/lib/liblogdrive.so.$version"
+"$repository/packaging/install-stripped.sh" "$built/liblogdrive.so" "$prefix/lib/liblogdrive.so.$version"
 ln -sf "liblogdrive.so.$version" "$prefix/lib/$soname"
 ln -sf "$soname" "$prefix/lib/liblogdrive.so"
-install -m 644 "$built/liblogdrive.a" "$prefix/lib/"
+"$package/localize.sh" "$built/liblogdrive.a" "$prefix/lib/liblogdrive.a"
 install -m 644 "$repository"/include/* "$prefix/include/"
 install -m 644 "$package"/cmake/* "$prefix/share/cmake/logdrive/"
 install -D -m 644 "$package/tsan.supp" "$prefix/share/logdrive/tsan.supp"
+install -D -m 644 -t "$prefix/share/doc/logdrive" "$repository"/LICENSE*
 # Libs.private is what `rustc --print native-static-libs` says on Linux with glibc, but for -lgcc_s:
 # it has no archive, and compilers add what a program needs of it.
 cat >"$prefix/lib/pkgconfig/logdrive.pc" <<PC
