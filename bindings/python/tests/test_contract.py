@@ -257,6 +257,17 @@ def test_an_unloadable_native_module_reports_no_success(without_native_module, d
     """)
 
 
+def test_an_import_from_a_zip_file_names_that_cause(without_native_module, programs, down):
+    archive = shutil.make_archive(programs.folder / "packed", "zip", programs.folder, "logdrive")
+    stderr = without_native_module(f"""
+        import sys
+        sys.path.insert(0, {archive!r})
+        import logdrive
+        logdrive.Client({down!r})
+    """)
+    assert f"cannot load it from the zip file {archive}" in stderr
+
+
 def test_fail_fast_raises_if_the_native_module_cannot_be_loaded(without_native_module, down):
     with logdrive.Client(down, fail_fast=True) as log:
         assert log.failure is None

@@ -2,6 +2,15 @@
 
 import importlib
 import sys
+import zipimport
+
+
+def _reason(error: ImportError) -> str:
+    if sys.platform != "linux":
+        return f"there is none for {sys.platform}"
+    if isinstance(__spec__.loader, zipimport.zipimporter):
+        return f"Python cannot load it from the zip file {__spec__.loader.archive}; install the wheel"
+    return str(error)
 
 
 def _select() -> None:
@@ -12,7 +21,7 @@ def _select() -> None:
             raise
         from logdrive import _fallback
 
-        _fallback.reason = str(error) if sys.platform == "linux" else f"there is none for {sys.platform}"
+        _fallback.reason = _reason(error)
         sys.modules["logdrive._native"] = _fallback
 
 

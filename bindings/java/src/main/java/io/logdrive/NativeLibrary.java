@@ -110,15 +110,38 @@ final class NativeLibrary {
 
   private static String extract(URL source) {
     List<String> reasons = new ArrayList<>();
+    String linkerError = null;
     for (Path dir : directories()) {
       try (InputStream library = openUncached(source)) {
         loadCopy(library, dir);
         return null;
-      } catch (IOException | UnsatisfiedLinkError refused) {
-        reasons.add(dir + ": " + refused);
+      } catch (IOException unwritable) {
+        reasons.add(dir + ": " + unwritable);
+      } catch (UnsatisfiedLinkError refused) {
+        // Later directories are still tried: a security policy may forbid only this one.
+        if (isNoexec(dir)) {
+          reasons.add(dir + " is mounted noexec: " + refused);
+        } else if (linkerError == null) {
+          linkerError = refused.getMessage();
+        }
       }
     }
-    return "no directory is writable and allows code (mounted noexec?); set -D" + DIR_PROPERTY + ": " + reasons;
+    return linkerError != null
+        ? "the dynamic linker refused " + source + ": " + linkerError
+        : "no directory is writable and allows code; set -D" + DIR_PROPERTY + ": " + reasons;
+  }
+
+  private static boolean isNoexec(Path dir) {
+    try {
+      Path probe = Files.createTempFile(dir, "logdrive-", null);
+      try {
+        return !Files.isExecutable(Files.setPosixFilePermissions(probe, PosixFilePermissions.fromString("rwx------")));
+      } finally {
+        Files.delete(probe);
+      }
+    } catch (IOException unknown) {
+      return false;
+    }
   }
 
   /** A cached connection would keep the jar open after the application is undeployed. */

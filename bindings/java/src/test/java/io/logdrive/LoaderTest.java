@@ -83,6 +83,18 @@ class LoaderTest {
   }
 
   @Test
+  void aLibraryForANewerGlibcIsNotBlamedOnTheDirectory() throws Exception {
+    String bytes = new String(Files.readAllBytes(library()), StandardCharsets.ISO_8859_1);
+    Path newer = dir.resolve("META-INF/native").resolve(library().getParent().getFileName()).resolve("liblogdrive_jni.so");
+    Files.createDirectories(newer.getParent());
+    Files.write(newer, bytes.replace("GLIBC_2.17", "GLIBC_9.17").getBytes(StandardCharsets.ISO_8859_1));
+    // The boot class path is searched first, so this copy stands in for the jar's.
+    Program.Outcome outcome = say("-Xbootclasspath/a:" + dir);
+    assertFallsBack(outcome, "GLIBC_9.17");
+    assertFalse(outcome.output().contains("no directory"), outcome.output());
+  }
+
+  @Test
   void theLibraryPathIsLookedAt() throws Exception {
     Files.copy(library(), dir.resolve("liblogdrive_jni.so"));
     assertLogs(say("-Djava.library.path=" + dir, "-Dlogdrive.library.dir=/proc/nowhere"));
@@ -94,7 +106,7 @@ class LoaderTest {
     mount(noexec);
     try {
       Program.Outcome outcome = say("-Dlogdrive.library.dir=" + noexec);
-      assertFallsBack(outcome, "noexec");
+      assertFallsBack(outcome, "is mounted noexec");
       assertEquals(1, outcome.output().split("cannot load the native library", -1).length - 1, outcome.output());
       // Only the usual temporary directory is such: another one is found.
       assertLogs(say("-Djava.io.tmpdir=" + noexec));
