@@ -44,8 +44,8 @@
 //! ├── batch/        Kafka RecordBatch v2 and compression
 //! ├── spool/        persistent queues of batches, compaction, the send log
 //! ├── sender/       backlog, routers, exactly-once delivery, retries
-//! ├── outputs/      protocols: Kafka, Elasticsearch, OTLP, HTTP, syslog
-//! ├── transport/    sockets, TLS, DNS, discovery
+//! ├── outputs/      protocols: Kafka, Elasticsearch, OTLP, HTTP, syslog; lines for local outputs
+//! ├── transport/    sockets, TLS, DNS, discovery; files and standard streams
 //! │                 SUPPORT
 //! ├── config/       options and their validation
 //! ├── slots/        per-process directories and their locks

@@ -42,11 +42,12 @@ Kubernetes creates for a Service named `logdrive*` are ignored.
 `scheme://host:port,host:port/topic?name=value&name=value`
 
 The schemes and default ports are `kafka` and `receivers` (9092), `elasticsearch` (9200), `otlp`
-(4318), `syslog` (514, TLS 6514) and `http` (80, TLS 443). Append `+tls` for TLS.
+(4318), `syslog` (514, TLS 6514) and `http` (80, TLS 443). Append `+tls` for TLS. The local outputs are
+`file:///PATH`, `stdout://` and `stderr://`.
 
-A URL needs a topic and 1 to 256 hosts, with IPv6 addresses in brackets. The topic and parameters
-are percent-decoded; `+` is literal. Credentials are not allowed. The URL can also come from `url`
-in a file or from `LOGDRIVE_URL`; other entries of that source override its parameters.
+A network URL needs a topic and 1 to 256 hosts, with IPv6 addresses in brackets. The path and
+parameters are percent-decoded; `+` is literal. Credentials are not allowed. The URL can also come
+from `url` in a file or from `LOGDRIVE_URL`; other entries of that source override its parameters.
 The HTTP outputs also accept endpoint URLs without a topic; see docs/stores.md.
 
 ## Values

@@ -34,7 +34,8 @@ const SPOOL_VARIABLE: &str = "LOGDRIVE_SPOOL_DIR";
 #[derive(clap::Args)]
 pub(crate) struct Target {
     /// Destination: SCHEME://HOST:PORT,.../TOPIC?option=value. SCHEME is kafka, receivers,
-    /// elasticsearch, otlp, syslog or http; append +tls for TLS.
+    /// elasticsearch, otlp, syslog or http; append +tls for TLS. Or a local output:
+    /// file:///PATH, stdout:// or stderr://.
     #[arg(long, value_name = "URL")]
     to: String,
     /// Set a client option; see docs/configuration.md. May be repeated.

@@ -9,6 +9,7 @@ use crate::batch::Codec;
 use crate::config::choices::Discovery;
 use crate::config::choices::Format;
 use crate::config::choices::SaslMechanism;
+use crate::config::choices::SpoolOrder;
 use crate::config::endpoint::Api;
 use crate::config::error::ConfigError;
 use crate::config::headers;
@@ -18,12 +19,14 @@ use crate::config::value::display_duration;
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::session::Routing;
 use crate::spool::Sync;
+use crate::transport::local::{Place, Rotation};
 
 const CLEARTEXT: &str = "credentials would be sent unencrypted; use a scheme with +tls, or set \
     sasl.insecure_cleartext=true on a trusted network";
 
 /// The first contradiction, if there is any.
 pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
+    check_local(settings)?;
     check_codec(settings)?;
     check_sizes(settings)?;
     check_spool(settings)?;
@@ -36,6 +39,30 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     check_proxy(settings)?;
     check_lanes(settings)?;
     check_discovery(settings)
+}
+
+fn check_local(settings: &Settings) -> Result<(), ConfigError> {
+    const NO_SERVERS: &str = "a local output has no servers; remove the option";
+    let (rotation, transport) = (settings.local.rotation(), &settings.transport);
+    let rotates = rotation != Rotation::default();
+    let (option, advice) = match &settings.local.place {
+        None | Some(Place::Stdout | Place::Stderr) if rotates => {
+            ("rotate.*", "these options require a file:// URL")
+        }
+        None => return Ok(()),
+        _ if rotates && rotation.bytes.is_none() && rotation.interval.is_none() => {
+            ("rotate.*", "nothing would be rotated; set rotate.bytes or rotate.interval")
+        }
+        _ if transport.standby.is_some() => ("standby", NO_SERVERS),
+        _ if transport.discovery != Discovery::Hosts => ("discovery", NO_SERVERS),
+        _ if settings.proxy.url.is_some() => ("proxy.url", NO_SERVERS),
+        _ if settings.sasl.mechanism != SaslMechanism::None => ("sasl.mechanism", NO_SERVERS),
+        _ if settings.spool.order != SpoolOrder::Strict => {
+            ("spool.order", "a local output writes the oldest records first; remove the option")
+        }
+        Some(_) => return Ok(()),
+    };
+    contradiction((option, "(set)"), ("url", format!("{}://", settings.target.scheme.name)), advice)
 }
 
 fn check_codec(settings: &Settings) -> Result<(), ConfigError> {

@@ -15,6 +15,7 @@ use crate::config::settings::Settings;
 use crate::outputs::SCHEMES;
 use crate::spool::Sync;
 use crate::transport::host::{authority, parse_host};
+use crate::transport::local::Place;
 
 /// Behind the scheme of encrypted connections.
 const TLS_SUFFIX: &str = "+tls";
@@ -22,6 +23,9 @@ const TLS_SUFFIX: &str = "+tls";
 const SOURCES: &[&str] = &["file=", "srv=", "zookeeper="];
 /// Separates a place from the digest of its request path, query and tenant.
 const ROUTE: &str = "/route=";
+/// Precedes a stored local destination. Versions without local outputs parse the result but never
+/// match it. They would adopt a slot whose destination they cannot parse.
+const LOCAL: &str = "receivers://srv=";
 
 /// Where records are meant to go.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +51,13 @@ impl Destination {
     /// That of a client.
     pub fn of(settings: &Settings) -> Self {
         let (target, transport) = (&settings.target, &settings.transport);
+        if let Some(place) = &settings.local.place {
+            let place = match place {
+                Place::File(path) => file_place(path),
+                Place::Stdout | Place::Stderr => format!("file=/dev/{place}"),
+            };
+            return Self { scheme: target.scheme.name.to_owned(), places: vec![place] };
+        }
         let suffix = if target.tls { TLS_SUFFIX } else { "" };
         let scheme = format!("{}{suffix}", target.scheme.name);
         let hosts = target.hosts.iter();
@@ -70,8 +81,25 @@ impl Destination {
         }
     }
 
-    /// Reads what [`Destination`] shows; none where it is anything else.
+    /// The text of a slot's `destination` file.
+    pub(crate) fn stored(&self) -> String {
+        let is_local = matches!(self.scheme.as_str(), "file" | "stdout" | "stderr");
+        format!("{}{self}", if is_local { LOCAL } else { "" })
+    }
+
+    /// Reads the text of a slot's `destination` file; none where it is anything else.
     pub fn parse(text: &str) -> Option<Self> {
+        let local = match text.strip_prefix(LOCAL).and_then(|url| url.split_once("://")) {
+            Some((scheme @ "file", path)) => Some((scheme, format!("file={path}"))),
+            Some((scheme @ ("stdout" | "stderr"), "")) => {
+                Some((scheme, format!("file=/dev/{scheme}")))
+            }
+            _ => None,
+        };
+        if let Some((scheme, place)) = local {
+            return is_place(&place)
+                .then(|| Self { scheme: scheme.to_owned(), places: vec![place] });
+        }
         let (scheme, places) = text.split_once("://")?;
         let plain = scheme.strip_suffix(TLS_SUFFIX).unwrap_or(scheme);
         let is_known = SCHEMES.iter().any(|known| known.name == plain);
@@ -97,7 +125,13 @@ impl Destination {
 
 impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}", self.scheme, self.places.join(","))
+        let places = self.places.join(",");
+        let shown = match self.scheme.as_str() {
+            "file" => places.strip_prefix("file=").unwrap_or(&places),
+            "stdout" | "stderr" => "",
+            _ => &places,
+        };
+        write!(f, "{}://{shown}", self.scheme)
     }
 }
 

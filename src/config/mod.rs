@@ -25,6 +25,7 @@ mod environment;
 mod error;
 mod file;
 mod headers;
+mod local;
 mod option;
 mod otel;
 mod request;
@@ -301,7 +302,9 @@ impl Config {
     #[doc(hidden)]
     pub fn settings(&self) -> Result<Settings, ConfigError> {
         let mut config = self.clone();
-        let target = match self.target.clone().filter(|target| !target.hosts.is_empty()) {
+        let is_local = self.groups.local.place.is_some();
+        let target = match self.target.clone().filter(|target| is_local || !target.hosts.is_empty())
+        {
             Some(target) => target,
             None => {
                 let url = self.otel.destination()?;
@@ -311,7 +314,8 @@ impl Config {
         };
         config.groups.http.resolve(&target)?;
         self.otel.apply(&mut config, &target)?;
-        if let Some(topic) = Api::of(target.scheme).and_then(Api::default_topic)
+        let default_topic = Api::of(target.scheme).and_then(Api::default_topic);
+        if let Some(topic) = default_topic.or(is_local.then_some(local::DEFAULT_TOPIC))
             && !self.sources.contains_key("topic")
         {
             config.groups.stream.topic.get_or_insert_with(|| topic.to_owned());
@@ -347,6 +351,7 @@ impl Config {
         if self.gives_way(URL, source) {
             self.groups.client.is_in_memory = in_memory.is_some();
             self.target = Some(url.target);
+            self.groups.local.place = url.place;
             self.groups.http.request = url.request;
         }
         if !url.topic.is_empty() {

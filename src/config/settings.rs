@@ -21,13 +21,15 @@ use crate::config::table::SpoolSettings;
 use crate::config::table::StreamSettings;
 use crate::config::table::TlsSettings;
 use crate::config::table::TransportSettings;
-use crate::config::table::{HttpSettings, ProxySettings};
+use crate::config::table::{HttpSettings, LocalSettings, ProxySettings};
 use crate::config::url;
 use crate::outputs::Scheme;
 use crate::outputs::session;
 use crate::outputs::session::Connect;
 use crate::outputs::session::Routing;
+use crate::record::json::{Schema, Style};
 use crate::transport::host;
+use crate::transport::local::Rotation;
 
 /// Where batches go.
 #[doc(hidden)]
@@ -39,7 +41,8 @@ pub struct Target {
     pub mode: TargetMode,
     /// Whether connections are encrypted: the scheme ends in `+tls`.
     pub tls: bool,
-    /// Names or addresses (IPv6 without its brackets) with their ports; at least one, no two alike.
+    /// Names or addresses (IPv6 without its brackets) with their ports, no two alike. A local
+    /// output has none.
     pub hosts: Vec<(String, u16)>,
 }
 
@@ -93,6 +96,8 @@ pub struct Settings {
     pub transport: TransportSettings,
     /// Requests of HTTP outputs.
     pub http: HttpSettings,
+    /// Files and standard streams.
+    pub local: LocalSettings,
     /// The proxy.
     pub proxy: ProxySettings,
     /// Encryption.
@@ -154,7 +159,30 @@ impl ProxySettings {
     }
 }
 
+impl LocalSettings {
+    pub(crate) fn rotation(&self) -> Rotation {
+        Rotation {
+            bytes: self.rotate_bytes,
+            interval: self.rotate_interval,
+            keep: self.rotate_keep,
+            compresses: self.rotate_compress,
+        }
+    }
+}
+
 impl BatchSettings {
+    /// The style of the documents, if the format is JSON.
+    pub(crate) fn json_style(&self) -> Option<Style> {
+        let schema = match self.format {
+            Format::Text => return None,
+            Format::Json => Schema::Plain,
+            Format::Otel => Schema::Otel,
+            Format::Ecs => Schema::Ecs,
+        };
+        let Self { aliases, passthrough, .. } = *self;
+        Some(Style { schema, aliases, passthrough, needs_timestamp: false })
+    }
+
     /// The names and values of the attributes that every record has.
     pub fn common_attributes(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
         let resource = self.resource.iter().map(|(name, value)| (name.as_str(), value.as_str()));
@@ -174,6 +202,7 @@ pub(super) struct Groups {
     pub(super) fleet: FleetSettings,
     pub(super) transport: TransportSettings,
     pub(super) http: HttpSettings,
+    pub(super) local: LocalSettings,
     pub(super) proxy: ProxySettings,
     pub(super) tls: TlsSettings,
     pub(super) sasl: SaslSettings,
@@ -186,7 +215,7 @@ impl Groups {
         let by_name = |spec: &OptionSpec| Some((spec.name, (spec.by_name)(&self)?.to_owned()));
         let by_name = OPTIONS.iter().filter_map(by_name).collect();
         let Self { stream, client, ring, batch, spool, session, fleet, .. } = self;
-        let Self { transport, http, proxy, tls, sasl, on_event, .. } = self;
+        let Self { transport, http, local, proxy, tls, sasl, on_event, .. } = self;
         let topic = stream.topic?;
         let mut batch = batch;
         batch.codec = batch.compression.codec();
@@ -205,6 +234,7 @@ impl Groups {
             fleet,
             transport,
             http,
+            local,
             proxy,
             tls,
             sasl,

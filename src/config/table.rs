@@ -54,6 +54,7 @@ use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::HttpOptions;
 use crate::record::Severity;
 use crate::spool::Sync;
+use crate::transport::local::Place;
 
 options! {
     /// The topic while it may still be missing; checked settings hold it as plain text.
@@ -376,6 +377,28 @@ options! {
         request: HttpOptions = HttpOptions::default();
         /// The effective headers, including those from `OTEL_*` variables.
         templates: Vec<HeaderTemplate> = Vec::new();
+    }
+
+    /// The `file`, `stdout` and `stderr` outputs.
+    "File rotation" local: LocalSettings {
+        /// Rotates a `file://` output before it exceeds this size. Only a single longer line can.
+        rotate_bytes: Option<u64> =
+            ("rotate.bytes", "0", Accepts::or_unset(Kind::Bytes(KIB, 1024 * GIB), "off"));
+        /// Rotates at the first write after each multiple of this interval in UTC: `24h` starts a
+        /// new file after midnight.
+        rotate_interval: Option<Duration> = ("rotate.interval", "0", Accepts::or_unset(
+            range(1_000_000, 366 * 86_400_000_000),
+            "off",
+        ));
+        /// Number of rotated files to keep. Older ones are deleted.
+        rotate_keep: Option<u32> =
+            ("rotate.keep", "0", Accepts::or_unset(Kind::Count(1, 100_000), "all"));
+        /// Compresses rotated files with gzip, except the newest, which a follower may be reading.
+        rotate_compress: bool = ("rotate.compress", "false", Accepts::of(Kind::Flag));
+    }
+    and {
+        /// Where the URL leads, if it is local.
+        place: Option<Place> = None;
     }
 
     /// The HTTP CONNECT proxy.

@@ -7,18 +7,22 @@
 use crate::config::endpoint::{self, Api};
 use crate::config::error::ConfigError;
 use crate::config::error::excerpt;
+use crate::config::local;
 use crate::config::settings::Target;
 use crate::outputs::SCHEMES;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::session::DATED;
 use crate::transport::host::parse_host;
+use crate::transport::local::Place;
 
 /// A URL, taken apart and percent-decoded.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Url {
     /// Has no hosts for `otlp://`, which takes them from the environment.
     pub(super) target: Target,
-    /// Empty if the URL of an HTTP output has none.
+    /// Set for a local output, which has no hosts either.
+    pub(super) place: Option<Place>,
+    /// Empty if the URL of an HTTP or local output has none.
     pub(super) topic: String,
     pub(super) request: HttpOptions,
     /// Names and values of the query, in their order; no name occurs twice.
@@ -27,6 +31,15 @@ pub(super) struct Url {
 
 /// Reads a URL.
 pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
+    let (base, query) = url.trim().split_once('?').unwrap_or((url.trim(), ""));
+    if url.len() <= URL_BYTES_MAX
+        && !url.contains('#')
+        && let Some((scheme, place)) = local::parse(base)?
+    {
+        let (target, parameters) = (Target::new(scheme, false, Vec::new()), parse_query(query)?);
+        let (topic, request) = Default::default();
+        return Ok(Url { target, place: Some(place), topic, request, parameters });
+    }
     let [scheme, authority, path, query] = split(url)?;
     let (target, is_prefixed) = parse_target(scheme, authority, path)?;
     let (topic, options, request) = match Api::of(target.scheme) {
@@ -51,7 +64,7 @@ pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
         parameters.retain(|(name, _)| name != option);
         parameters.push((option.to_owned(), value.to_owned()));
     }
-    Ok(Url { target, topic, request, parameters })
+    Ok(Url { target, place: None, topic, request, parameters })
 }
 
 /// Reads the endpoint of an OpenTelemetry exporter, which has no topic or options. `/v1/logs` is
@@ -67,7 +80,7 @@ pub(super) fn parse_otlp_endpoint(url: &str, is_base: bool) -> Result<Url, Confi
         false => format!("/{path}"),
     };
     let request = request(Some(path), query.to_owned())?;
-    Ok(Url { target, topic: String::new(), request, parameters: Vec::new() })
+    Ok(Url { target, place: None, topic: String::new(), request, parameters: Vec::new() })
 }
 
 /// Reads `http://host:port`.
@@ -152,7 +165,7 @@ fn parse_target(scheme: &str, authority: &str, path: &str) -> Result<(Target, bo
 
 fn schemes() -> String {
     let names: Vec<_> = SCHEMES.iter().map(|known| known.name).collect();
-    format!("{}, optionally with +tls", names.join(", "))
+    format!("{}, optionally with +tls, or file, stdout or stderr", names.join(", "))
 }
 
 pub(super) fn parse_hosts(authority: &str, port: u16) -> Result<Vec<(String, u16)>, ConfigError> {
@@ -248,6 +261,7 @@ mod tests {
             url,
             Url {
                 target,
+                place: None,
                 topic: "app-logs".to_owned(),
                 request: HttpOptions::default(),
                 parameters

@@ -2,6 +2,7 @@
 //!
 //! An output implements [`Session`](session::Session) and has a [`Scheme`] in [`SCHEMES`]. The HTTP
 //! outputs share the client in `http`. `kafka` also has the server side, which the receiver uses.
+//! The [`local`] outputs have no session, only a line format.
 //!
 //! Nothing here opens a socket or file, starts a thread or reads a clock, so tests run in virtual
 //! time. Responses are untrusted.
@@ -19,6 +20,7 @@ pub(crate) mod http;
 pub(crate) mod kafka;
 #[cfg(feature = "http")]
 pub(crate) mod lines;
+pub(crate) mod local;
 #[cfg(feature = "http")]
 pub(crate) mod otlp;
 mod records;
@@ -30,7 +32,7 @@ pub(crate) mod transmit;
 
 pub(crate) use session::Scheme;
 
-/// What a URL may begin with.
+/// The schemes of the network outputs.
 pub(crate) static SCHEMES: &[Scheme] = &[
     kafka::output::KAFKA,
     kafka::output::RECEIVERS,

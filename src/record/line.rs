@@ -1,8 +1,8 @@
 //! One record as a line for people: `2026-12-18T15:54:15.373Z WARN slow request path=/cart ms=731`.
 //!
-//! Owns the look of that line, for the option `console` and for `logdrive cat`. Knows neither rings
-//! nor batches. Invariant: a record is one line, whatever its text holds, and nothing in it steers
-//! a terminal.
+//! Owns the look of that line, for the local outputs, `console` and `logdrive cat`. Knows neither
+//! rings nor batches. Invariant: a record is one line, whatever its text holds, and nothing in it
+//! steers a terminal.
 
 use std::fmt::Write as _;
 
@@ -23,14 +23,37 @@ pub(crate) fn append<'a>(
 ) {
     // Writing into a string does not fail.
     let _infallible = write!(out, "{time}");
-    let text = text.strip_suffix(b"\n").unwrap_or(text);
-    let text = text.strip_suffix(b"\r").unwrap_or(text);
-    for part in [severity.unwrap_or_default(), text] {
-        if !part.is_empty() {
-            out.push(' ');
-            escape(out, part, steers);
+    append_part(out, severity.unwrap_or_default());
+    append_message(out, text, attributes);
+}
+
+/// Appends a space and the escaped `part`, unless that is empty.
+pub(crate) fn append_part(out: &mut String, part: &[u8]) {
+    if !part.is_empty() {
+        out.push(' ');
+        match printable_ascii(part) {
+            Some(text) => out.push_str(text),
+            None => escape(out, part, steers),
         }
     }
+}
+
+/// Returns `bytes` as text if they are all printable ASCII.
+pub(crate) fn printable_ascii(bytes: &[u8]) -> Option<&str> {
+    // Without an early exit, the loop vectorizes.
+    let is_printable = bytes.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
+    str::from_utf8(bytes).ok().filter(|_| is_printable)
+}
+
+/// Appends what follows the time and the severity.
+pub(crate) fn append_message<'a>(
+    out: &mut String,
+    text: &[u8],
+    attributes: impl IntoIterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) {
+    let text = text.strip_suffix(b"\n").unwrap_or(text);
+    let text = text.strip_suffix(b"\r").unwrap_or(text);
+    append_part(out, text);
     for (name, value) in attributes {
         // What logdrive itself adds is not for people.
         if !is_reserved(name) {
@@ -79,10 +102,10 @@ fn escape(out: &mut String, text: &[u8], is_escaped: impl Fn(char) -> bool) {
     }
 }
 
-/// Whether a terminal does something else than show the character: controls, and what turns the
-/// direction of text.
-fn steers(character: char) -> bool {
-    character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+/// Whether a terminal does something else than show the character: controls, Unicode's line and
+/// paragraph separators, and what turns the direction of text.
+pub(crate) fn steers(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 #[cfg(test)]

@@ -160,6 +160,11 @@ impl Lanes {
         all.into_iter().flatten().min()
     }
 
+    /// Wakes the sender.
+    pub(super) fn waker(&self) -> Waker {
+        self.waker.clone()
+    }
+
     /// The time.
     pub(crate) fn now(&self) -> Moment {
         self.world.now()

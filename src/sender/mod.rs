@@ -25,6 +25,7 @@ mod encoders;
 pub(crate) mod fleet;
 pub(crate) mod hosts;
 mod lanes;
+mod local;
 mod options;
 mod partitioned;
 mod payload;
@@ -175,7 +176,7 @@ impl Sender {
             throttled_ms: 0,
         };
         Self {
-            router: Router::new(&settings, seed),
+            router: Router::new(&settings, seed, arena.is_none()),
             cx,
             compactor: Compactor::default(),
             dead_letters,
@@ -203,7 +204,7 @@ impl Sender {
         if std::mem::replace(&mut self.is_running, true) {
             self.cx.lanes.start_over(self.cx.now);
             self.apply_settlements();
-            self.router = Router::new(&self.cx.settings, self.seed);
+            self.router = Router::new(&self.cx.settings, self.seed, self.arena.is_none());
             self.cx.backlog.restart();
         }
         self.cx.lanes.start(self.cx.now);
@@ -214,6 +215,8 @@ impl Sender {
             }
         }
         self.cx.lanes.shut();
+        self.router.shut(&mut self.cx);
+        self.apply_settlements();
         self.cx.backlog.refresh(self.cx.now);
         self.report();
     }
@@ -389,7 +392,8 @@ impl Sender {
             arena.current().store_ended(before, doubtful);
         }
         let (stats, blocked) = (self.stats(), self.router.blocked(&self.cx));
-        let is_outage = !self.cx.lanes.connections().any(|connection| connection.is_open);
+        let is_outage = !self.cx.lanes.connections().any(|connection| connection.is_open)
+            && !self.router.local_stats().is_some_and(|local| local.is_connected);
         let is_blocked = |topic: &str| {
             !is_outage
                 && blocked.iter().any(|it| it.topic == topic && it.blocked_for >= BLOCKED_AFTER)
@@ -423,6 +427,9 @@ impl Sender {
             sasl_cleartext: settings.sasl.insecure_cleartext,
             ..self.cx.lanes.stats()
         };
+        if let Some(local) = self.router.local_stats() {
+            (stats.bytes_wire, stats.receivers) = (local.bytes, vec![local.clone()]);
+        }
         for (id, totals) in backlog.totals() {
             stats.stored += totals.stored_records;
             stats.stored_bytes += totals.stored_bytes;
@@ -455,6 +462,7 @@ impl Sender {
         });
         self.awaits_adoption &= may_open_more;
         let delivered = self.cx.lanes.fleet.candidates().map(|it| it.acknowledged.bytes).sum();
+        let delivered = self.router.local_stats().map_or(delivered, |local| local.bytes);
         let is_urgent = self.handover.is_compaction_wanted();
         let next = self.compactor.run(now, &mut self.cx.backlog, delivered, is_urgent);
         next.into_iter().for_each(|at| self.cx.wake_by(at));

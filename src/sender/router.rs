@@ -1,4 +1,4 @@
-//! The two ways of assigning batches to connections.
+//! The ways of assigning batches to connections, or to a local output.
 
 use crate::common::ids::{LaneId, Moment};
 use crate::config::Settings;
@@ -6,17 +6,24 @@ use crate::config::SpoolOrder;
 use crate::outputs::session::{Event, Routing};
 use crate::sender::balanced::BalancedRouter;
 use crate::sender::context::Context;
+use crate::sender::local::LocalRouter;
 use crate::sender::partitioned::PartitionedRouter;
+use crate::stats::ReceiverStats;
 use crate::stats::blocked::BlockedQueue;
 
 /// Pulls records from the backlog, owns them as batches, and returns them as settlements.
 pub(super) enum Router {
     Balanced(Box<BalancedRouter>),
     Partitioned(Box<PartitionedRouter>),
+    /// Has no lanes, and so no events.
+    Local(Box<LocalRouter>),
 }
 
 impl Router {
-    pub(super) fn new(settings: &Settings, seed: u64) -> Self {
+    pub(super) fn new(settings: &Settings, seed: u64, is_relay: bool) -> Self {
+        if let Some(place) = &settings.local.place {
+            return Self::Local(Box::new(LocalRouter::new(place.clone(), is_relay)));
+        }
         match settings.target.scheme.routing {
             Routing::AnyLane => Self::Balanced(Box::new(BalancedRouter::new(settings, !seed))),
             Routing::Partitions => {
@@ -33,6 +40,7 @@ impl Router {
                 next.into_iter().for_each(|at| cx.wake_by(at));
             }
             Self::Partitioned(router) => router.maintain(cx),
+            Self::Local(_) => {}
         }
     }
 
@@ -40,11 +48,25 @@ impl Router {
         match self {
             Self::Balanced(router) => router.dispatch(cx),
             Self::Partitioned(router) => router.dispatch(cx),
+            Self::Local(router) => router.dispatch(cx),
         }
+    }
+
+    /// The sender stops. The last settlements may follow.
+    pub(super) fn shut(&mut self, cx: &mut Context) {
+        if let Self::Local(router) = self {
+            router.shut(cx);
+        }
+    }
+
+    /// The statistics of a local output, which stands in for a server.
+    pub(super) fn local_stats(&self) -> Option<&ReceiverStats> {
+        if let Self::Local(router) = self { Some(&router.stats) } else { None }
     }
 
     pub(super) fn handle_event(&mut self, cx: &mut Context, lane: LaneId, event: Event) {
         match (event, self) {
+            (_, Self::Local(_)) => {}
             (Event::Alive, _) => cx.lanes.handle_progress(cx.now, lane),
             (Event::Expiring, _) => cx.lanes.renew(cx.now, lane),
             (Event::Ready, Self::Balanced(_)) => cx.lanes.open(cx.now, lane),
@@ -59,12 +81,14 @@ impl Router {
                 match router {
                     Self::Balanced(router) => router.handle_answer(cx, token, answer),
                     Self::Partitioned(router) => router.handle_answer(cx, lane, token, answer),
+                    Self::Local(_) => {}
                 }
             }
             (Event::Producer(answer), router) => {
                 let producer = match router {
                     Self::Balanced(router) => &mut router.producer,
                     Self::Partitioned(router) => &mut router.producer,
+                    Self::Local(_) => return,
                 };
                 match answer {
                     Ok(granted) => producer.handle_granted(granted),
@@ -89,6 +113,7 @@ impl Router {
         match self {
             Self::Balanced(router) => router.handle_lost(cx, tokens),
             Self::Partitioned(router) => router.handle_lost(tokens),
+            Self::Local(_) => {}
         }
     }
 
@@ -103,6 +128,7 @@ impl Router {
         match self {
             Self::Balanced(router) => router.blocked(cx),
             Self::Partitioned(router) => router.blocked(cx),
+            Self::Local(_) => Vec::new(),
         }
     }
 

@@ -215,7 +215,7 @@ pub(crate) fn write_destination(
     destination: Option<&Destination>,
 ) -> io::Result<()> {
     let Some(destination) = destination else { return Ok(()) };
-    fs::write(slot_dir.join(DESTINATION_FILE), format!("{destination}\n"))
+    fs::write(slot_dir.join(DESTINATION_FILE), destination.stored() + "\n")
 }
 
 /// Has a disk keep that across a power cut.

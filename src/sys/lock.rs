@@ -166,7 +166,7 @@ fn is_still_at(file: &File, path: &Path) -> io::Result<bool> {
 }
 
 /// A write lock over the whole file.
-fn whole_file() -> libc::flock {
+pub(super) fn whole_file() -> libc::flock {
     libc::flock {
         l_type: libc::F_WRLCK as libc::c_short,
         l_whence: libc::SEEK_SET as libc::c_short,

@@ -9,6 +9,7 @@ mod doctor;
 mod endpoints;
 mod health;
 mod live_readers;
+mod local;
 mod manual;
 mod messages;
 mod monitoring;

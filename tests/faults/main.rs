@@ -30,6 +30,7 @@ mod delivered;
 mod destinations;
 mod disk_full;
 mod exit;
+mod file_output;
 mod fork;
 mod host;
 mod identity;

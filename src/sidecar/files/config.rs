@@ -179,6 +179,13 @@ impl Tail {
             .map_err(|error| format!("{}: {error}", self.path.texts().join(", ")).into())
     }
 
+    /// Excludes the file that its records are written to, which would otherwise grow without end.
+    pub(crate) fn exclude_output(&mut self, path: &std::path::Path) {
+        let glob = path.to_string_lossy().replace(['*', '[', ']', '{', '}'], "?");
+        let own = [format!("{glob}.????-??-??T*"), glob];
+        self.exclude = Globs::Many([self.exclude.texts(), &own].concat());
+    }
+
     /// Describes patterns that are valid, but look like the syntax of another log shipper.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();

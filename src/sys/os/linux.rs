@@ -18,6 +18,12 @@ pub(crate) fn allocate(file: &File, at: off_t, length: off_t) -> io::Result<()> 
     result(unsafe { libc::fallocate(file.as_raw_fd(), 0, at, length) })
 }
 
+/// Allocates blocks for a range beyond the end of a file, whose size does not change.
+pub(crate) fn reserve(file: &File, at: off_t, length: off_t) -> io::Result<()> {
+    // SAFETY: the descriptor is open for the whole call; no memory is touched.
+    result(unsafe { libc::fallocate(file.as_raw_fd(), libc::FALLOC_FL_KEEP_SIZE, at, length) })
+}
+
 /// Frees the blocks of the first `length` bytes of a file, which then read as zeros.
 pub(crate) fn deallocate(file: &File, length: off_t) -> io::Result<()> {
     let mode = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;

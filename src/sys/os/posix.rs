@@ -16,6 +16,11 @@ pub(crate) fn allocate(_file: &File, _at: off_t, _length: off_t) -> io::Result<(
     Err(io::Error::from_raw_os_error(libc::ENOSYS))
 }
 
+/// Unsupported: the write itself finds out whether there is room.
+pub(crate) fn reserve(_file: &File, _at: off_t, _length: off_t) -> io::Result<()> {
+    Err(io::Error::from_raw_os_error(libc::ENOSYS))
+}
+
 /// Unsupported: the blocks are freed when the deleted file is unmapped.
 pub(crate) fn deallocate(_file: &File, _length: off_t) -> io::Result<()> {
     Err(io::Error::from_raw_os_error(libc::ENOSYS))

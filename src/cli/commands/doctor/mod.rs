@@ -3,6 +3,7 @@
 mod connection;
 mod http;
 mod kafka;
+mod local;
 mod servers;
 
 use std::collections::BTreeSet;
@@ -118,7 +119,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut findings = Findings::default();
     look_at_clock(&mut findings);
     look_at_places(&mut findings, &settings);
-    if arguments.url.is_some() {
+    if let Some(place) = &settings.local.place {
+        local::check(&mut findings, place);
+    } else if arguments.url.is_some() {
         describe_request(&mut findings, &settings);
         let check = Check { settings: &settings, timeout: arguments.within, sends: arguments.send };
         if let Err(error) = check.run(&mut findings) {

@@ -18,6 +18,7 @@ use crate::record::line;
 use crate::sidecar::files::config::TailFlags;
 use crate::sidecar::files::preview;
 use crate::transport::host::authority;
+use crate::transport::local::Place;
 
 /// Collect logs from files, the journal, syslog, HTTP and OpenTelemetry.
 ///
@@ -100,7 +101,12 @@ fn describe(plan: &Plan) -> Result<String, Box<dyn Error>> {
             Some(path) => format!("{path}, topic {topic}"),
             None => format!("/{topic}"),
         };
-        text.push_str(&format!("{scheme}://{hosts}{path}, spool {}\n", spool.display()));
+        let to = match &settings.local.place {
+            Some(Place::File(path)) => format!("{scheme}://{}", path.display()),
+            Some(Place::Stdout | Place::Stderr) => format!("{scheme}://"),
+            None => format!("{scheme}://{hosts}{path}"),
+        };
+        text.push_str(&format!("{to}, spool {}\n", spool.display()));
         let record_bytes_max = usize::try_from(settings.ring.record_bytes_max)?;
         text.push_str(&preview::describe(&destination.files, record_bytes_max)?);
         if destination.journal.is_some() {

@@ -24,6 +24,7 @@ use crate::sidecar::files::config::Tail;
 use crate::sidecar::journal::Journal;
 use crate::sidecar::listen::Listen;
 use crate::sidecar::listen::Protocol;
+use crate::transport::local::Place;
 
 /// Files outlive a reboot, and no position may be more durable than its records: so the spool lies
 /// on a disk, and is synced. Nobody logs by calls here, so the rings are small.
@@ -180,10 +181,14 @@ fn plan(file: File) -> Result<Plan, Box<dyn Error>> {
         }
         add(name, to, [vec![called], set.clone(), own].concat())?;
     }
-    for tail in file.tail {
+    for mut tail in file.tail {
         tail.warnings().iter().for_each(|text| service::warn(text));
         tail.rules(None)?;
-        find(&mut plan, &tail.destination)?.files.push(tail);
+        let destination = find(&mut plan, &tail.destination)?;
+        if let Some(Place::File(path)) = destination.client.config()?.settings()?.local.place {
+            tail.exclude_output(&path);
+        }
+        destination.files.push(tail);
     }
     if let Some(journal) = file.journal {
         let destination = find(&mut plan, &journal.destination)?;

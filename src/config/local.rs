@@ -1,0 +1,104 @@
+//! The URLs of the local outputs: `file:///PATH`, `stdout://` and `stderr://`.
+
+use crate::config::error::ConfigError;
+use crate::config::url::decode;
+use crate::outputs::{Scheme, local};
+use crate::transport::local::Place;
+
+/// The topic unless an option names one. Lines do not show it.
+pub(super) const DEFAULT_TOPIC: &str = "logs";
+
+/// Reads a URL without its query. `None` if the scheme is not local.
+pub(super) fn parse(url: &str) -> Result<Option<(&'static Scheme, Place)>, ConfigError> {
+    let Some((scheme, rest)) = url.split_once("://") else { return Ok(None) };
+    let problem = match (scheme.to_ascii_lowercase().as_str(), rest) {
+        ("stdout", "" | "/") => return Ok(Some((&local::STDOUT, Place::Stdout))),
+        ("stderr", "" | "/") => return Ok(Some((&local::STDERR, Place::Stderr))),
+        ("file", _) => return parse_path(rest).map(|place| Some((&local::FILE, place))),
+        ("stdout" | "stderr", _) => "stdout:// and stderr:// take options, but no host or path",
+        ("file+tls" | "stdout+tls" | "stderr+tls", _) => "a local output cannot use TLS",
+        _ => return Ok(None),
+    };
+    Err(ConfigError::Url(problem.to_owned()))
+}
+
+/// Resolves a relative path now, since the working directory may change.
+fn parse_path(text: &str) -> Result<Place, ConfigError> {
+    let path = decode(text)?;
+    let problem = if !["/", "./", "../"].iter().any(|start| path.starts_with(start)) {
+        "expected file:///ABSOLUTE/PATH or file://./RELATIVE/PATH".to_owned()
+    } else if matches!(path.rsplit('/').next(), Some("" | "." | "..")) {
+        "the path names a directory; add a file name, as in file:///var/log/shop/app.log".to_owned()
+    } else if path.contains(char::is_control) {
+        "the path has a control character".to_owned()
+    } else {
+        match std::path::absolute(path) {
+            Ok(path) => return Ok(Place::File(path)),
+            Err(error) => format!("cannot resolve the relative path: {error}"),
+        }
+    };
+    Err(ConfigError::Url(problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Adopter, Config, Destination, Settings};
+
+    fn settings(url: &str) -> Result<Settings, String> {
+        Config::from_url(url).and_then(|it| it.settings()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_local_url_names_a_place_and_needs_no_topic() {
+        let relative = std::env::current_dir().unwrap().join("logs/a.log");
+        for (url, place) in [
+            ("file:///var/a%20b@1.log?rotate.bytes=1MiB", Place::File("/var/a b@1.log".into())),
+            ("file://./logs/a.log", Place::File(relative)),
+            ("STDOUT://", Place::Stdout),
+            ("stderr://?format=ecs", Place::Stderr),
+        ] {
+            let settings = settings(url).unwrap();
+            assert_eq!((settings.local.place, &*settings.topic), (Some(place), DEFAULT_TOPIC));
+        }
+        let mut config = Config::from_url("stdout://").unwrap();
+        config.set("url", "kafka://broker/app").unwrap();
+        assert_eq!(config.settings().unwrap().local.place, None);
+    }
+
+    #[test]
+    fn mistakes_are_named() {
+        for (url, expected) in [
+            ("file://var/log/a.log", "expected file:///ABSOLUTE/PATH"),
+            ("file:///var/log/", "names a directory"),
+            ("file:///a%00", "control character"),
+            ("file:///a#b", "fragments"),
+            ("file+tls:///a", "cannot use TLS"),
+            ("stdout://app", "no host or path"),
+            ("stdout://?rotate.bytes=1MiB", "require a file:// URL"),
+            ("kafka://b/t?rotate.interval=1h", "require a file:// URL"),
+            ("file:///a?rotate.keep=3", "set rotate.bytes or rotate.interval"),
+            ("file:///a?standby=b", "has no servers"),
+            ("file:///a?spool.order=fresh_first", "oldest"),
+        ] {
+            let error = settings(url).unwrap_err();
+            assert!(error.contains(expected), "{url}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_spool_is_recovered_only_for_its_own_place() {
+        let urls = ["file:///a%2Cb", "file:///b", "stdout://", "stderr://"];
+        let adopters = urls.map(|url| Adopter::new(&settings(url).unwrap()));
+        for (url, owner) in urls.iter().zip(&adopters) {
+            let stored = owner.destination().stored();
+            assert_eq!(stored, format!("receivers://srv={url}"));
+            let left = Destination::parse(&stored).unwrap();
+            assert_eq!(left.to_string(), *url);
+            assert!(owner.takes(&left));
+            assert_eq!(adopters.iter().filter(|it| it.takes(&left)).count(), 1);
+        }
+        let moved = settings("kafka://b/t?adoption.former_hosts=file=/b").unwrap();
+        assert!(Adopter::new(&moved).takes(adopters[1].destination()));
+    }
+}

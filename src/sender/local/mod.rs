@@ -1,0 +1,158 @@
+//! The router for a file or standard stream, which takes one frame at a time, oldest first.
+//!
+//! A [`Writer`] thread makes the blocking calls, so the event loop keeps the quota and the
+//! statistics while a disk or reader hangs. No failure of the destination drops a record.
+
+mod writer;
+
+use std::time::Duration;
+
+use crate::common::ids::Moment;
+use crate::sender::announce::ServerError;
+use crate::sender::backlog::OWN;
+use crate::sender::backoff::{Backoff, RETRY};
+use crate::sender::batch::Selection;
+use crate::sender::context::Context;
+use crate::spool::{DropReason, Resolution};
+use crate::stats::ReceiverStats;
+use crate::transport::local::Place;
+use writer::{Job, Outcome, Writer};
+
+/// How often the progress within a frame is stored. A crash repeats the rest on a stream.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
+/// A destination that takes nothing for this long counts as down.
+const STALLED_AFTER: Duration = Duration::from_secs(5);
+
+/// The frame that the writer has.
+struct InFlight {
+    /// Its records that are not written yet.
+    selection: Selection,
+    progressed_at: Moment,
+}
+
+pub(super) struct LocalRouter {
+    place: Place,
+    /// Started by the first frame.
+    writer: Option<Writer>,
+    in_flight: Option<InFlight>,
+    backoff: Backoff,
+    retry_at: Moment,
+    /// Whether our own spool holds other producers' batches.
+    is_relay: bool,
+    pub(super) stats: ReceiverStats,
+}
+
+impl LocalRouter {
+    pub(super) fn new(place: Place, is_relay: bool) -> Self {
+        let address = place.to_string();
+        Self {
+            place,
+            writer: None,
+            in_flight: None,
+            backoff: Backoff::default(),
+            retry_at: Moment(0),
+            is_relay,
+            stats: ReceiverStats { address, is_connected: true, ..ReceiverStats::default() },
+        }
+    }
+
+    /// Settles what was written, or else starts the next frame. It never does both, because the
+    /// next write replaces the receipt of the last one, whose outcome must be stored by then.
+    pub(super) fn dispatch(&mut self, cx: &mut Context) {
+        self.collect(cx);
+        if self.in_flight.is_none() && cx.settlements.is_empty() && cx.is_due(self.retry_at) {
+            self.submit(cx);
+        }
+        if self.in_flight.is_some() {
+            cx.wake_by(cx.now.after(PROGRESS_INTERVAL));
+        }
+    }
+
+    /// Stops writing, and settles what was written.
+    pub(super) fn shut(&mut self, cx: &mut Context) {
+        self.writer.iter_mut().for_each(Writer::stop);
+        self.collect(cx);
+    }
+
+    fn submit(&mut self, cx: &mut Context) {
+        let keys = cx.backlog.keys();
+        let offers = keys.iter().filter_map(|key| cx.backlog.peek(key));
+        let Some(offer) = offers.min_by_key(|it| it.selection.position()) else { return };
+        let mut selection = offer.selection;
+        selection.ranges.truncate(1);
+        let records = selection.ranges[0].clone();
+        let Ok(frame) = cx.backlog.load(&selection, &records) else { return };
+        let instance = cx.backlog.source(selection.spool).map(|source| source.slot.instance());
+        let Some((frame, instance)) = frame.filter(|it| it.is_intact()).zip(instance) else {
+            return cx.settle(selection, None, Resolution::Dropped(DropReason::Unreadable));
+        };
+        if self.writer.is_none() {
+            match Writer::start(self.place.clone(), &cx.settings, cx.lanes.waker()) {
+                Ok(writer) => self.writer = Some(writer),
+                Err(error) => return self.fail(cx, format!("cannot start a thread: {error}")),
+            }
+        }
+        let Some(writer) = &self.writer else { return };
+        writer.submit(Job {
+            instance,
+            skipped: (records.start - frame.first_record()) as usize,
+            records,
+            header: frame.header(),
+            body: frame.body().to_vec(),
+            is_own: selection.spool == OWN && !self.is_relay,
+        });
+        cx.retries += u64::from(self.backoff.has_failed());
+        cx.backlog.claim(&selection);
+        self.in_flight = Some(InFlight { selection, progressed_at: cx.now });
+    }
+
+    fn collect(&mut self, cx: &mut Context) {
+        let Some((writer, flight)) = self.writer.as_ref().zip(self.in_flight.as_mut()) else {
+            return;
+        };
+        let progress = writer.take_progress();
+        if progress.records > 0 {
+            let rest = &mut flight.selection.ranges[0];
+            let written = rest.start..rest.start + progress.records;
+            rest.start = written.end;
+            let written = flight.selection.with(Vec::from_iter(std::iter::once(written)));
+            cx.settle(written, None, Resolution::Delivered);
+            flight.progressed_at = cx.now;
+            self.backoff.reset();
+            self.stats.is_connected = true;
+            self.stats.records += progress.records;
+            self.stats.bytes += progress.bytes;
+        }
+        if self.stats.is_connected && cx.now.since(flight.progressed_at) >= STALLED_AFTER {
+            self.note_outage("a write is blocked by a slow reader, disk or other writer".into());
+        }
+        if let Some(reason) = progress.archive_error {
+            self.stats.last_failure.clone_from(&reason);
+            let error = ServerError { address: self.stats.address.clone(), reason };
+            cx.errors.insert(cx.settings.topic.clone(), error);
+        }
+        let Some(outcome) = progress.outcome else { return };
+        let Some(InFlight { selection, .. }) = self.in_flight.take() else { return };
+        match outcome {
+            Outcome::Written => self.stats.batches += 1,
+            Outcome::Unreadable => {
+                cx.settle(selection, None, Resolution::Dropped(DropReason::Unreadable));
+            }
+            Outcome::Failed(reason) => {
+                cx.backlog.release(&selection);
+                self.fail(cx, reason);
+            }
+        }
+    }
+
+    fn fail(&mut self, cx: &mut Context, reason: String) {
+        self.note_outage(reason);
+        self.retry_at = cx.now.after(self.backoff.next_ceiling(RETRY));
+        cx.wake_by(self.retry_at);
+    }
+
+    fn note_outage(&mut self, reason: String) {
+        (self.stats.is_connected, self.stats.last_failure) = (false, reason);
+        self.stats.failures += 1;
+    }
+}

@@ -1,0 +1,181 @@
+//! The thread that renders frames as lines and writes them (`logdrive-write`).
+
+use std::io;
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use crate::batch::{HEADER_BYTES, Unpacked};
+use crate::common::ids::InstanceId;
+use crate::common::own_thread;
+use crate::config::Settings;
+use crate::outputs::local::Renderer;
+use crate::spool::Sync;
+use crate::sys::mutex::{Condvar, Mutex};
+use crate::sys::signals;
+use crate::sys::thread::Thread;
+use crate::transport::Waker;
+use crate::transport::local::{Place, Sink, count_lines};
+
+/// Lines are rendered until they exceed this, and then written.
+const CHUNK_BYTES: usize = 512 << 10;
+/// How long closing waits for a call that blocks, or for compression.
+const STOP_PATIENCE: Duration = Duration::from_millis(1500);
+
+/// Consecutive records of one frame.
+pub(super) struct Job {
+    pub(super) instance: InstanceId,
+    pub(super) records: Range<u64>,
+    /// The frame's records before them.
+    pub(super) skipped: usize,
+    pub(super) header: [u8; HEADER_BYTES],
+    pub(super) body: Vec<u8>,
+    /// Whether this client has encoded the frame, in its present format.
+    pub(super) is_own: bool,
+}
+
+/// How a job has ended. The failures apply to the records that were not reported as written.
+pub(super) enum Outcome {
+    Written,
+    Unreadable,
+    Failed(String),
+}
+
+/// What has happened since the last look.
+#[derive(Default)]
+pub(super) struct Progress {
+    pub(super) records: u64,
+    pub(super) bytes: u64,
+    pub(super) outcome: Option<Outcome>,
+    pub(super) archive_error: Option<String>,
+}
+
+#[derive(Default)]
+struct Shared {
+    job: Mutex<Option<Job>>,
+    changed: Condvar,
+    progress: Mutex<Progress>,
+    is_cancelled: AtomicBool,
+}
+
+pub(super) struct Writer {
+    shared: Arc<Shared>,
+    thread: Option<Thread<()>>,
+}
+
+impl Writer {
+    /// `sender` is woken after each job.
+    pub(super) fn start(place: Place, settings: &Settings, sender: Waker) -> io::Result<Self> {
+        let variable = |name: &str| std::env::var_os(name).unwrap_or_default();
+        let has_colour =
+            place.is_terminal() && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb";
+        let shared = Arc::<Shared>::default();
+        let worker = Worker {
+            shared: Arc::clone(&shared),
+            renderer: Renderer::new(settings.batch.json_style(), has_colour),
+            sink: Sink::new(place, settings.local.rotation(), settings.spool.sync != Sync::None),
+        };
+        // The thread inherits the mask, so SIGPIPE and SIGXFSZ become errors.
+        let _blocked = signals::block_all();
+        let thread = own_thread::start("logdrive-write", move || worker.run(&sender))?;
+        Ok(Self { shared, thread: Some(thread) })
+    }
+
+    /// The previous job must have ended.
+    pub(super) fn submit(&self, job: Job) {
+        *self.shared.job.lock() = Some(job);
+        self.shared.changed.notify_all();
+    }
+
+    pub(super) fn take_progress(&self) -> Progress {
+        std::mem::take(&mut self.shared.progress.lock())
+    }
+
+    /// Cancels the job. A thread that hangs is left behind, and starts no further write.
+    pub(super) fn stop(&mut self) {
+        let job = self.shared.job.lock();
+        // Relaxed: the flag guards no data.
+        self.shared.is_cancelled.store(true, Ordering::Relaxed);
+        drop(job);
+        self.shared.changed.notify_all();
+        self.thread.take().and_then(|thread| thread.join_within(STOP_PATIENCE));
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+struct Worker {
+    shared: Arc<Shared>,
+    renderer: Renderer,
+    sink: Sink,
+}
+
+impl Worker {
+    fn run(mut self, sender: &Waker) {
+        while let Some(job) = self.next_job() {
+            // Unwind safety: the journal makes a retry safe at any point.
+            let outcome = catch_unwind(AssertUnwindSafe(|| self.write(&job)))
+                .unwrap_or_else(|_| Err(io::Error::other("the writer has panicked")))
+                .unwrap_or_else(|error| Outcome::Failed(error.to_string()));
+            if self.is_cancelled() {
+                return;
+            }
+            let mut progress = self.shared.progress.lock();
+            progress.outcome = Some(outcome);
+            progress.archive_error = self.sink.take_archive_error();
+            drop(progress);
+            sender.wake();
+        }
+    }
+
+    fn next_job(&self) -> Option<Job> {
+        let is_idle = |job: &mut Option<Job>| job.is_none() && !self.is_cancelled();
+        self.shared.changed.wait_while(self.shared.job.lock(), is_idle).take()
+    }
+
+    fn is_cancelled(&self) -> bool {
+        // Relaxed: the flag guards no data.
+        self.shared.is_cancelled.load(Ordering::Relaxed)
+    }
+
+    fn write(&mut self, job: &Job) -> io::Result<Outcome> {
+        let Ok(batch) = Unpacked::new(&job.header, &job.body) else {
+            return Ok(Outcome::Unreadable);
+        };
+        let count = (job.records.end - job.records.start) as usize;
+        let mut records = batch.records().map_while(Result::ok).skip(job.skipped).take(count);
+        let (mut next, mut lines) = (job.records.start, String::new());
+        while next < job.records.end {
+            lines.clear();
+            while lines.len() < CHUNK_BYTES
+                && let Some(record) = records.next()
+            {
+                self.renderer.append(&mut lines, &record, job.is_own);
+            }
+            if lines.is_empty() {
+                return Ok(Outcome::Unreadable);
+            }
+            let mut rest = lines.as_bytes();
+            while !rest.is_empty() {
+                if self.is_cancelled() {
+                    return Err(io::ErrorKind::Interrupted.into());
+                }
+                let bytes =
+                    self.sink.write((job.instance, next), rest, &self.shared.is_cancelled)?;
+                let written = count_lines(&rest[..bytes]);
+                (next, rest) = (next + written, &rest[bytes..]);
+                let mut progress = self.shared.progress.lock();
+                progress.records += written;
+                progress.bytes += bytes as u64;
+            }
+        }
+        self.sink.finish_batch((job.instance, next));
+        Ok(Outcome::Written)
+    }
+}

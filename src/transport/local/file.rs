@@ -1,0 +1,252 @@
+//! Appends lines to a log file exactly once, in turns with other processes.
+//!
+//! The file is opened by name for each write, so rotation by anyone takes effect at once. It is
+//! never truncated, which would make its followers start over: a torn line is completed instead.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::common::clock::Clock;
+use crate::sys::descriptor::Descriptor;
+use crate::sys::file::{FileSystem, sync_parents};
+use crate::sys::file_id::FileId;
+use crate::sys::os;
+use crate::transport::local::archive::{Archive, Rotation};
+use crate::transport::local::journal::{self, Intent, Journal};
+use crate::transport::local::{
+    RecordId, companion, count_lines, failed, first_lines, lines_within,
+};
+
+/// With less free space, blocks are reserved before a write, so that a full disk tears no line.
+const SCARCE_BYTES: u64 = 64 << 20;
+const SYMBOLIC_LINKS_MAX: usize = 16;
+
+pub(super) struct LogFile {
+    rotation: Rotation,
+    syncs: bool,
+    archive: Archive,
+    clock: Clock,
+    /// The end of a receipt that is no longer needed.
+    obsolete: Option<RecordId>,
+}
+
+impl LogFile {
+    pub(super) fn new(rotation: Rotation, syncs: bool) -> Self {
+        let (archive, clock) = (Archive::new(rotation), Clock::start());
+        Self { rotation, syncs, archive, clock, obsolete: None }
+    }
+
+    pub(super) fn finish_batch(&mut self, end: RecordId) {
+        self.obsolete = Some(end);
+    }
+
+    pub(super) fn take_archive_error(&mut self) -> Option<String> {
+        self.archive.take_error()
+    }
+
+    /// Skips the lines that have a receipt, or else appends those that fit before the next
+    /// rotation. Returns their length.
+    pub(super) fn write(
+        &mut self,
+        path: &Path,
+        first: RecordId,
+        lines: &[u8],
+        is_cancelled: &AtomicBool,
+    ) -> io::Result<usize> {
+        let (path, obsolete) = (&follow_links(path), self.obsolete.take());
+        let mut journal = lock(path)?;
+        // Another process may own the spool by now. Relaxed: the flag guards no data.
+        if is_cancelled.load(Ordering::Relaxed) {
+            return Ok(0);
+        }
+        self.archive.start(path);
+        self.recover(path, &mut journal)?;
+        let (index, mut receipt) = journal.receipt(first, obsolete);
+        if receipt.records.end > first.1 {
+            return Ok(first_lines(lines, (receipt.records.end - first.1) as usize));
+        }
+        receipt.time_ms = self.clock.wall_nanos() / 1_000_000;
+        let mut log = Opened::create(path)?;
+        if self.is_due(&log, &journal, first_lines(lines, 1), receipt.time_ms) {
+            self.archive.rotate(path, receipt.time_ms)?;
+            let permissions = log.file.get()?.metadata()?.permissions();
+            log = Opened::create(path)?;
+            // Not every file system has permissions.
+            let _unsupported = log.file.get()?.set_permissions(permissions);
+        }
+        let room = self.rotation.bytes.map_or(u64::MAX, |bytes| bytes.saturating_sub(log.size));
+        let room = usize::try_from(room).unwrap_or(usize::MAX);
+        let lines = &lines[..lines_within(lines, room).max(first_lines(lines, 1))];
+        receipt.records.end += count_lines(lines);
+        log.reserve(path, lines.len())?;
+        let intent = journal.stage(lines, index, receipt)?;
+        self.begin(path, &mut journal, intent, log, lines)?;
+        Ok(lines.len())
+    }
+
+    fn is_due(&self, log: &Opened, journal: &Journal, line_bytes: usize, now_ms: u64) -> bool {
+        // The journal has the time that decided the last write's interval. The modification time
+        // may already lie in the next one.
+        let last = journal.intent().filter(|intent| intent.file == log.id);
+        let written_ms = last.map_or(log.modified_ms, |intent| intent.receipt.time_ms);
+        let interval_ms = self.rotation.interval.map(|interval| interval.as_millis() as u64);
+        let is_old = interval_ms.is_some_and(|ms| written_ms / ms < now_ms / ms);
+        let is_full = self.rotation.bytes.is_some_and(|max| log.size + line_bytes as u64 > max);
+        log.size > 0 && (is_old || is_full)
+    }
+
+    /// Completes the write that a crash or an error has interrupted, if there is one.
+    fn recover(&self, path: &Path, journal: &mut Journal) -> io::Result<()> {
+        let Some(mut intent) = journal.intent().filter(|it| it.is_pending) else { return Ok(()) };
+        let Some(lines) = journal.lines(&intent)? else {
+            return journal.save(&Intent { is_pending: false, ..intent });
+        };
+        let (log, rest) = (Opened::find(path, intent.file)?, &lines[intent.skipped as usize..]);
+        let present = log.common_prefix(intent.offset, rest)?;
+        if present == rest.len() || log.size.checked_sub(intent.offset) == Some(present as u64) {
+            return self.finish(path, journal, intent, log, &rest[present..]);
+        }
+        // Another program has appended to the file, truncated it or removed it.
+        intent.skipped += lines_within(rest, present) as u64;
+        let rest = &lines[intent.skipped as usize..];
+        self.begin(path, journal, intent, Opened::create(path)?, rest)
+    }
+
+    /// Appends `lines` at the start of a line, once the journal says where.
+    fn begin(
+        &self,
+        path: &Path,
+        journal: &mut Journal,
+        intent: Intent,
+        mut log: Opened,
+        lines: &[u8],
+    ) -> io::Result<()> {
+        if log.size > 0 && log.common_prefix(log.size - 1, b"\n")? == 0 {
+            log.append(b"\n")?;
+        }
+        let intent = Intent { file: log.id, offset: log.size, ..intent };
+        journal.save(&intent)?;
+        self.finish(path, journal, intent, log, lines)
+    }
+
+    fn finish(
+        &self,
+        path: &Path,
+        journal: &mut Journal,
+        intent: Intent,
+        mut log: Opened,
+        rest: &[u8],
+    ) -> io::Result<()> {
+        log.append(rest)?;
+        if self.syncs {
+            if let Err(error) = log.file.get()?.sync_data() {
+                // The kernel may have marked the pages clean, so they must be written again.
+                journal.save(&Intent { offset: u64::MAX, ..intent })?;
+                return Err(failed("sync", path, &error));
+            }
+            if intent.offset == 0 {
+                sync_parents(path)?;
+            }
+        }
+        journal.commit(intent)
+    }
+}
+
+/// The log file during one write.
+struct Opened {
+    file: Descriptor<File>,
+    id: FileId,
+    size: u64,
+    modified_ms: u64,
+}
+
+impl Opened {
+    fn open(path: &Path, creates: bool) -> io::Result<Self> {
+        let file = OpenOptions::new().read(true).append(true).create(creates).open(path);
+        let file = Descriptor::new(file.map_err(|error| failed("open", path, &error))?);
+        let metadata = file.get()?.metadata()?;
+        let modified_ms = u64::try_from(metadata.mtime()).unwrap_or(0).saturating_mul(1000);
+        Ok(Self { file, id: FileId::of(&metadata), size: metadata.len(), modified_ms })
+    }
+
+    fn create(path: &Path) -> io::Result<Self> {
+        Self::open(path, true)
+    }
+
+    /// Opens the file `id` if it is in the directory of `path`. Otherwise opens `path`, which may
+    /// be a copy of it.
+    fn find(path: &Path, id: FileId) -> io::Result<Self> {
+        let siblings = fs::read_dir(directory(path)).into_iter().flatten().flatten();
+        let found = siblings.map(|it| it.path()).find(|path| FileId::at(path) == Some(id));
+        found.map_or_else(|| Self::create(path), |found| Self::open(&found, false))
+    }
+
+    /// How many bytes at `offset` equal the start of `expected`.
+    fn common_prefix(&self, offset: u64, expected: &[u8]) -> io::Result<usize> {
+        let length = self.size.saturating_sub(offset).min(expected.len() as u64);
+        let mut found = vec![0; length as usize];
+        self.file.get()?.read_exact_at(&mut found, offset)?;
+        Ok(found.iter().zip(expected).take_while(|(found, expected)| found == expected).count())
+    }
+
+    /// Fails if the disk is known to have no room for `bytes` more.
+    fn reserve(&self, path: &Path, bytes: usize) -> io::Result<()> {
+        if FileSystem::of(directory(path)).is_ok_and(|it| it.free_bytes >= SCARCE_BYTES) {
+            return Ok(());
+        }
+        let reserved =
+            os::reserve(self.file.get()?, self.size as libc::off_t, bytes as libc::off_t);
+        reserved.or_else(|error| match error.kind() {
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Err(error),
+            _ => Ok(()),
+        })
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.size += bytes.len() as u64;
+        self.file.get()?.write_all(bytes)
+    }
+}
+
+/// Locks the journal of the log file at `path`, and creates their directory if it is missing.
+fn lock(path: &Path) -> io::Result<Journal> {
+    let (dir, journal) = (directory(path), companion(path, journal::SUFFIX));
+    if !dir.is_dir() {
+        fs::create_dir_all(dir).map_err(|error| failed("create the directory", dir, &error))?;
+    }
+    Journal::lock(&journal).map_err(|error| failed("open the journal", &journal, &error))
+}
+
+fn directory(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
+}
+
+/// The name that `path` leads to, which need not exist. All writers of a file share its journal.
+fn follow_links(path: &Path) -> PathBuf {
+    let mut path = path.to_owned();
+    for _ in 0..SYMBOLIC_LINKS_MAX {
+        let Ok(target) = fs::read_link(&path) else { break };
+        path = directory(&path).join(target);
+    }
+    path
+}
+
+/// Opens the files that exist, and tries to create a file in the nearest existing directory.
+#[cfg(feature = "cli")]
+pub(super) fn probe(path: &Path) -> io::Result<()> {
+    let path = follow_links(path);
+    let files = [companion(&path, journal::SUFFIX), path.clone()];
+    for file in files.iter().filter(|file| file.exists()) {
+        Opened::open(file, false)?;
+    }
+    let dir = directory(&path).ancestors().find(|dir| dir.exists()).unwrap_or(&path);
+    let trial = dir.join(format!(".logdrive-doctor-{}", std::process::id()));
+    let written = File::create_new(&trial).and_then(|mut file| {
+        fs::remove_file(&trial)?;
+        file.write_all(b"\n")
+    });
+    written.map_err(|error| failed("create files in", dir, &error))
+}

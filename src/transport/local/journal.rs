@@ -1,0 +1,171 @@
+//! The journal of a log file: its writers' lock, a redo log of one write, and receipts.
+//!
+//! A write is stored here before it begins, so the next writer can complete it after a crash. A
+//! receipt names records that are in the log file, until their spool knows that. Neither depends on
+//! the log file's later fate. The layout is in docs/file-formats.md.
+
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use crate::common::checksum::crc32c;
+use crate::common::ids::InstanceId;
+use crate::sys::file_id::FileId;
+use crate::sys::file_lock::FileLock;
+use crate::transport::local::RecordId;
+
+pub(super) const SUFFIX: &str = "logdrive";
+/// The last byte is the version.
+const MAGIC: [u8; 4] = *b"LDJ1";
+const HEADER_BYTES: usize = 128;
+/// Divides the page size, so a kill cannot tear a receipt.
+const RECEIPT_BYTES: usize = 64;
+/// When all places are taken, the receipt that was updated longest ago is replaced.
+const RECEIPTS_MAX: usize = 1024;
+const LINES_OFFSET: usize = HEADER_BYTES + RECEIPTS_MAX * RECEIPT_BYTES;
+
+/// Records that are in the log file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Receipt {
+    pub(super) instance: InstanceId,
+    pub(super) records: Range<u64>,
+    /// When it was last extended, in milliseconds since 1970.
+    pub(super) time_ms: u64,
+}
+
+impl Receipt {
+    fn encode(&self) -> Vec<u8> {
+        let numbers = [self.records.start, self.records.end, self.time_ms].map(u64::to_le_bytes);
+        [&self.instance.0, numbers.as_flattened()].concat()
+    }
+
+    fn decode(bytes: &[u8]) -> Self {
+        let records = number(bytes, 16)..number(bytes, 24);
+        Self { instance: InstanceId(array(bytes, 0)), records, time_ms: number(bytes, 32) }
+    }
+}
+
+/// The latest write to the log file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Intent {
+    pub(super) is_pending: bool,
+    /// The stored lines from byte `skipped` on belong at `offset` in this file.
+    pub(super) file: FileId,
+    pub(super) offset: u64,
+    pub(super) skipped: u64,
+    /// The receipt for the completed write, and its place in the table.
+    pub(super) receipt: Receipt,
+    pub(super) index: u64,
+    /// Of the stored lines.
+    pub(super) length: u64,
+    pub(super) crc: u64,
+}
+
+impl Intent {
+    fn encode(&self) -> Vec<u8> {
+        let Self { offset, skipped, index, length, crc, .. } = *self;
+        let numbers = [self.is_pending.into(), offset, skipped, index, length, crc];
+        let numbers = numbers.map(u64::to_le_bytes);
+        let body = [numbers.as_flattened(), &self.file.0, &self.receipt.encode()].concat();
+        let mut header = [&MAGIC[..], &[0; 4], &body].concat();
+        header.resize(HEADER_BYTES, 0);
+        let crc = crc32c(&header[8..]);
+        header[4..8].copy_from_slice(&crc.to_le_bytes());
+        header
+    }
+
+    fn decode(header: &[u8]) -> Option<Self> {
+        let [is_pending, offset, skipped, index, length, crc] =
+            [8, 16, 24, 32, 40, 48].map(|at| number(header, at));
+        let is_valid = header[..4] == MAGIC
+            && array(header, 4) == crc32c(&header[8..HEADER_BYTES]).to_le_bytes()
+            && index < RECEIPTS_MAX as u64
+            && skipped <= length;
+        let (file, receipt) = (FileId(array(header, 56)), Receipt::decode(&header[72..]));
+        let is_pending = is_pending != 0;
+        is_valid.then_some(Self { is_pending, file, offset, skipped, receipt, index, length, crc })
+    }
+}
+
+/// A locked journal.
+pub(super) struct Journal {
+    lock: FileLock,
+    /// The header and the receipts.
+    head: Vec<u8>,
+}
+
+impl Journal {
+    /// Waits for the lock, and creates the journal if it is missing.
+    pub(super) fn lock(path: &Path) -> io::Result<Self> {
+        let lock = FileLock::acquire(path)?;
+        let (file, mut head) = (lock.file()?, vec![0; LINES_OFFSET]);
+        let length = file.metadata()?.len().min(LINES_OFFSET as u64) as usize;
+        file.read_exact_at(&mut head[..length], 0)?;
+        if head[..3] == MAGIC[..3] && head[3] != MAGIC[3] {
+            return Err(io::Error::other("a newer version of logdrive has written it"));
+        }
+        Ok(Self { lock, head })
+    }
+
+    pub(super) fn intent(&self) -> Option<Intent> {
+        Intent::decode(&self.head)
+    }
+
+    /// The lines of a pending write, unless they were lost with the power.
+    pub(super) fn lines(&self, intent: &Intent) -> io::Result<Option<Vec<u8>>> {
+        let file = self.lock.file()?;
+        if intent.length > file.metadata()?.len().saturating_sub(LINES_OFFSET as u64) {
+            return Ok(None);
+        }
+        let mut lines = vec![0; intent.length as usize];
+        file.read_exact_at(&mut lines, LINES_OFFSET as u64)?;
+        Ok((u64::from(crc32c(&lines)) == intent.crc).then_some(lines))
+    }
+
+    /// The place and receipt that covers `first` or ends at it. Otherwise an empty receipt, in the
+    /// place of the one that ends at `obsolete` or of the oldest.
+    pub(super) fn receipt(&self, first: RecordId, obsolete: Option<RecordId>) -> (usize, Receipt) {
+        let table = self.head[HEADER_BYTES..].chunks(RECEIPT_BYTES);
+        let (receipts, (instance, number)) = (table.map(Receipt::decode).enumerate(), first);
+        let covers = |(_, it): &(usize, Receipt)| {
+            it.instance == instance && (it.records.start..=it.records.end).contains(&number)
+        };
+        receipts.clone().filter(covers).max_by_key(|(_, it)| it.records.end).unwrap_or_else(|| {
+            let rank = |it: &Receipt| (Some((it.instance, it.records.end)) != obsolete, it.time_ms);
+            let index = receipts.min_by_key(|(_, it)| rank(it)).map_or(0, |(index, _)| index);
+            (index, Receipt { instance, records: number..number, time_ms: 0 })
+        })
+    }
+
+    /// Stores the lines of a write. No write may be pending; this one is once it is saved.
+    pub(super) fn stage(&self, lines: &[u8], index: usize, receipt: Receipt) -> io::Result<Intent> {
+        self.lock.file()?.write_all_at(lines, LINES_OFFSET as u64)?;
+        let (index, length, crc) = (index as u64, lines.len() as u64, crc32c(lines).into());
+        let file = FileId::default();
+        Ok(Intent { is_pending: true, file, offset: 0, skipped: 0, receipt, index, length, crc })
+    }
+
+    pub(super) fn save(&mut self, intent: &Intent) -> io::Result<()> {
+        self.store(0, &intent.encode())
+    }
+
+    /// Issues the receipt for a write that is complete.
+    pub(super) fn commit(&mut self, intent: Intent) -> io::Result<()> {
+        self.store(HEADER_BYTES + intent.index as usize * RECEIPT_BYTES, &intent.receipt.encode())?;
+        self.save(&Intent { is_pending: false, ..intent })
+    }
+
+    fn store(&mut self, offset: usize, bytes: &[u8]) -> io::Result<()> {
+        self.head[offset..][..bytes.len()].copy_from_slice(bytes);
+        self.lock.file()?.write_all_at(bytes, offset as u64)
+    }
+}
+
+fn array<const BYTES: usize>(bytes: &[u8], at: usize) -> [u8; BYTES] {
+    bytes[at..].first_chunk().copied().expect("the field lies within its entry")
+}
+
+fn number(bytes: &[u8], at: usize) -> u64 {
+    u64::from_le_bytes(array(bytes, at))
+}

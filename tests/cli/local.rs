@@ -1,0 +1,184 @@
+//! The local outputs, through the commands and the library.
+
+use std::fs;
+use std::io::Read;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use logdrive::Client;
+
+use crate::support::logdrive;
+use crate::support::process::{Running, logdrive_on_terminal};
+use crate::support::site::Site;
+use crate::support::wait::{self, PATIENCE};
+
+fn url(site: &Site, place: &str, options: &str) -> String {
+    let (rings, spool) = (site.ring_dir(), site.spool_dir());
+    format!("{place}?ring.dir={}&spool.dir={}&{options}", rings.display(), spool.display())
+}
+
+fn file_url(site: &Site, path: &Path, options: &str) -> String {
+    url(site, &format!("file://{}", path.display()), options)
+}
+
+/// The lines without their timestamps.
+fn untimed(text: &str) -> Vec<&str> {
+    text.lines().map(|line| line.split_once("Z ").unwrap().1).collect()
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_default()
+}
+
+fn input(site: &Site, text: &str) -> String {
+    fs::write(site.file("input"), text).unwrap();
+    site.file("input").display().to_string()
+}
+
+#[test]
+fn a_file_gets_one_line_per_record_in_each_format() {
+    let site = Site::new();
+    for format in ["text", "ecs"] {
+        let path = site.file(&format!("new/dir/{format}.log"));
+        let log = Client::open(&file_url(&site, &path, &format!("format={format}"))).unwrap();
+        logdrive::warn!(log, user = "a b", "order {}\nFATAL \u{1b}[2J\u{9b}", 7);
+        let stats = log.close(PATIENCE).unwrap();
+        let text = read(&path);
+        assert_eq!((stats.sender.delivered, stats.sender.bytes_wire), (1, text.len() as u64));
+        if format == "text" {
+            assert_eq!(untimed(&text), [r#"WARN order 7\nFATAL \u{1b}[2J\u{9b} user="a b""#]);
+        } else {
+            assert!(!text.trim_end().contains(char::is_control), "{text}");
+            let object: serde_json::Value = serde_json::from_str(&text).unwrap();
+            assert_eq!(object["message"], "order 7\nFATAL \u{1b}[2J\u{9b}");
+        }
+    }
+}
+
+#[test]
+fn clients_of_one_process_share_a_rotating_file() {
+    let site = Site::new();
+    let url = file_url(&site, &site.file("logs/app.log"), "rotate.bytes=1KiB&batch.records_max=7");
+    let clients = [0, 1, 2].map(|_| Client::open(&url).unwrap());
+    (0..900).for_each(|number| clients[number % 3].info(format!("{number:03}")));
+    clients.into_iter().for_each(|client| drop(client.close(PATIENCE).unwrap()));
+    let mut text = String::new();
+    for entry in fs::read_dir(site.file("logs")).unwrap().map(Result::unwrap) {
+        if entry.file_name() != ".app.log.logdrive" {
+            assert!(entry.metadata().unwrap().len() <= 1024);
+            text += &read(&entry.path());
+        }
+    }
+    let mut found = untimed(&text);
+    found.sort_unstable();
+    assert_eq!(found, Vec::from_iter((0..900).map(|number| format!("INFO {number:03}"))));
+}
+
+#[test]
+fn an_unwritable_file_keeps_records_in_the_spool_until_drain_can_write_them() {
+    let site = Site::new();
+    fs::write(site.file("logs"), "in the way").unwrap();
+    let path = site.file("logs/app.log");
+    let url = file_url(&site, &path, "name=shop&warnings=false");
+    let log = Client::open(&url).unwrap();
+    log.info("kept");
+    wait::until("the failure is reported", || {
+        log.stats().sender.obstacles().contains("cannot create the directory")
+    });
+    assert!(log.close(Duration::ZERO).is_err());
+    let doctor = logdrive(&["doctor", &url]);
+    let said = String::from_utf8(doctor.stdout).unwrap();
+    assert!(doctor.status.code() == Some(1) && said.contains("app.log is not writable"), "{said}");
+
+    fs::remove_file(site.file("logs")).unwrap();
+    assert!(logdrive(&["doctor", &url]).status.success() && !site.file("logs").exists());
+    let drain = logdrive(&["drain", site.spool_dir().to_str().unwrap(), "--to", &url]);
+    assert!(drain.status.success(), "{drain:?}");
+    assert_eq!(untimed(&read(&path)), ["INFO kept"]);
+}
+
+#[test]
+fn a_file_follows_renaming_and_truncation_by_logrotate() {
+    let site = Site::new();
+    let (path, rotated) = (site.file("app.log"), site.file("app.log.1"));
+    let log = Client::open(&file_url(&site, &path, "")).unwrap();
+    let write = |text: &str| {
+        log.info(text);
+        log.flush(PATIENCE).unwrap();
+        assert_eq!(untimed(&read(&path)), [format!("INFO {text}")]);
+    };
+    write("first");
+    fs::rename(&path, &rotated).unwrap();
+    write("after a rename");
+    fs::write(&path, "").unwrap();
+    write("after truncation");
+    assert!(!read(&path).contains('\0'));
+    assert_eq!(untimed(&read(&rotated)), ["INFO first"]);
+}
+
+#[test]
+fn a_sidecar_follows_a_rotating_file_and_never_reads_its_own_output() {
+    let site = Site::new();
+    let (source, copy) = (site.file("logs/app.log"), site.file("logs/copy.log"));
+    let options = "rotate.bytes=4KiB&rotate.compress=true";
+    let log = Client::open(&file_url(&site, &source, options)).unwrap();
+    let (to, glob) = (file_url(&site, &copy, ""), site.file("logs/*.log"));
+    let arguments =
+        ["sidecar", "--start", "beginning", "--to", &to, "--tail", glob.to_str().unwrap()];
+    let _sidecar = Running::start(
+        Command::new(env!("CARGO_BIN_EXE_logdrive")).args(arguments).stderr(Stdio::null()),
+    );
+    for round in 0..4 {
+        (0..100).for_each(|number| log.info(format!("#{}", 100 * round + number)));
+        let last = format!("#{} file=", 100 * round + 99);
+        wait::until("the sidecar has copied the lines", || read(&copy).contains(&last));
+    }
+    let text = read(&copy);
+    let numbers = text
+        .lines()
+        .map(|line| line.split(['#', ' ']).nth_back(1).unwrap().parse::<u32>().unwrap());
+    assert_eq!(Vec::from_iter(numbers), Vec::from_iter(0..400));
+}
+
+#[test]
+fn standard_streams_have_colour_only_on_a_terminal() {
+    let site = Site::new();
+    let input = input(&site, "hello\n");
+    let ship = |place| logdrive(&["ship", "--to", &url(&site, place, ""), &input]);
+    assert_eq!(untimed(str::from_utf8(&ship("stdout://").stdout).unwrap()), ["INFO hello"]);
+    let on_stderr = ship("stderr://");
+    assert!(on_stderr.stdout.is_empty());
+    assert!(String::from_utf8(on_stderr.stderr).unwrap().contains("Z INFO hello\n"));
+    let (_, shown) =
+        logdrive_on_terminal(&["ship", "--to", &url(&site, "stdout://", ""), &input], "");
+    let is_allowed = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    assert_eq!(shown.contains("\x1b[32mINFO\x1b[0m hello"), is_allowed, "{shown}");
+}
+
+#[test]
+fn a_reader_that_stalls_or_leaves_costs_no_record() {
+    let site = Site::new();
+    let lines = Vec::from_iter((0..5000).map(|number| format!("line {number}")));
+    let (input, url) =
+        (input(&site, &(lines.join("\n") + "\n")), url(&site, "stdout://", "name=n"));
+    let spool = site.spool_dir().display().to_string();
+    let run = |arguments: &[&str], has_reader: bool| {
+        let (reader, writer) = std::io::pipe().unwrap();
+        let reader = has_reader.then_some(reader);
+        let status = Command::new(env!("CARGO_BIN_EXE_logdrive"))
+            .args(arguments)
+            .args(["--to", &url, "--deadline", "1s"])
+            .stdout(writer)
+            .stderr(Stdio::null())
+            .status();
+        assert_eq!(status.unwrap().code(), Some(1));
+        let mut text = String::new();
+        reader.into_iter().for_each(|mut it| _ = it.read_to_string(&mut text).unwrap());
+        text
+    };
+    let mut text = run(&["ship", &input], true);
+    run(&["drain", &spool], false);
+    text += str::from_utf8(&logdrive(&["drain", &spool, "--to", &url]).stdout).unwrap();
+    assert_eq!(untimed(&text), Vec::from_iter(lines.iter().map(|line| format!("INFO {line}"))));
+}
