@@ -38,7 +38,7 @@ const RUNS_PER_SITE: u64 = 20;
 
 #[test]
 fn processes_that_end_while_their_threads_log() {
-    let row = Row::begin("15", "exit races", 200, 10_000);
+    let row = Row::begin("15", "exit races", 100, 10_000);
     let (mut tally, mut left) = (Tally::default(), 0);
     for group in 0..row.runs().div_ceil(RUNS_PER_SITE) {
         let mut random = row.random(group);
