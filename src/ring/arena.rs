@@ -86,6 +86,8 @@ pub struct Arena {
     is_closed: AtomicBool,
     memory: Memory,
     description: Description,
+    /// While more chunks are free, no floor applies and the arena is not backed up.
+    plenty_chunks: u32,
     reserve_percent: u32,
     record_bytes_max: usize,
     /// The [`StreamSet`] of which only `urgent_from` is admitted. The fast path never reads it.
@@ -193,9 +195,10 @@ impl Arena {
     }
 
     fn over(memory: Memory, description: Description, options: &Options) -> Self {
-        Self {
+        let mut arena = Self {
             memory,
             description,
+            plenty_chunks: 0,
             pool: ChunkPool::new(description.chunk_count),
             reserve_percent: options.reserve_percent.min(100),
             record_bytes_max: options.record_bytes_max,
@@ -215,7 +218,11 @@ impl Arena {
             refused_as_closed: AtomicU64::new(0),
             released: SetOnce::new(),
             redact: SetOnce::new(),
-        }
+        };
+        let count = description.chunk_count;
+        let floor_max = arena.floor(Severity::Info, count);
+        arena.plenty_chunks = floor_max.max(count - count / BACKED_UP_CHUNKS);
+        arena
     }
 
     /// Whose arena it is.
@@ -377,14 +384,29 @@ impl Arena {
         self.pool.free() > self.floor(Severity::Info, self.pool.count())
     }
 
+    /// Takes a chunk that has memory, if so many are free that any ring may have it.
+    #[inline(always)]
+    pub(super) fn take_plentiful_chunk(&self) -> Option<u32> {
+        self.pool.take_warm(self.plenty_chunks)
+    }
+
+    /// The address of the chunk that is likely to be taken next, for cache hints only.
+    #[inline(always)]
+    pub(super) fn next_free_chunk(&self) -> Option<*const u8> {
+        Some(self.memory.address(self.description.chunk_at(self.pool.peek()?)))
+    }
+
+    #[inline(always)]
     pub(super) fn memory(&self) -> &Memory {
         &self.memory
     }
 
+    #[inline(always)]
     pub(super) fn pool(&self) -> &ChunkPool {
         &self.pool
     }
 
+    #[inline(always)]
     pub(super) fn description(&self) -> &Description {
         &self.description
     }

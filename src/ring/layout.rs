@@ -203,6 +203,7 @@ impl Description {
     }
 
     /// Offset of the first chunk.
+    #[inline(always)]
     pub(crate) const fn chunks_at(&self) -> usize {
         let rings_end =
             HEADER_BYTES + STREAMS_MAX * STREAM_BYTES + self.ring_count as usize * RING_BYTES;

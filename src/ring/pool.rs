@@ -9,6 +9,7 @@ use crate::common::sync::AtomicU32;
 use crate::common::sync::AtomicU64;
 use crate::common::sync::Ordering;
 use crate::ring::layout;
+use crate::sys::prefetch;
 
 /// Bits that hold a number of chunks.
 const COUNT_BITS: u32 = 19;
@@ -34,6 +35,7 @@ pub(crate) struct ChunkPool {
 struct Top(u64);
 
 impl Top {
+    #[inline]
     fn chunk(self) -> Option<u32> {
         ((self.0 & COUNT_MASK) as u32).checked_sub(1)
     }
@@ -81,10 +83,12 @@ impl ChunkPool {
         len(&self.warm)
     }
 
+    #[inline]
     fn usable_cold(&self) -> u32 {
         if self.is_exhausted() { 0 } else { len(&self.cold) }
     }
 
+    #[inline]
     pub(crate) fn is_exhausted(&self) -> bool {
         // Relaxed: a hint. A stale value costs one refusal or one failed allocation.
         self.exhausted.load(Ordering::Relaxed) != 0
@@ -100,10 +104,25 @@ impl ChunkPool {
     /// `allocate`, which returns whether it has memory now.
     #[inline]
     pub(crate) fn take(&self, floor: u32, allocate: impl FnOnce(u32) -> bool) -> Option<u32> {
-        self.pop(&self.warm, floor.saturating_sub(self.usable_cold()))
+        self.take_warm(floor)
             .or_else(|| self.take_cold(floor.saturating_sub(self.warm()), allocate))
             // A chunk may have been returned while another thread took the last cold one.
-            .or_else(|| self.pop(&self.warm, floor.saturating_sub(self.usable_cold())))
+            .or_else(|| self.take_warm(floor))
+    }
+
+    /// Takes a warm chunk unless that would leave fewer than `floor` free.
+    #[inline(always)]
+    pub(crate) fn take_warm(&self, floor: u32) -> Option<u32> {
+        self.pop(&self.warm, floor.saturating_sub(self.usable_cold()))
+    }
+
+    /// Returns the warm chunk that would be taken next, and prefetches what taking it reads.
+    #[inline(always)]
+    pub(crate) fn peek(&self) -> Option<u32> {
+        // Relaxed: a hint.
+        let chunk = Top(self.warm.load(Ordering::Relaxed)).chunk()?;
+        prefetch::for_read(self.below.as_ptr().wrapping_add(chunk as usize));
+        Some(chunk)
     }
 
     /// Takes a cold chunk. If `allocate` fails, the pool is exhausted until told otherwise.
@@ -134,7 +153,7 @@ impl ChunkPool {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn pop(&self, stack: &AtomicU64, floor: u32) -> Option<u32> {
         // Acquire: partner is the release in `push`; the taker sees that the consumer is done.
         let mut top = Top(stack.load(Ordering::Acquire));
@@ -168,6 +187,7 @@ impl ChunkPool {
     }
 }
 
+#[inline]
 fn len(stack: &AtomicU64) -> u32 {
     // Relaxed: a hint; taking a chunk decides by its own read-modify-write.
     Top(stack.load(Ordering::Relaxed)).free()

@@ -26,10 +26,12 @@ use crate::sys::faults::Canary;
 use crate::sys::fork;
 
 mod claim;
+mod switch;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
 use crate::ring::producer::claim::OpenClaim;
+use crate::ring::producer::switch::NEAR_END_BYTES;
 
 /// Why a record was not accepted; each has its counter in the mapping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -232,6 +234,24 @@ impl Producer {
         if !self.has_site(id) {
             return None;
         }
+        while self.push_site_in_chunk(head, id, values).is_none() {
+            std::hint::cold_path();
+            // The size of the record is unknown, so only a nearly full chunk is given up.
+            let is_full = self.cursor.remaining() < NEAR_END_BYTES;
+            if !(is_full && self.arena.statement_bytes_max() > 0 && self.switch_chunk()) {
+                return None;
+            }
+        }
+        Some(())
+    }
+
+    #[inline(always)]
+    fn push_site_in_chunk(
+        &mut self,
+        head: (Severity, StreamId, u64),
+        id: SiteId,
+        values: impl Values,
+    ) -> Option<()> {
         let (frame_head, payload) = self.cursor.spare().split_first_chunk_mut()?;
         let bytes = site::encode_record(payload, head, id, values)?;
         if bytes > self.arena.statement_bytes_max() {
@@ -241,6 +261,7 @@ impl Producer {
         let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
         self.cursor.skip(frame_bytes);
         self.publish(frame_bytes);
+        self.prefetch();
         Some(())
     }
 
@@ -259,19 +280,23 @@ impl Producer {
             && (frame_bytes <= self.cursor.remaining() || self.begin_chunk(frame_bytes));
         if fits {
             self.push_whole(record, bytes, frame_bytes);
+            self.prefetch();
         }
         fits
     }
 
     /// Goes on in a new chunk, if that has room for a frame of `frame_bytes` bytes, and anybody may
     /// have it. False, and nothing is done, where there is more to decide.
-    ///
-    /// Each thread comes here once in a hundred calls, and what it needs has left the caches since.
-    /// So it is short, and the record is written by the code that writes all of them.
-    #[cold]
+    #[inline(always)]
     fn begin_chunk(&mut self, frame_bytes: usize) -> bool {
+        std::hint::cold_path();
         frame_bytes <= layout::CHUNK_PAYLOAD_BYTES
-            && self.open.is_none()
+            && (self.switch_chunk() || self.advance_outside_reserve())
+    }
+
+    #[cold]
+    fn advance_outside_reserve(&mut self) -> bool {
+        self.open.is_none()
             && self.reserve.from.is_none()
             && self.pad_and_advance(Severity::Info).is_ok()
     }
@@ -459,19 +484,30 @@ impl Producer {
             self.arena.wake_consumer();
             return Err(Refusal::RingFull);
         };
+        self.link_chunk(link, next, ordinal);
+        self.wake_if_half_used();
+        Ok(next)
+    }
+
+    #[inline(always)]
+    fn link_chunk(&self, link: &AtomicU64, next: u32, ordinal: u64) {
         self.arena.chunk_word(next, layout::CHUNK_RING_AT).store_release(u64::from(self.ring.0));
         self.arena.chunk_word(next, layout::CHUNK_ORDINAL_AT).store_release(ordinal);
         self.arena.chunk_word(next, layout::CHUNK_NEXT_AT).store_release(0);
         // Last, so that whoever follows the link finds the chunk's header whole.
         link.store_release(u64::from(next) + 1);
-        self.wake_if_half_used();
-        Ok(next)
     }
 
     /// Fills the rest of the chunk with padding and goes to the next one.
     #[cold]
     fn pad_and_advance(&mut self, severity: Severity) -> Result<(), Refusal> {
         let next = self.next_chunk_of(self.chunk, severity)?;
+        self.pad_and_enter(next);
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn pad_and_enter(&mut self, next: u32) {
         let rest = self.cursor.remaining();
         if rest >= layout::FRAME_HEAD_BYTES {
             let head = layout::frame_head(kind::PAD, rest - layout::FRAME_HEAD_BYTES);
@@ -479,7 +515,6 @@ impl Producer {
         }
         self.position += rest as u64;
         self.enter(next);
-        Ok(())
     }
 
     /// Goes on in the chunk that was linked behind the current one. Where the link is gone, because
@@ -492,6 +527,7 @@ impl Producer {
     }
 
     /// Moves the cursor to the start of a chunk of this ring.
+    #[inline(always)]
     fn enter(&mut self, next: u32) {
         let at = self.arena.description().chunk_at(next) + layout::CHUNK_HEADER_BYTES;
         self.cursor = self.arena.memory().cursor(at, layout::CHUNK_PAYLOAD_BYTES);

@@ -59,6 +59,12 @@ impl Memory {
         self.mapping.give_back(at..at + bytes);
     }
 
+    /// The address of the byte at `at`, for cache hints only.
+    #[inline(always)]
+    pub(super) fn address(&self, at: usize) -> *const u8 {
+        self.base.wrapping_add(at)
+    }
+
     /// The atomic word at `at`, a multiple of 8.
     #[inline(always)]
     pub(super) fn word(&self, at: usize) -> &AtomicU64 {
@@ -97,6 +103,7 @@ impl Memory {
     }
 
     /// A cursor over `bytes` bytes from `at`, which the caller owns until it publishes them.
+    #[inline(always)]
     pub(super) fn cursor(&self, at: usize, bytes: usize) -> Cursor {
         assert!(at <= self.bytes && bytes <= self.bytes - at, "cursor outside of the arena");
         // SAFETY: in bounds by the assertion.
@@ -185,6 +192,7 @@ impl Cursor {
 
     /// Where the next byte goes, for somebody who fills bytes in place: at most
     /// [`Cursor::remaining`] of them, before they are published.
+    #[inline(always)]
     pub(super) fn as_ptr(&self) -> *mut u8 {
         self.next
     }

@@ -26,6 +26,7 @@ mod module;
 pub(crate) mod mutex;
 pub(crate) mod os;
 pub(crate) mod per_process;
+pub(crate) mod prefetch;
 pub(crate) mod process;
 pub(crate) mod reopen;
 pub(crate) mod set_once;

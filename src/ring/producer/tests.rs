@@ -1,8 +1,9 @@
-//! The reserve for WARN and above, and the headroom for quiet rings.
+//! The reserve for WARN and above, the headroom for quiet rings, and the switch between chunks.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 use crate::common::ids::StreamId;
 use crate::record::Severity;
+use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw};
 use crate::ring::Consumer;
 use crate::ring::Producer;
 use crate::ring::Refusal;
@@ -144,4 +145,51 @@ fn what_was_linked_in_vain_for_a_large_record_is_given_back() {
     producer.push(&info(b"last")).unwrap();
     let found = drain_all(&mut Consumer::new(arena)).0;
     assert_eq!(found.iter().map(Vec::len).collect::<Vec<_>>(), [5, 100_000, 4]);
+}
+
+#[test]
+fn the_quick_switch_stops_before_any_floor_or_threshold_applies() {
+    for (reserve_percent, expected) in [(0, 15), (RESERVE_PERCENT, 15), (80, 8)] {
+        let arena = arena(1 << 20, 4, reserve_percent);
+        arena.warm_up(64);
+        let mut producer = Producer::claim(arena.clone()).unwrap();
+        assert!(!producer.switch_chunk(), "the first chunk is linked from the directory");
+        let body = producer.begin(&info(b""), 8).unwrap();
+        assert!(!producer.switch_chunk(), "a claim is open");
+        producer.finish(body, Some(0)).unwrap();
+        let switch = || producer.switch_chunk().then(|| producer.push(&info(&LINE)).unwrap());
+        assert_eq!(std::iter::from_fn(switch).count(), expected);
+        assert!(!arena.is_backed_up() && !arena.is_half_used());
+        assert_eq!(drain_all(&mut Consumer::new(arena)).0.len(), 1 + expected);
+    }
+}
+
+#[test]
+fn statements_stay_on_the_fast_path_across_chunks() {
+    let descriptor = Descriptor {
+        dialect: Dialect::Rust,
+        format: b"{}",
+        arguments: 1,
+        names: &[""],
+        location: Location::NONE,
+        flags: 0,
+    };
+    let id = descriptor.register(&[Kind::Text]).unwrap();
+    let arena = arena(1 << 20, 4, 0);
+    arena.warm_up(64);
+    let mut producer = Producer::claim(arena.clone()).unwrap();
+    producer.push(&info(&LINE)).unwrap();
+    assert!(producer.add_site(id));
+    let mut log = |length: usize| {
+        let head = (Severity::Info, StreamId(0), 1);
+        producer.push_site_at_once(head, id, &[Raw::Bytes(&LINE[..length % 200])][..])
+    };
+    assert_eq!((0..1000).map_while(&mut log).count(), 1000);
+    let used = arena.used_chunks();
+    assert!(used > 5, "{used}");
+    arena.accept_statements(false);
+    assert_eq!(log(1), None);
+    let (mut consumer, mut slice) = (Consumer::new(arena), Slice::default());
+    consumer.drain(&mut slice, Limits { bytes: usize::MAX, records: u32::MAX });
+    assert_eq!((slice.records(), slice.damaged_bytes), (1001, 0));
 }
