@@ -27,4 +27,5 @@ pub mod handles;
 pub mod levels;
 pub mod log;
 pub mod site;
+pub mod statement;
 pub mod stats;

@@ -147,7 +147,7 @@ pub unsafe extern "C" fn logdrive_log_registered(
 /// # Safety
 /// As for [`logdrive_log_registered`].
 #[cold]
-unsafe fn log_registered_slowly(
+pub(crate) unsafe fn log_registered_slowly(
     handle: *mut LoggerHandle,
     severity: i32,
     id: u64,

@@ -74,3 +74,13 @@ fn names_and_types_may_change_between_calls_and_invalid_calls_are_counted() {
         assert_eq!(Value::from_iter(logged), expected);
     }
 }
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn statements_whose_arguments_fit_in_registers_take_the_typed_path() {
+    let dir = tempfile::tempdir().unwrap();
+    for (compiler, options) in [("gcc", ["-std=c99", "-O0"]), ("clang", ["-std=c11", "-O2"])] {
+        let program = support::compile_with(compiler, "c/statements.c", &options, dir.path());
+        support::succeed(&mut Command::new(program));
+    }
+}

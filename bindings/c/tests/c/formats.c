@@ -43,6 +43,21 @@ static void strings(const char *text) {
   BOTH("%s of %s", text, text);
 }
 
+/* As many arguments as the typed path takes. An int may have other bits above it in its register. */
+static void registers(long long number, double real, const char *text) {
+  BOTH("%d|%u|%x|%c", (int)number, (unsigned)number, (unsigned)number,
+       (int)((number & ~0xffLL) | 'c'));
+  BOTH("%hd|%hhu|%lld|%zu", (short)number, (unsigned char)number, number, (size_t)number);
+  BOTH("%.1f|%s|%.2f|%08d|%.3f|%-9s|%f|%llx", real, text, -real, (int)number, real / 3, "last",
+       (double)(float)real, (unsigned long long)number);
+}
+
+static void null_string(void) {
+  const char *volatile none = NULL;
+  LOGDRIVE_INFO(formats, "%d %s", 1, none);
+  CHECK_CODE(logdrive_log(texts, LOGDRIVE_SEVERITY_INFO, "1 (null)", 8), LOGDRIVE_OK);
+}
+
 static void all(void) {
   static const long long whole[] = {0, 1, -1, 42, INT_MIN, INT_MAX, UINT_MAX, LLONG_MIN, LLONG_MAX};
   static const double real[] = {0.0,   -0.0,    0.5,      1.5,      2.5,  0.125, 0.375,
@@ -61,6 +76,7 @@ static void all(void) {
   }
   for (i = 0; i < sizeof string / sizeof string[0]; ++i) {
     strings(string[i]);
+    null_string();
   }
   for (i = 0; i < 1000; ++i) {
     double number;
@@ -69,6 +85,7 @@ static void all(void) {
     random ^= random << 17;
     memcpy(&number, &random, sizeof number);
     integers((long long)random);
+    registers((long long)random, (double)(random % 1000000) / 1000.0, string[i % 4]);
     reals(number);
     reals((double)(random % 1000000) / 1000.0);
   }

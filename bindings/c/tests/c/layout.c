@@ -48,6 +48,12 @@ AT(logdrive_stats, receivers_connected, 104);
 AT(logdrive_stats, panics, 112);
 AT(logdrive_stats, events_lost, 120);
 
+SIZE(logdrive_statement, 24);
+AT(logdrive_statement, logger, 0);
+AT(logdrive_statement, severity, 8);
+AT(logdrive_statement, places, 12);
+AT(logdrive_statement, id, 16);
+
 SIZE(logdrive_event, 32);
 AT(logdrive_event, struct_size, 0);
 AT(logdrive_event, kind, 4);

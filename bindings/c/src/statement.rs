@@ -1,0 +1,172 @@
+//! The typed path of the C macros: format arguments that arrive in registers.
+//!
+//! The preprocessor cannot split arguments, because compound literals contain commas. Instead, the
+//! macro makes the same variadic call to a function with fixed parameters. On x86-64, variadic
+//! integers and doubles are passed like fixed ones, each class in its own registers.
+
+use std::ffi::{CStr, c_char};
+use std::mem::MaybeUninit;
+
+use logdrive_bindings::guard;
+use logdrive_core::Code;
+use logdrive_core::internals::record::site::{SiteId, Values};
+
+use crate::format;
+use crate::handles::{self, LoggerHandle};
+use crate::site::{self, Raw};
+
+/// The number of integers and strings, and of doubles, that logdrive_log_statement can take.
+pub const LOGDRIVE_STATEMENT_REGISTERS: usize = 4;
+/// Marks the place of a NUL-terminated string.
+pub const LOGDRIVE_STATEMENT_STRING: u32 = 8;
+
+const PLACE_BITS: usize = 4;
+const PLACES: usize = 2 * LOGDRIVE_STATEMENT_REGISTERS;
+const STRING_BITS: u32 = LOGDRIVE_STATEMENT_STRING * 0x1111_1111;
+
+/// The first argument of logdrive_log_statement.
+#[repr(C)]
+pub struct Statement {
+    /// The destination.
+    pub logger: *mut LoggerHandle,
+    /// One of LOGDRIVE_SEVERITY_*.
+    pub severity: i32,
+    /// Four bits per argument, lowest first: n for the nth integer, 4 + n for the nth double. A
+    /// string counts as an integer, and adds LOGDRIVE_STATEMENT_STRING.
+    pub places: u32,
+    /// A result of logdrive_register, for a descriptor without attributes.
+    pub id: u64,
+}
+
+/// The registers of a call. Invariant: those that `places` names are initialized, and for a string
+/// the word is the length of its entry in `strings`.
+struct Registers {
+    words: [MaybeUninit<u64>; PLACES],
+    strings: [MaybeUninit<*const c_char>; PLACES],
+}
+
+#[derive(Clone, Copy)]
+struct Arguments<'a> {
+    registers: &'a Registers,
+    places: u32,
+    count: usize,
+}
+
+impl Arguments<'_> {
+    #[inline(always)]
+    fn place(&self, at: usize) -> u32 {
+        self.places.wrapping_shr((at * PLACE_BITS) as u32)
+    }
+}
+
+impl Values for Arguments<'_> {
+    #[inline(always)]
+    fn words(&self) -> impl ExactSizeIterator<Item = u64> {
+        let mut places = self.places;
+        (0..self.count).map(move |_| {
+            let word = self.registers.words[places as usize % PLACES];
+            places >>= PLACE_BITS;
+            // SAFETY: by the invariant. The formatter ignores the upper half of an `int`.
+            unsafe { word.assume_init() }
+        })
+    }
+
+    #[inline(always)]
+    fn bytes(&self, at: usize) -> Option<&[u8]> {
+        let Registers { words, strings } = self.registers;
+        let place = self.place(at) as usize % PLACES;
+        // SAFETY: by the invariant.
+        (self.place(at) & LOGDRIVE_STATEMENT_STRING != 0).then(|| unsafe {
+            let (data, length) = (strings[place].assume_init(), words[place].assume_init());
+            std::slice::from_raw_parts(data.cast(), length as usize)
+        })
+    }
+}
+
+/// Logs the arguments of a registered `printf` format. cbindgen.toml has the C declaration.
+///
+/// # Safety
+/// `statement` is NULL or valid, and its places describe the arguments and match its descriptor.
+///
+/// cbindgen:ignore
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_log_statement(
+    statement: *const Statement,
+    _format: *const c_char,
+    word0: MaybeUninit<u64>,
+    word1: MaybeUninit<u64>,
+    word2: MaybeUninit<u64>,
+    word3: MaybeUninit<u64>,
+    real0: MaybeUninit<f64>,
+    real1: MaybeUninit<f64>,
+    real2: MaybeUninit<f64>,
+    real3: MaybeUninit<f64>,
+) -> i32 {
+    guard::code(|| {
+        // SAFETY: promised by the caller.
+        let statement = unsafe { statement.as_ref() }.ok_or(Code::InvalidArgument)?;
+        let words =
+            [word0, word1, word2, word3, bits(real0), bits(real1), bits(real2), bits(real3)];
+        let mut registers = Registers { words, strings: [MaybeUninit::uninit(); PLACES] };
+        // SAFETY: promised by the caller.
+        unsafe { registers.measure_strings(statement.places) };
+        let Statement { logger, severity, places, id } = *statement;
+        if let Some(id) = SiteId::from_bits(id)
+            && (!id.has_decimal_point() || format::has_default_decimal_point())
+            && let Some((shortcut, severity)) = handles::shortcut(logger, severity)
+            && let arguments = (Arguments { registers: &registers, places, count: id.count() })
+            && let Some(outcome) = shortcut.log_registered(severity, id, arguments)
+        {
+            return outcome;
+        }
+        log_slowly(statement, &registers)
+    })
+}
+
+#[inline(always)]
+fn bits(real: MaybeUninit<f64>) -> MaybeUninit<u64> {
+    // SAFETY: both types have the same size and allow any content.
+    unsafe { std::mem::transmute(real) }
+}
+
+impl Registers {
+    /// Establishes the invariant for strings. NULL is logged as `printf` logs it.
+    ///
+    /// # Safety
+    /// Each place that is marked as a string holds NULL or a C string, and occurs once.
+    #[inline(always)]
+    unsafe fn measure_strings(&mut self, places: u32) {
+        let mut marks = places & STRING_BITS;
+        while marks != 0 {
+            let place =
+                (places >> (marks.trailing_zeros() + 1 - PLACE_BITS as u32)) as usize % PLACES;
+            marks &= marks - 1;
+            // SAFETY: promised by the caller.
+            let text = unsafe {
+                match self.words[place].assume_init() as usize {
+                    0 => c"(null)",
+                    address => CStr::from_ptr(std::ptr::with_exposed_provenance(address)),
+                }
+            };
+            self.strings[place].write(text.as_ptr());
+            self.words[place].write(text.count_bytes() as u64);
+        }
+    }
+}
+
+#[cold]
+fn log_slowly(statement: &Statement, registers: &Registers) -> Result<(), Code> {
+    let Statement { logger, severity, places, id } = *statement;
+    let count = SiteId::from_bits(id).map_or(0, SiteId::count);
+    if count > PLACES {
+        return handles::log(logger, severity, |_, _| Err(Code::InvalidArgument));
+    }
+    let arguments = Arguments { registers, places, count };
+    let mut values = [const { Raw { number: 0, data: std::ptr::null() } }; PLACES];
+    for (at, number) in arguments.words().enumerate() {
+        let data = arguments.bytes(at).map_or(std::ptr::null(), |bytes| bytes.as_ptr().cast());
+        values[at] = Raw { number, data };
+    }
+    // SAFETY: there is a value for each field, and each string has its length.
+    unsafe { site::log_registered_slowly(logger, severity, id, values.as_ptr()) }
+}
