@@ -1,5 +1,6 @@
 #!/bin/sh
-# Times C, C++ and Rust log calls, interleaved with Quill's. Needs micromamba and x86-64.
+# Times C, C++ and Rust log calls, then the cases of benches/statements, interleaved with Quill.
+# Needs micromamba, Python and x86-64.
 # Arguments go to benches/call.rs, for example: --rounds 11 --threads 1 --format ecs
 set -eu
 cd "$(dirname "$0")/../.."
@@ -12,3 +13,6 @@ gcc -O3 -I "$out/include" -c bindings/c/benches/calls.c -o "$out/calls.o"
 g++ -std=c++17 -O3 -pthread -I "$out/include" benches/compare/native.cpp bindings/c/benches/calls.cpp \
     "$out/calls.o" -L "$out/lib" -llogdrive -Wl,-rpath,"$out/lib" -o "$out/native"
 cargo bench --profile release --features cli --bench call -- --beside "$out/native,$out/quill" "$@"
+cargo build --release --features cli --bin logdrive
+python3 benches/statements/run.py --prefix "$out" --quill "$out/peer" \
+    --binary "${CARGO_TARGET_DIR:-target}/release/logdrive"

@@ -1,0 +1,155 @@
+"""Log statements of the installed C library beside Quill's, at 50 call sites. Needs x86-64.
+
+    benches/compare/quill.sh      installs both and runs all cases
+
+Contenders take turns, and each figure is the median of the rounds. The cases:
+
+    sustained  a loop that waits for room, then a flush; Quill writes a file on tmpfs
+    burst      a loop of 1,000,000 statements with default options
+    warm       100,000 calls per second, each timed
+    cold       2,000 calls per second, with 4 MiB of other memory read before each
+"""
+
+import argparse
+import dataclasses
+import hashlib
+import json
+import statistics
+import subprocess
+import tempfile
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+BLOCK = "&ring.full=block&spool.full=block&ring.full_deadline=1m"
+COLUMNS = {
+    "rate": "Million records/s",
+    "cpu": "Client CPU, ns",
+    "bytes": "Wire bytes",
+    "refused": "Refused, %",
+    "typical": "Typical, ns",
+    "p99.9": "p99.9, ns",
+    "slow": "Above 500 ns, %",
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Case:
+    mode: str
+    records: int
+    columns: tuple[str, ...]
+    # Pairs of language and format.
+    variants: tuple[tuple[str, str], ...]
+    options: str = ""
+
+
+FORMATS = (("c++", "text"), ("c++", "ecs"))
+LANGUAGES = (("c", "text"), ("c++", "text"))
+CASES = {
+    "sustained": Case("loop", 3_000_000, ("rate", "cpu", "bytes"), FORMATS, BLOCK),
+    "burst": Case("loop", 1_000_000, ("refused",), FORMATS),
+    "warm": Case("warm", 50_000, ("typical", "p99.9", "slow"), LANGUAGES),
+    "cold": Case("cold", 1_000, ("typical",), LANGUAGES),
+}
+
+
+def build(prefix: Path, is_quill: bool, work: Path) -> Path:
+    """Returns the program for a prefix, and compiles it unless its inputs are unchanged."""
+    headers = prefix.glob("include/quill/*.h" if is_quill else "include/logdrive*")
+    sources = [*HERE.glob("sites.*"), HERE / "load.cpp", HERE.parent / "compare/timing.hpp"]
+    inputs = b"".join(path.read_bytes() for path in sorted([*headers, *sources]))
+    program = work / f"load-{hashlib.sha256(bytes(prefix) + inputs).hexdigest()[:16]}"
+    if not program.exists():
+        work.mkdir(parents=True, exist_ok=True)
+        flags = ["-O2", "-DNDEBUG", "-pthread", "-isystem", f"{prefix}/include"]
+        rest = ["-DQUILL"]
+        if not is_quill:
+            rest = [f"{program}.o", f"-L{prefix}/lib", f"-Wl,-rpath,{prefix}/lib", "-llogdrive"]
+            subprocess.run(["gcc", *flags, "-c", f"{HERE}/sites.c", "-o", rest[0]], check=True)
+        command = ["g++", "-std=c++17", *flags, f"{HERE}/load.cpp", *rest, "-o", str(program)]
+        subprocess.run(command, check=True)
+    return program
+
+
+@dataclasses.dataclass(frozen=True)
+class Contender:
+    name: str
+    program: Path
+    language: str = "c++"
+    # None for Quill.
+    format: str | None = None
+
+    def measure(self, case: Case, arguments: argparse.Namespace) -> dict[str, float]:
+        def run(target: str) -> dict[str, float]:
+            load = [case.mode, target, self.language, str(arguments.sites), str(case.records)]
+            # Standard error has expected notices: Quill's queue growth, and refusals in a burst.
+            done = subprocess.run([self.program, *load], check=False, capture_output=True)
+            if done.returncode:
+                raise SystemExit(f"{self.name} exited with {done.returncode}: {done.stderr.decode()}")
+            figures: dict[str, float] = json.loads(done.stdout)
+            return figures
+
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+            if self.format is None:
+                figures = run(f"{directory}/log")
+                figures.pop("bytes", None)
+                return figures
+            receive = [arguments.binary, "receive", "--listen=127.0.0.1:0", f"--dir={directory}/in"]
+            with subprocess.Popen(
+                receive, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
+            ) as receiver:
+                try:
+                    assert receiver.stdout
+                    address = receiver.stdout.readline().split()[-1]
+                    places = f"ring.dir={directory}/ring&spool.dir={directory}/spool"
+                    url = f"receivers://{address}/bench?{places}&format={self.format}"
+                    figures = run(url + case.options)
+                finally:
+                    receiver.terminate()
+        if case.options == BLOCK and figures["refused"]:
+            raise SystemExit(f"{self.name} refused records although it may wait")
+        return figures
+
+
+def cell(runs: tuple[dict[str, float], ...], column: str) -> str:
+    if column not in runs[0]:
+        return ""
+    median = statistics.median(run[column] for run in runs)
+    return f"{median:.0f}" if median >= 100 else f"{median:.3g}"
+
+
+def report(name: str, contenders: list[Contender], arguments: argparse.Namespace) -> None:
+    case = CASES[name]
+    rounds = [[it.measure(case, arguments) for it in contenders] for _ in range(arguments.rounds)]
+    print(f"\n| {name.capitalize()} |", *(f"{COLUMNS[column]} |" for column in case.columns))
+    print("|---" * (1 + len(case.columns)) + "|")
+    for contender, runs in zip(contenders, zip(*rounds, strict=True), strict=True):
+        cells = (f"{cell(runs, column)} |" for column in case.columns)
+        print(f"| {contender.name} |", *cells, flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("cases", nargs="*", help="default: all")
+    parser.add_argument("--prefix", type=Path, action="append", required=True, help="repeatable")
+    parser.add_argument("--quill", type=Path, required=True, help="the prefix of Quill 7.3")
+    parser.add_argument("--binary", default="logdrive", help="for the receiver")
+    parser.add_argument("--work", type=Path, default=HERE / "../../target/bench-statements")
+    parser.add_argument("--rounds", type=int, default=5, help="0 only compiles")
+    parser.add_argument("--sites", type=int, default=50, help="how many call sites take turns")
+    arguments = parser.parse_args()
+    if unknown := set(arguments.cases) - set(CASES):
+        parser.error(f"unknown cases: {', '.join(sorted(unknown))}")
+    quill = Contender("Quill", build(arguments.quill.resolve(), True, arguments.work))
+    programs = {it: build(it.resolve(), False, arguments.work) for it in arguments.prefix}
+    for name in (arguments.cases or CASES) if arguments.rounds else ():
+        contenders = []
+        for prefix, program in programs.items():
+            source = f" ({prefix.name})" if len(programs) > 1 else ""
+            for language, output in CASES[name].variants:
+                label = f"{language.upper()}, {output}{source}"
+                contenders.append(Contender(label, program, language, output))
+        # Quill's queue grows instead of refusing.
+        report(name, contenders if name == "burst" else [*contenders, quill], arguments)
+
+
+main()
