@@ -361,7 +361,7 @@ impl Backlog {
         }
     }
 
-    /// Takes out the adopted spools that are resolved, except those with losses if it `keeps_losses`.
+    /// Takes out the resolved adopted spools, except those with losses if it `keeps_losses`.
     pub(super) fn take_drained(&mut self, keeps_losses: bool) -> Vec<Source> {
         let is_drained = |_: &SpoolId, spool: &mut Spool| {
             let is_needed = !spool.claims.is_empty() || keeps_losses && spool.has_losses;
