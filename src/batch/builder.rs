@@ -23,6 +23,7 @@ use crate::batch::reader::RecordProblem;
 use crate::batch::varint;
 use crate::common::checksum;
 use crate::common::ids::BatchIdentity;
+use crate::record::plan::Rendered;
 
 /// Name (UTF-8 by convention) and value of a record header; a value may be absent.
 pub type RecordHeader<'a> = (&'a [u8], Option<&'a [u8]>);
@@ -114,6 +115,10 @@ pub struct Builder {
     identity_at: usize,
 }
 
+/// The number of headers, and their encoding.
+type EncodedHeaders<'a> = (usize, &'a [u8]);
+
+const NO_HEADERS: EncodedHeaders<'_> = (0, &[]);
 /// Null, as the length of a key or value: zig-zag of -1.
 const NULL_LENGTH: u64 = 1;
 /// Two lengths, a varlong timestamp, an offset, two more lengths and the attributes; rounded up so
@@ -171,6 +176,14 @@ impl Builder {
     where
         H: Iterator<Item = RecordHeader<'a>> + Clone,
     {
+        self.push_before(record, common.map_or(NO_HEADERS, |it| (it.count, &it.bytes)));
+    }
+
+    #[inline]
+    fn push_before<'a, H>(&mut self, record: &Record<'a, H>, common: EncodedHeaders<'_>)
+    where
+        H: Iterator<Item = RecordHeader<'a>> + Clone,
+    {
         if self.record_count == 0 {
             self.base_timestamp = record.timestamp_ms;
             self.max_timestamp = record.timestamp_ms;
@@ -182,19 +195,49 @@ impl Builder {
     }
 
     /// As [`Builder::push_with`], of a record that has a value and the `common` headers only.
-    ///
-    /// Nearly all records are such. What stands before the value is put together in two registers
-    /// and stored at once, for its integers are short.
     #[inline]
     pub fn push_plain(&mut self, timestamp_ms: i64, value: &[u8], common: &CommonHeaders) {
+        if !self.begin_short(timestamp_ms, value.len(), value.len() + common.end_bytes) {
+            let (key, value, headers) = (None, Some(value), std::iter::empty());
+            return self.push_with(&Record { timestamp_ms, key, value, headers }, Some(common));
+        }
+        self.records.extend_from_slice(value);
+        let end = self.records.len() + common.end_bytes;
+        common.end.iter().for_each(|piece| self.records.extend_from_slice(piece));
+        self.records.truncate(end);
+    }
+
+    /// Appends a record whose value and headers a plan has encoded.
+    #[inline]
+    pub(crate) fn push_rendered(
+        &mut self,
+        timestamp_ms: i64,
+        key: Option<&[u8]>,
+        rendered: &Rendered<'_>,
+    ) {
+        let Rendered { bytes, value_bytes, header_count, .. } = *rendered;
+        if key.is_none() && self.begin_short(timestamp_ms, value_bytes, bytes.len()) {
+            return self.records.extend_from_slice(bytes);
+        }
+        let (value, headers) = bytes.split_at(value_bytes);
+        let encoded = &headers[varint::encoded_bytes(varint::zigzag_length(header_count))..];
+        let record = Record { timestamp_ms, key, value: Some(value), headers: std::iter::empty() };
+        self.push_before(&record, (header_count, encoded));
+    }
+
+    /// Starts a record without a key, of which `rest_bytes` of value and headers are to follow.
+    /// Returns false, having done nothing, for the first record and if an integer is long.
+    ///
+    /// The prefix is assembled in two registers and stored at once.
+    #[inline(always)]
+    fn begin_short(&mut self, timestamp_ms: i64, value_bytes: usize, rest_bytes: usize) -> bool {
         let timestamp_delta = varint::zigzag(timestamp_ms.wrapping_sub(self.base_timestamp));
         let offset_delta = varint::zigzag(i64::from(self.record_count));
-        let value_length = varint::zigzag_length(value.len());
+        let value_length = varint::zigzag_length(value_bytes);
         let is_short =
             timestamp_delta < 1 << 14 && offset_delta < 1 << 21 && value_length < 1 << 14;
         if self.is_empty() || !is_short {
-            let (key, value, headers) = (None, Some(value), std::iter::empty());
-            return self.push_with(&Record { timestamp_ms, key, value, headers }, Some(common));
+            return false;
         }
         let (mut fields, mut bits) = varint::word(timestamp_delta);
         let null_key = (NULL_LENGTH, 8);
@@ -202,19 +245,16 @@ impl Builder {
             fields |= word << bits;
             bits += more;
         }
-        let length = 1 + bits / 8 + value.len() + common.end_bytes;
+        let length = 1 + bits / 8 + rest_bytes;
         let (word, length_bits) = varint::word(varint::zigzag_length(length));
         // The attributes, 0, lie between the two.
         let shift = length_bits + 8;
         let prefix = [word | fields << shift, fields >> (64 - shift)];
         self.records.reserve(length + PREFIX_BYTES + PIECE_BYTES);
         self.append_start(prefix.map(u64::to_le_bytes).as_flattened(), (shift + bits) / 8);
-        self.records.extend_from_slice(value);
-        let end = self.records.len() + common.end_bytes;
-        common.end.iter().for_each(|piece| self.records.extend_from_slice(piece));
-        self.records.truncate(end);
         self.max_timestamp = self.max_timestamp.max(timestamp_ms);
         self.record_count += 1;
+        true
     }
 
     /// Appends the body to `out` and resets the builder. An empty `out` may be exchanged for the
@@ -243,7 +283,7 @@ impl Builder {
         H: Iterator<Item = RecordHeader<'a>> + Clone,
     {
         self.note_timestamp(record.timestamp_ms);
-        self.append(record, None, false);
+        self.append(record, NO_HEADERS, false);
     }
 
     /// Appends encoded `records` of a batch with this `base_timestamp`, with new offset and
@@ -340,15 +380,13 @@ impl Builder {
     fn append<'a, H>(
         &mut self,
         record: &Record<'a, H>,
-        common: Option<&CommonHeaders>,
+        (common_count, common_bytes): EncodedHeaders<'_>,
         with_identity: bool,
     ) where
         H: Iterator<Item = RecordHeader<'a>> + Clone,
     {
         let timestamp_delta = varint::zigzag(record.timestamp_ms.wrapping_sub(self.base_timestamp));
         let offset_delta = varint::zigzag(i64::from(self.record_count));
-        let (common_count, common_bytes) =
-            common.map_or((0, &[][..]), |common| (common.count, common.bytes.as_slice()));
         let (mut header_count, mut headers_bytes) = (common_count, common_bytes.len());
         if with_identity {
             header_count += 1;
@@ -411,7 +449,7 @@ impl Builder {
 }
 
 #[inline(always)]
-fn append_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
+pub(crate) fn append_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     let length = bytes.map_or(NULL_LENGTH, |bytes| varint::zigzag_length(bytes.len()));
     varint::append(out, length);
     out.extend_from_slice(bytes.unwrap_or_default());
@@ -442,7 +480,7 @@ where
         ..Builder::default()
     };
     for record in records {
-        builder.append(record, None, false);
+        builder.append(record, NO_HEADERS, false);
     }
     builder.seal_as_is(compressor, out).unwrap()
 }

@@ -349,32 +349,6 @@ impl Logger {
         Some(registry.push_at_once::<IS_TEXT, _>(record)?.map_err(code_of))
     }
 
-    /// Logs a statement whose text is made later. None, and nothing is done, where it is to be
-    /// made in the call.
-    #[inline(always)]
-    pub(crate) fn push_statement(
-        &self,
-        severity: Severity,
-        attributes: &[(&str, &[u8])],
-        body: impl Body,
-    ) -> Option<Result<(), Code>> {
-        if has_reserved_name(attributes) {
-            return None;
-        }
-        let record = self.record(severity, None, attributes, body);
-        self.push_at_once::<false, _>(&record).or_else(|| self.push_statement_slowly(&record))
-    }
-
-    #[cold]
-    fn push_statement_slowly(&self, record: &Record<'_, impl Body>) -> Option<Result<(), Code>> {
-        let mut is_pushed = true;
-        let outcome = self.offer(|producer| {
-            is_pushed = producer.push_statement(record)?;
-            Ok(())
-        });
-        is_pushed.then_some(outcome)
-    }
-
     #[cold]
     fn push_slowly(
         &self,

@@ -216,7 +216,6 @@ mod tests {
     use crate::Client;
     use crate::Severity;
     use crate::TestClient;
-    use crate::record::statement::{Argument, Format, Statement};
 
     /// Logs a statement whose text is made in the call, and one whose text is made later; both are
     /// what `format!` makes of it.
@@ -292,16 +291,6 @@ mod tests {
             {ms}",
             5
         );
-    }
-
-    #[test]
-    fn arguments_come_as_they_are_where_there_is_room_and_nobody_is_behind() {
-        let [in_the_call, later] = logs();
-        let arguments = [Argument::Unsigned(7), Argument::Text(b"ada")];
-        let statement = Statement::new(Format::Rust("{} of {}"), &arguments).unwrap();
-        assert_eq!(in_the_call.push_statement(Severity::Info, &[], statement), None);
-        assert_eq!(later.push_statement(Severity::Info, &[], statement), Some(Ok(())));
-        assert_eq!(later.logged()[0].text, "7 of ada");
     }
 
     #[test]

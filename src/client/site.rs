@@ -18,7 +18,7 @@ use crate::ring::{Refusal, registry};
 
 const KINDS_PER_WORD: usize = 16;
 /// At least the largest `record.bytes_max`. A longer value is refused without being copied.
-pub(super) const COPIED_BYTES_MAX: usize = 1 << 20;
+const COPIED_BYTES_MAX: usize = 1 << 20;
 
 /// The static of a Rust call site: its descriptor, and the ID for the types of its first call.
 ///
@@ -184,11 +184,9 @@ impl Logger {
         };
         if let Some(body) = SiteBody::new(id, values).filter(|_| decimal_point == POINT) {
             let record = self.record(severity, None, &[], body);
-            // Formatting is most of the batcher's work only if the output has no types.
-            let may_help = !self.sends_types() && site::has_format(encoded);
             let mut is_pushed = true;
             self.offer(|producer| {
-                is_pushed = producer.push_site(&record, id, may_help)?;
+                is_pushed = producer.push_site(&record, id)?;
                 Ok(())
             })?;
             if is_pushed {
@@ -325,15 +323,12 @@ mod tests {
     }
 
     #[test]
-    fn callers_of_an_untyped_output_format_once_the_arena_is_a_quarter_full() {
+    fn calls_stay_deferred_while_the_arena_is_backed_up() {
         let id = LOGIN.register(&[Kind::Signed, Kind::Text]).unwrap();
         let [long, short] = [&[b'x'; 4000][..], b""].map(|text| [Raw::Word(7), Raw::Bytes(text)]);
-        for (format, is_deferred) in [("text", false), ("ecs", true)] {
-            let client = open(&format!("format={format}&ring.bytes_max=16MiB"));
-            (0..1101).for_each(|_| client.log_registered(Severity::Info, id, &long).unwrap());
-            let fast = client.shortcut().log_registered(Severity::Info, id, &short[..]);
-            assert_eq!(fast.is_some(), is_deferred);
-        }
+        let client = open("format=text&ring.bytes_max=16MiB");
+        (0..1101).for_each(|_| client.log_registered(Severity::Info, id, &long).unwrap());
+        assert_eq!(client.shortcut().log_registered(Severity::Info, id, &short[..]), Some(Ok(())));
     }
 
     #[test]

@@ -6,18 +6,17 @@ use std::sync::Arc;
 pub use logdrive_macros::{arrange, attribute_name, normalize};
 
 use crate::client::logger::Logger;
-use crate::client::site::COPIED_BYTES_MAX;
 pub use crate::client::site::Site;
 use crate::client::to_value::{ToValue, ValueWriter};
 use crate::common::error::Code;
-use crate::common::names::TEMPLATE_NAME;
 use crate::record::Severity;
-use crate::record::site::{Descriptor, Dialect, Location, TYPED_LOCATION};
-use crate::record::statement::{self, Statement};
-pub use crate::record::statement::{Argument, Format};
-use crate::record::text::Text;
+use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, TYPED_LOCATION};
+pub use crate::record::statement::Argument;
 use crate::record::value::{FieldsBuf, Value};
 use crate::sys::downcast::Erased;
+
+/// A format without a call site that has more arguments is formatted in the call.
+const ARGUMENTS_MAX: usize = 16;
 
 /// Describes a macro call. `names` starts with the names of the format `arguments`.
 pub const fn descriptor(
@@ -148,56 +147,30 @@ impl Logger {
         self.log_described(severity, &descriptor, &values)
     }
 
-    /// Logs a format with its arguments, for bindings. Else as [`Logger::log_with`].
-    ///
-    /// # Errors
-    ///
-    /// `InvalidArgument` also if formatting fails.
+    /// Logs a format that has no call site to cache its descriptor, for bindings.
     #[doc(hidden)]
-    #[inline(always)]
     pub fn log_format(
         &self,
         severity: Severity,
-        attributes: &[(&str, &[u8])],
-        format: Format<'_>,
-        arguments: &[Argument<'_>],
+        (dialect, format, decimal_point): (Dialect, &[u8], &[u8]),
+        location: Location<'_>,
+        values: &[Argument<'_>],
     ) -> Result<(), Code> {
-        if let Some(statement) = Statement::new(format, arguments)
-            && let Some(outcome) = self.push_statement(severity, attributes, statement)
-        {
-            return outcome;
+        static UNNAMED: [&str; ARGUMENTS_MAX] = [""; _];
+        let arguments = values.len();
+        let names = match UNNAMED.get(..arguments) {
+            Some(names) => names,
+            None => &vec![""; arguments],
+        };
+        let descriptor = Descriptor { dialect, format, arguments, names, location, flags: 0 };
+        let (mut kinds, mut raw) = ([Kind::Null; ARGUMENTS_MAX], [Raw::Word(0); ARGUMENTS_MAX]);
+        let is_split = arguments <= ARGUMENTS_MAX
+            && values.iter().enumerate().all(|(at, value)| {
+                value.to_raw().map(|split| (kinds[at], raw[at]) = split).is_some()
+            });
+        match is_split.then(|| descriptor.register_dynamic(&kinds[..arguments])).flatten() {
+            Some(id) => self.log_registered_slowly(severity, id, &raw[..arguments], decimal_point),
+            None => self.log_localized(severity, &descriptor, values, decimal_point),
         }
-        self.log_written(severity, attributes, format, arguments)
-    }
-
-    /// Makes the text in the call.
-    #[cold]
-    fn log_written(
-        &self,
-        severity: Severity,
-        attributes: &[(&str, &[u8])],
-        format: Format<'_>,
-        arguments: &[Argument<'_>],
-    ) -> Result<(), Code> {
-        for argument in arguments {
-            // Refused by its length alone, and not copied for that.
-            if let Argument::Text(text) = argument
-                && text.len() > COPIED_BYTES_MAX
-                && !self.truncates()
-            {
-                return self.log(severity, text);
-            }
-        }
-        let mut text = Text::default();
-        if statement::write(&mut text, format, arguments.iter().copied()).is_err()
-            || !text.is_whole()
-        {
-            return self.refuse_as_invalid();
-        }
-        if !self.sends_templates() {
-            return self.log_with(severity, text.as_bytes(), attributes);
-        }
-        let attributes = [attributes, &[(TEMPLATE_NAME, format.as_bytes())]].concat();
-        self.log_with(severity, text.as_bytes(), &attributes)
     }
 }

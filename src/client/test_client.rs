@@ -103,12 +103,9 @@ impl TestClient {
 
 #[cfg(test)]
 impl TestClient {
-    /// A client whose calls format their own messages, as if the batcher were behind.
+    /// A client whose calls format their own messages, because an expansion could be too large.
     pub(crate) fn without_statements() -> Result<Self, Error> {
-        let client = Client::for_tests()?;
-        let arena = client.shared.capture.as_ref().unwrap().lock().arena().clone();
-        arena.accept_statements(false);
-        Ok(client)
+        Ok(Self { client: Client::start(&Config::from_url("memory://?record.bytes_max=16KiB")?)? })
     }
 }
 

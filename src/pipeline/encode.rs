@@ -35,6 +35,7 @@ use crate::record::ParseError;
 use crate::record::Reader;
 use crate::record::RecordView;
 use crate::record::Severity;
+use crate::record::site::Call;
 use crate::record::value::{FieldsBuf, Value};
 use crate::ring::Slice;
 use crate::spool;
@@ -297,6 +298,7 @@ impl Encoder {
     /// Empties the open batches, and frees the builders beyond [`BUILDER_BYTES_MAX`].
     fn reset(&mut self) {
         self.keyed_partitions = 0;
+        self.mapping.evict_plans();
         let mut room = BUILDER_BYTES_MAX;
         for open in &mut self.open {
             open.sealed_bytes = 0;
@@ -332,7 +334,8 @@ impl Encoder {
         slice: &Slice,
         ticket: Ticket,
     ) -> Result<SealedGroup, EncodeError> {
-        self.encode_with(slice, ticket, Reader::read)
+        // Redaction needs the expanded record.
+        self.encode_with(slice, ticket, self.settings.batch.redact.is_none(), Reader::read)
     }
 
     /// Encodes a placeholder for each record of `slice`, which could not be encoded as they are.
@@ -341,13 +344,14 @@ impl Encoder {
         slice: &Slice,
         ticket: Ticket,
     ) -> Result<SealedGroup, EncodeError> {
-        self.encode_with(slice, ticket, |_, _| Err(ParseError::Truncated("encoding")))
+        self.encode_with(slice, ticket, false, |_, _| Err(ParseError::Truncated("encoding")))
     }
 
     fn encode_with(
         &mut self,
         slice: &Slice,
         ticket: Ticket,
+        plans_calls: bool,
         read: impl for<'a> Fn(&'a mut Reader, &'a [u8]) -> Result<RecordView<'a>, ParseError>,
     ) -> Result<SealedGroup, EncodeError> {
         let slice_bytes = self.slice_bytes();
@@ -377,6 +381,9 @@ impl Encoder {
         let counts = self.placement.places_keys().then(|| self.placement.partition_counts());
         let mut keyed = Vec::new();
         for encoded in slice.encoded_records() {
+            if plans_calls && self.push_call(encoded, &mut reader, &mut group)? {
+                continue;
+            }
             if let Some(counts) = &counts
                 && let Some((stream, key)) = record::stream_and_key(encoded)
                 && let Some(Some(count)) = counts.get(usize::from(stream.0))
@@ -402,6 +409,28 @@ impl Encoder {
         self.note_spread(slice, &group);
         group.slice_bytes = self.slice_bytes();
         Ok(group)
+    }
+
+    /// Appends a record by the plan of its call site. Returns false if it has none that applies.
+    #[inline(always)]
+    fn push_call(
+        &mut self,
+        encoded: &[u8],
+        reader: &mut Reader,
+        group: &mut SealedGroup,
+    ) -> Result<bool, EncodeError> {
+        let call = Call::parse(encoded).filter(|call| usize::from(call.stream.0) < STREAMS_MAX);
+        let Some(call) = call else { return Ok(false) };
+        let index = usize::from(call.stream.0);
+        if self.open[index].is_full(encoded.len()) {
+            self.seal(index, group)?;
+        }
+        let (open, calibration) = (&mut self.open[index], &group.ticket.calibration);
+        let pushed = self.mapping.push_call(&mut open.builder, &call, reader.sites(), calibration);
+        let Some(message_bytes) = pushed else { return Ok(false) };
+        open.severity_max = open.severity_max.max(call.severity as u8);
+        group.bytes_in += message_bytes as u64;
+        Ok(true)
     }
 
     /// Appends a record that was read from `encoded_bytes`, or a placeholder if it is malformed.

@@ -5,21 +5,31 @@
 //!   all be JSON, and a consumer such as Kafka Connect stops at the first value that is not.
 //! * `format=json`, `otel`, `ecs`: the value is one JSON object.
 //! * Outputs that encode when they send: as `text`, with the types of `record::stored`.
+//!
+//! Call sites and shapes that recur are compiled into plans, which write the same bytes.
 
 mod headers;
+#[cfg(test)]
+#[cfg(not(miri))]
+mod plan_tests;
+mod plans;
 mod resource;
 
-use crate::batch::{Builder, CommonHeaders, Record, RecordHeader};
+use crate::batch::builder::append_nullable;
+use crate::batch::{Builder, CommonHeaders, Record, RecordHeader, varint};
 use crate::common::clock::Calibration;
 use crate::common::loss;
-use crate::common::names::{SEVERITY_HEADER, is_reserved};
+use crate::common::names::{SEVERITY_HEADER, TEMPLATE_NAME, is_reserved};
 use crate::config::{BatchSettings, Format, Template, Timestamps};
 use crate::outputs::Scheme;
 use crate::outputs::kafka::output::KAFKA;
 use crate::pipeline::mapping::headers::Headers;
+use crate::pipeline::mapping::plans::{Plans, Variant};
 use crate::pipeline::mapping::resource::Resource;
 use crate::pipeline::template::{self, Digits};
 use crate::record::json::{self, Encoder, Schema, Style};
+use crate::record::plan::{Compiler, Outline, Plan, Renderer, Slot};
+use crate::record::site::{Call, Table};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, RecordView, Severity, Time};
 
@@ -31,6 +41,8 @@ pub(crate) struct Mapping {
     template: Template,
     with_template: FieldsBuf,
     layout: Layout,
+    plans: Plans,
+    renderer: Box<Renderer>,
     /// Whether the messages that logdrive adds become JSON objects.
     wraps_notices: bool,
 }
@@ -55,7 +67,8 @@ impl Mapping {
         };
         let wraps_notices = settings.format == Format::Text && scheme.protocol == KAFKA.protocol;
         let with_template = FieldsBuf::unbounded();
-        Self { template: settings.template, with_template, layout, wraps_notices }
+        let (plans, renderer) = (Plans::default(), Renderer::new());
+        Self { template: settings.template, with_template, layout, plans, renderer, wraps_notices }
     }
 
     /// Returns the body for a message that logdrive adds to the application's records.
@@ -68,6 +81,34 @@ impl Mapping {
         json::write_string(&mut object, message);
         object.push(b'}');
         object
+    }
+
+    /// Makes room for new plans, if there is none. To be called between slices.
+    pub(crate) fn evict_plans(&mut self) {
+        self.plans.evict();
+    }
+
+    /// Appends a call by the plan of its descriptor, and returns the length of its message. Returns
+    /// `None` if the record must be expanded and passed to [`Mapping::push`] instead.
+    #[inline]
+    pub(crate) fn push_call(
+        &mut self,
+        builder: &mut Builder,
+        call: &Call<'_>,
+        sites: &mut Table,
+        calibration: &Calibration,
+    ) -> Option<usize> {
+        let nanos = calibration.wall_nanos_of(call.ticks);
+        let variant = self.layout.variant(call.severity, Time::Ticks(call.ticks), nanos);
+        let compile = |sites: &mut Table| {
+            let (mut outline, format) = sites.outline(call.index)?;
+            add_constant_template(&mut outline, self.template, format)?;
+            self.layout.compile(&outline, variant)
+        };
+        let (plan, variable) = self.plans.of_call(call, variant, sites, compile)?;
+        let rendered = self.renderer.call(plan, call, variable, nanos)?;
+        builder.push_rendered(millis(nanos), None, &rendered);
+        Some(rendered.message_bytes)
     }
 
     /// Appends `record` to `builder`, its ticks turned into wall time by `calibration`.
@@ -86,7 +127,17 @@ impl Mapping {
             Template::None => record.fields(),
             choice => add_template(&mut self.with_template, choice, record),
         };
-        self.layout.push(builder, record, fields, nanos);
+        let is_repeated = self.layout.repeats(fields);
+        if !is_repeated {
+            let variant = self.layout.variant(record.severity, record.time(), nanos);
+            let compile = || self.layout.compile(&Outline::of_shape(fields)?, variant);
+            if let Some(plan) = self.plans.of_shape(fields, variant, compile)
+                && let Some(rendered) = self.renderer.shaped(plan, record.body, fields, nanos)
+            {
+                return builder.push_rendered(millis(nanos), record.key, &rendered);
+            }
+        }
+        self.layout.push(builder, record, fields, nanos, is_repeated);
     }
 
     #[cold]
@@ -94,11 +145,40 @@ impl Mapping {
         let body = self.notice(record.body);
         let mut report = *record;
         report.body = &body;
-        self.layout.push(builder, &report, report.fields(), nanos);
+        let is_repeated = self.layout.repeats(report.fields());
+        self.layout.push(builder, &report, report.fields(), nanos, is_repeated);
     }
 }
 
 impl Layout {
+    #[inline(always)]
+    fn variant(&self, severity: Severity, time: Time, nanos: u64) -> Variant {
+        let has_nanos = matches!(self, Layout::Headers(headers) if headers.has_nanos(time, nanos));
+        Variant { severity, has_nanos }
+    }
+
+    #[inline(always)]
+    fn repeats(&mut self, fields: Fields<'_>) -> bool {
+        match self {
+            Layout::Headers(headers) => headers.repeats(fields),
+            Layout::Document(_) => false,
+        }
+    }
+
+    #[cold]
+    fn compile(&mut self, outline: &Outline, variant: Variant) -> Option<Plan> {
+        let mut out = Compiler::default();
+        match self {
+            Layout::Headers(headers) => headers.compile(&mut out, outline, variant),
+            Layout::Document(documents) => {
+                let resource = documents.resource.common();
+                documents.encoder.compile(&mut out, outline, variant.severity, resource)?;
+                compile_headers(&mut out, variant.severity, &[]);
+            }
+        }
+        out.finish()
+    }
+
     #[inline(always)]
     fn push(
         &mut self,
@@ -106,10 +186,49 @@ impl Layout {
         record: &RecordView<'_>,
         fields: Fields<'_>,
         nanos: u64,
+        is_repeated: bool,
     ) {
         match self {
-            Layout::Headers(headers) => headers.push(builder, record, fields, nanos),
+            Layout::Headers(headers) => headers.push(builder, record, fields, nanos, is_repeated),
             Layout::Document(documents) => documents.push(builder, record, fields, nanos),
+        }
+    }
+}
+
+/// Ends the value of a plan, and appends the severity and `others`. A slot replaces the value of
+/// its header.
+fn compile_headers(
+    out: &mut Compiler,
+    severity: Severity,
+    others: &[(RecordHeader<'_>, Option<Slot>)],
+) {
+    let count = 1 + others.len();
+    out.end_value(count);
+    varint::append(&mut out.constant, varint::zigzag_length(count));
+    let severity = severity_of(severity).map(|header| (header, None));
+    for ((name, value), slot) in severity.chain(others.iter().copied()) {
+        append_nullable(&mut out.constant, Some(name));
+        match slot {
+            Some(slot) => out.header_value(slot),
+            None => append_nullable(&mut out.constant, value),
+        }
+    }
+}
+
+/// Like [`add_template`], for a call site. Returns `None` if it has an attribute of that name.
+fn add_constant_template(
+    outline: &mut Outline,
+    choice: Template,
+    format: Option<&[u8]>,
+) -> Option<()> {
+    match (choice, format) {
+        (Template::None, _) => Some(()),
+        _ if outline.fields().get(TEMPLATE_NAME).is_some() => None,
+        (_, None) => Some(()),
+        (_, Some(format)) => {
+            let mut digits = Digits::default();
+            let value = Value::String(template::value(choice, format, &mut digits));
+            outline.push(TEMPLATE_NAME.as_bytes(), value, None)
         }
     }
 }
@@ -283,12 +402,12 @@ mod tests {
     #[test]
     fn a_statement_says_which_one_it_is_however_its_text_was_made() {
         use crate::record::Reader;
-        use crate::record::statement::Argument;
-        use crate::record::statement::Format as Dialect;
-        use crate::record::statement::Statement;
+        use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteBody};
 
-        let arguments = [Argument::Unsigned(7)];
-        let body = Statement::new(Dialect::Holes(b"order {}"), &arguments).unwrap();
+        let (dialect, format, location) = (Dialect::Holes, b"order {}", Location::NONE);
+        let site = Descriptor { dialect, format, arguments: 1, names: &[""], location, flags: 0 };
+        let id = site.register(&[Kind::Unsigned]).unwrap();
+        let body = SiteBody::new(id, &[Raw::Word(7)][..]).unwrap();
         let (severity, stream) = (Severity::Warn, StreamId(0));
         let attributes: &[(&str, &[u8])] = &[("host", b"db")];
         let bytes =

@@ -26,14 +26,16 @@ pub(crate) fn attribute<'a>(
         Value::String(format) => Some(format),
         _ => None,
     })?;
-    let value = match choice {
-        Template::Id => {
-            *digits = id(format);
-            digits
-        }
-        _ => format,
-    };
-    Some((TEMPLATE_NAME.as_bytes(), value))
+    Some((TEMPLATE_NAME.as_bytes(), value(choice, format, digits)))
+}
+
+/// Returns the value of the attribute for a format.
+pub(crate) fn value<'a>(choice: Template, format: &'a [u8], digits: &'a mut Digits) -> &'a [u8] {
+    if choice != Template::Id {
+        return format;
+    }
+    *digits = id(format);
+    digits
 }
 
 /// FNV-1a, 64 bits: the same in every process and version.

@@ -1,8 +1,10 @@
 //! Fuzz harness for format strings.
 
-use crate::record::statement::{self, Argument, Format, Statement};
+use crate::record::braces;
+use crate::record::message::Message;
+use crate::record::site::{self, Descriptor, Dialect, Location};
+use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
-use crate::record::{Body, braces};
 
 /// In every dialect, deferred formatting gives the same text as formatting in the call, and stays
 /// within its size bound. The first eight bytes are the value of the numeric arguments.
@@ -17,23 +19,19 @@ pub fn format_string(input: &[u8]) {
         Argument::Text(&input[..8]),
     ];
     arguments.rotate_left(usize::from(input[0] % 5));
-    if braces::is_bounded(format) {
-        let mut text = Text::default();
-        braces::write(&mut text, format, &arguments, braces::Style::Standard);
-        assert!(text.as_bytes().len() < super::site::expanded_bytes_max(format.len()));
-    }
-    let rust = String::from_utf8_lossy(format);
-    for format in [Format::Rust(&rust), Format::Printf(format, b"."), Format::Holes(format)] {
-        let Some(statement) = Statement::new(format, &arguments) else { continue };
-        let (mut encoded, mut direct, mut deferred) = (vec![], Text::default(), Text::default());
-        statement.encode(|piece| encoded.extend_from_slice(piece));
-        assert_eq!(encoded.len(), statement.encoded_bytes());
-        let is_valid = statement::write(&mut direct, format, arguments.into_iter()).is_ok();
-        assert_eq!(statement::read(&encoded, &mut deferred), is_valid.then(|| format.as_bytes()));
-        assert_eq!(deferred.as_bytes(), direct.as_bytes());
-        if encoded.len() <= statement::RECORD_BYTES_MAX {
-            let bytes_max = super::site::expanded_bytes_max(statement::RECORD_BYTES_MAX);
-            assert!(deferred.as_bytes().len() < bytes_max);
-        }
+    let samples = arguments.map(|argument| {
+        let kind = argument.to_raw().map(|(kind, _)| kind);
+        kind.and_then(|kind| kind.argument(0, || Some(&[]))).unwrap_or(argument)
+    });
+    let cpp = braces::is_bounded(format).then_some(Dialect::StdFormat);
+    for dialect in [Dialect::Rust, Dialect::Printf, Dialect::Holes].into_iter().chain(cpp) {
+        let location = Location::NONE;
+        let call = Descriptor { dialect, format, arguments: 5, names: &[], location, flags: 0 };
+        let (mut direct, mut deferred) = (Text::default(), Text::default());
+        let expected = call.write_message(&arguments, POINT, &mut direct).ok();
+        let message = Message::record(&samples, |out| call.parse_format(out));
+        let written = message.and_then(|message| message.write(&mut deferred, &arguments));
+        assert_eq!(written.map(|()| deferred.as_bytes()), expected);
+        assert!(deferred.as_bytes().len() < site::expanded_bytes_max(format.len()));
     }
 }

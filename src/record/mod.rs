@@ -32,6 +32,8 @@ pub(crate) mod entry;
 pub(crate) mod fuzz;
 pub(crate) mod json;
 pub(crate) mod line;
+pub(crate) mod message;
+pub(crate) mod plan;
 pub(crate) mod printf;
 pub(crate) mod redact;
 pub(crate) mod shapes;
@@ -458,6 +460,11 @@ impl Reader {
     /// Sets the descriptor table of a recovered arena, and whether the output has typed attributes.
     pub(crate) fn with_sites(self, stored: Option<Arc<[u8]>>, sends_types: bool) -> Self {
         Self { sites: site::Table::new(stored, sends_types), ..self }
+    }
+
+    /// Returns the call-site descriptors.
+    pub(crate) fn sites(&mut self) -> &mut site::Table {
+        &mut self.sites
     }
 
     /// As [`RecordView::parse`], of any record.

@@ -8,6 +8,9 @@ use std::ffi::c_long;
 use std::fmt;
 use std::fmt::Write as _;
 
+use crate::record::message::{self, Writer};
+use crate::record::plan::{Radix, Shortcut};
+use crate::record::site::Kind;
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 
@@ -17,7 +20,8 @@ const DIGITS_MAX: usize = 2;
 const PRECISION: usize = 6;
 
 /// One argument's place.
-struct Conversion {
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Conversion {
     is_left: bool,
     has_zeros: bool,
     width: usize,
@@ -30,24 +34,20 @@ struct Conversion {
 /// Appends what `printf` makes of `format` and its arguments.
 ///
 /// From a place on that we do not know, or that has no argument, the format stands as it is.
-pub(super) fn write<'a>(
-    text: &mut Text,
-    mut format: &[u8],
-    mut arguments: impl Iterator<Item = Argument<'a>>,
-    point: &[u8],
-) -> fmt::Result {
+pub(super) fn write(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Result {
+    let mut positions = 0..out.arguments().len();
     while let Some(at) = format.iter().position(|byte| *byte == b'%') {
         let Some((conversion, rest)) = read(&format[at + 1..]) else { break };
         if conversion.letter == b'%' {
-            text.push(&format[..=at]);
+            out.constant(&format[..=at]);
         } else {
-            let Some(argument) = arguments.next() else { break };
-            text.push(&format[..at]);
-            conversion.write(text, argument, point)?;
+            let Some(position) = positions.next() else { break };
+            out.constant(&format[..at]);
+            out.argument(position, message::Conversion::Printf(conversion))?;
         }
         format = rest;
     }
-    text.push(format);
+    out.constant(format);
     Ok(())
 }
 
@@ -97,7 +97,29 @@ fn read_number(format: &[u8]) -> Option<(usize, &[u8])> {
 }
 
 impl Conversion {
-    fn write(&self, text: &mut Text, argument: Argument<'_>, point: &[u8]) -> fmt::Result {
+    pub(super) fn shortcut(&self, kind: Kind) -> Shortcut {
+        let (bits, fill) = (8 * self.bytes as u32, if self.has_zeros { b'0' } else { b' ' });
+        let integer = |bits, radix| Shortcut::integer(bits, radix, self.width, fill);
+        match (kind, self.letter) {
+            (Kind::Text, _) if self.width == 0 => Shortcut::Text,
+            (Kind::Float, _) if self.width == 0 => {
+                Shortcut::fixed(self.precision.unwrap_or(PRECISION))
+            }
+            _ if self.is_left || !matches!(kind, Kind::Signed | Kind::Unsigned) => Shortcut::None,
+            (_, b'd' | b'i') => integer(bits - 1, Radix::Decimal),
+            (_, b'u') => integer(bits, Radix::Decimal),
+            (_, b'x') => integer(bits, Radix::LowerHex),
+            (_, b'X') => integer(bits, Radix::UpperHex),
+            _ => Shortcut::None,
+        }
+    }
+
+    pub(super) fn write(
+        &self,
+        text: &mut Text,
+        argument: Argument<'_>,
+        point: &[u8],
+    ) -> fmt::Result {
         let start = text.as_bytes().len();
         let mut has_zeros = self.has_zeros;
         match argument {
@@ -179,7 +201,7 @@ mod tests {
 
     fn written(format: &str, arguments: &[Argument<'_>]) -> String {
         let mut text = Text::default();
-        write(&mut text, format.as_bytes(), arguments.iter().copied(), b",").unwrap();
+        write(&mut Writer::new(&mut text, arguments, b","), format.as_bytes()).unwrap();
         String::from_utf8(text.as_bytes().to_vec()).unwrap()
     }
 

@@ -1,6 +1,7 @@
 //! A cache of what an encoder decides once per shape: the names and types of the attributes.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, Hasher};
 
 use crate::record::json::last_word;
 use crate::record::value::Fields;
@@ -14,7 +15,7 @@ const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 #[derive(Debug, Default)]
 pub(crate) struct Shapes<Plan> {
     /// Signatures and plans, by the hash of the signature.
-    plans: HashMap<u64, (Vec<u64>, Plan)>,
+    plans: HashMap<u64, (Vec<u64>, Plan), BuildHasherDefault<Folder>>,
     bytes: usize,
     signature: Vec<u64>,
 }
@@ -33,6 +34,23 @@ impl<Plan: Default> Shapes<Plan> {
             self.bytes += size_of_val(&**signature);
         }
         plan
+    }
+}
+
+/// Spreads the hash of a signature over the low bits. The size of the cache bounds the cost of
+/// collisions, so no keyed hash is needed.
+#[derive(Default)]
+struct Folder(u64);
+
+impl Hasher for Folder {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 ^= last_word(bytes);
+    }
+
+    #[inline]
+    fn finish(&self) -> u64 {
+        self.0 ^ self.0 >> 32
     }
 }
 

@@ -8,6 +8,8 @@ use crate::record::value::Value;
 
 /// Bytes of a text that need no allocation.
 const SHORT_BYTES: usize = 1024;
+/// The most decimals of [`round_fixed`].
+pub(super) const FIXED_PRECISION_MAX: usize = 9;
 
 /// See the module's head.
 #[derive(Debug)]
@@ -139,23 +141,17 @@ impl Text {
 
     /// Appends `number` with `precision` decimals, exactly rounded with ties to even.
     pub(crate) fn push_fixed(&mut self, number: f64, precision: usize) -> fmt::Result {
-        const FRACTION_BITS: u32 = f64::MANTISSA_DIGITS - 1;
-        // Within these bounds, the arithmetic below cannot overflow.
-        if precision > 9 || !(1e-9..1e10).contains(&number.abs()) {
+        let Some((whole, fraction)) = round_fixed(number.abs(), precision) else {
             return write!(self, "{number:.precision$}");
-        }
-        let (bits, unit) = (number.abs().to_bits(), 10_u64.pow(precision as u32));
-        let mantissa = bits & ((1 << FRACTION_BITS) - 1) | 1 << FRACTION_BITS;
-        let shift = 1023 + FRACTION_BITS - (bits >> FRACTION_BITS) as u32;
-        let scaled = u128::from(mantissa) * u128::from(unit);
-        let rounded = ((scaled + (1 << (shift - 1)) - 1 + (scaled >> shift & 1)) >> shift) as u64;
+        };
         if number < 0.0 {
             self.push(b"-");
         }
-        self.push(itoa::Buffer::new().format(rounded / unit).as_bytes());
+        self.push(itoa::Buffer::new().format(whole).as_bytes());
         if precision > 0 {
             self.push(b".");
-            self.push(&itoa::Buffer::new().format(unit + rounded % unit).as_bytes()[1..]);
+            let unit = 10_u64.pow(precision as u32);
+            self.push(&itoa::Buffer::new().format(unit + fraction).as_bytes()[1..]);
         }
         Ok(())
     }
@@ -184,6 +180,23 @@ impl Text {
         }
         Ok(())
     }
+}
+
+/// Rounds a positive number of moderate size to `precision` decimals, with ties to even. Returns
+/// the whole part and the decimals.
+#[inline(always)]
+pub(super) fn round_fixed(number: f64, precision: usize) -> Option<(u64, u64)> {
+    const FRACTION_BITS: u32 = f64::MANTISSA_DIGITS - 1;
+    const UNITS: [u32; FIXED_PRECISION_MAX + 1] =
+        [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, 1_000_000_000];
+    // Within these bounds, the arithmetic below cannot overflow.
+    let unit = u64::from(*UNITS.get(precision).filter(|_| (1e-9..1e10).contains(&number))?);
+    let bits = number.to_bits();
+    let mantissa = bits & ((1 << FRACTION_BITS) - 1) | 1 << FRACTION_BITS;
+    let shift = 1023 + FRACTION_BITS - (bits >> FRACTION_BITS) as u32;
+    let scaled = u128::from(mantissa) * u128::from(unit);
+    let rounded = ((scaled + (1 << (shift - 1)) - 1 + (scaled >> shift & 1)) >> shift) as u64;
+    Some((rounded / unit, rounded % unit))
 }
 
 /// Copies to the start of `room` and returns the rest. For 4 to 16 bytes, overlapping stores are

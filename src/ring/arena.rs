@@ -134,9 +134,6 @@ const HEADROOM_PER_CHUNK: u32 = 8;
 /// rings with a smaller one.
 const HEADROOM_DIVISOR: u32 = 32;
 
-/// An arena is backed up with one in so many chunks.
-const BACKED_UP_CHUNKS: u32 = 4;
-
 /// A time anchor as it lies in the header: ticks, wall nanoseconds, nanoseconds per tick (32.32).
 pub(crate) type TimeAnchor = [u64; 3];
 
@@ -453,15 +450,6 @@ impl Arena {
     pub(super) fn unchecked_bytes_max(&self) -> usize {
         // Relaxed: see `admit_only_urgent`.
         self.unchecked_bytes_max.load(Ordering::Relaxed)
-    }
-
-    /// Whether a good part of it waits for the consumer: more than the chunk that each thread keeps
-    /// however quiet it is.
-    pub fn is_backed_up(&self) -> bool {
-        let used = self.pool.used();
-        // Relaxed: a hint.
-        let kept = self.rings_held.load(Ordering::Relaxed);
-        used.saturating_sub(kept) > self.pool.count() / BACKED_UP_CHUNKS
     }
 
     /// Turns the fast path for deferred formatting on or off. Calls in progress may not notice.

@@ -177,32 +177,14 @@ impl Producer {
         }
     }
 
-    /// As [`Producer::push`], of a statement. False, and nothing is done, where the call is to make
-    /// the text.
-    pub fn push_statement<B: Body>(&mut self, record: &Record<'_, B>) -> Result<bool, Refusal> {
-        if record.encoded_bytes() > self.arena.statement_bytes_max() {
-            return Ok(false);
-        }
-        self.push(record).map(|()| true)
-    }
-
-    /// Like [`Producer::push_statement`], for a record with a registered descriptor.
-    ///
-    /// With `may_help`, the caller formats while the consumer is behind.
+    /// Like [`Producer::push`], for a record with a registered descriptor. Returns false, having
+    /// done nothing, if the caller must format it.
     pub(crate) fn push_site<B: Body>(
         &mut self,
         record: &Record<'_, B>,
         id: SiteId,
-        may_help: bool,
     ) -> Result<bool, Refusal> {
-        if may_help && self.arena.statement_bytes_max() > 0 && self.arena.is_backed_up() {
-            // A tight loop would fill half the arena before a sleeping consumer noticed.
-            self.arena.accept_statements(false);
-            self.arena.wake_consumer();
-        }
-        let helps = may_help && self.arena.statement_bytes_max() == 0;
-        if helps
-            || !self.arena.may_defer(record.encoded_bytes())
+        if !self.arena.may_defer(record.encoded_bytes())
             || !(self.has_site(id) || self.add_site(id))
         {
             return Ok(false);

@@ -132,27 +132,6 @@ fn a_burst_of_50_000_records_fits_beside_1_000_idle_threads_with_defaults() {
 }
 
 #[test]
-fn many_idle_threads_do_not_back_an_arena_up_and_records_that_wait_do() {
-    let arena = arena(1 << 20, 4096, 0);
-    let once = |producer: &mut Producer| producer.push(&info(b"once")).unwrap();
-    let mut threads: Vec<_> = std::iter::from_fn(|| Producer::claim(arena.clone())).collect();
-    threads.iter_mut().for_each(once);
-    assert!(threads.len() > 50 && !arena.is_backed_up());
-    drop(threads.split_off(1));
-    let mut consumer = Consumer::new(arena.clone());
-    let (_, positions) = drain_all(&mut consumer);
-    consumer.release(&positions);
-    consumer.reclaim_closed();
-    while !arena.is_backed_up() {
-        threads[0].push(&info(&[b'x'; 1000])).unwrap();
-    }
-    let (bodies, positions) = drain_all(&mut consumer);
-    assert!(bodies.len() > 200);
-    consumer.release(&positions);
-    assert!(!arena.is_backed_up());
-}
-
-#[test]
 fn a_new_arena_has_its_own_magic_and_older_ones_open_without_a_descriptor_table() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("arena");

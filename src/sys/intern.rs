@@ -41,22 +41,36 @@ impl<const UNITS: usize> Interner<UNITS> {
     ///
     /// Threads that add the same bytes concurrently may get different indexes.
     pub(crate) fn intern(&self, bytes: &[u8]) -> Option<u16> {
-        let mut link = &self.buckets[twox_hash::XxHash32::oneshot(0, bytes) as usize % BUCKETS];
-        // Acquire: pairs with the exchange below, so a linked entry is complete.
-        while let Some(index) = link.load(Ordering::Acquire).checked_sub(1) {
-            if self.get(index) == Some(bytes) {
-                return Some(index);
-            }
-            link = &self.links[usize::from(index)];
-        }
+        let mut link = match self.search(bytes) {
+            Ok(index) => return Some(index),
+            Err(last) => last,
+        };
         let index = self.append(bytes)?;
-        // Release: pairs with the load above. Relaxed on failure: only the link is followed.
+        // Release: pairs with `search`. Relaxed on failure: only the link is followed.
         while let Err(other) =
             link.compare_exchange(0, index + 1, Ordering::Release, Ordering::Relaxed)
         {
             link = &self.links[usize::from(other - 1)];
         }
         Some(index)
+    }
+
+    /// Returns the index of `bytes` if they are in the set.
+    pub(crate) fn find(&self, bytes: &[u8]) -> Option<u16> {
+        self.search(bytes).ok()
+    }
+
+    /// Returns the index of `bytes`, or the last link of their hash chain.
+    fn search(&self, bytes: &[u8]) -> Result<u16, &AtomicU16> {
+        let mut link = &self.buckets[twox_hash::XxHash32::oneshot(0, bytes) as usize % BUCKETS];
+        // Acquire: pairs with the exchange in `intern`, so a linked entry is complete.
+        while let Some(index) = link.load(Ordering::Acquire).checked_sub(1) {
+            if self.get(index) == Some(bytes) {
+                return Ok(index);
+            }
+            link = &self.links[usize::from(index)];
+        }
+        Err(link)
     }
 
     /// Returns the entry that starts at `index`.

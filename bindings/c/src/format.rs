@@ -8,8 +8,8 @@ use logdrive_bindings::guard;
 use logdrive_core::Code;
 use logdrive_core::Logger;
 use logdrive_core::Severity;
+use logdrive_core::internals::record::site::{Dialect, Location};
 use logdrive_core::statement::Argument;
-use logdrive_core::statement::Format;
 
 use crate::arguments;
 use crate::attributes;
@@ -80,9 +80,7 @@ pub unsafe extern "C" fn logdrive_log_format(
             // SAFETY: `values` is not NULL; the rest is promised by the caller.
             unsafe {
                 let values = std::slice::from_raw_parts(values, count);
-                attributes::with_location(site, |pairs| {
-                    log(logger, severity, pairs, dialect, values)
-                })
+                log(logger, severity, attributes::location(site)?, dialect, values)
             }
         })
     })
@@ -93,7 +91,7 @@ pub unsafe extern "C" fn logdrive_log_format(
 unsafe fn log(
     logger: &Logger,
     severity: Severity,
-    attributes: &[(&str, &[u8])],
+    location: Location<'_>,
     dialect: i32,
     values: &[Value],
 ) -> Result<Result<(), Code>, Code> {
@@ -104,8 +102,8 @@ unsafe fn log(
     };
     let has_real = values.iter().any(|value| value.kind == codes::LOGDRIVE_KIND_REAL);
     let format = match dialect {
-        codes::LOGDRIVE_FORMAT_PRINTF => Format::Printf(format, decimal_point(has_real)),
-        codes::LOGDRIVE_FORMAT_BRACES => Format::Holes(format),
+        codes::LOGDRIVE_FORMAT_PRINTF => (Dialect::Printf, format, decimal_point(has_real)),
+        codes::LOGDRIVE_FORMAT_BRACES => (Dialect::Holes, format, decimal_point(false)),
         _unknown => return Err(Code::InvalidArgument),
     };
     // SAFETY: promised by the caller.
@@ -122,7 +120,7 @@ unsafe fn log(
         // SAFETY: as many were written as there are values.
         unsafe { few[..values.len()].assume_init_ref() }
     };
-    Ok(logger.log_format(severity, attributes, format, arguments))
+    Ok(logger.log_format(severity, format, location, arguments))
 }
 
 /// Returns whether the calling thread's locale writes "." as the decimal point.

@@ -238,7 +238,7 @@ impl Intake for Rings {
         self.replace_lost_arena();
         self.consumer.reclaim_closed();
         self.arena().admit_only_urgent(limited, from);
-        self.arena().accept_statements(limited == StreamSet::NONE && !self.arena().is_backed_up());
+        self.arena().accept_statements(limited == StreamSet::NONE);
         self.resize(now);
         if self.looked_at.is_none_or(|at| now.since(at) >= LOOK_INTERVAL) {
             if self.looked_at.replace(now).is_none() {

@@ -3,7 +3,8 @@
 use crate::batch::{Builder, CommonHeaders, Record, RecordHeader};
 use crate::common::names::{RESOURCE_NAME, TIME_HEADER, TYPES_HEADER, overrides};
 use crate::pipeline::mapping::resource::{self, Resource};
-use crate::pipeline::mapping::{NANOS_PER_MILLI, millis, severity_of};
+use crate::pipeline::mapping::{NANOS_PER_MILLI, Variant, compile_headers, millis, severity_of};
+use crate::record::plan::{Compiler, Form, Outline, Slot};
 use crate::record::value::{Fields, FieldsBuf};
 use crate::record::{RecordView, Severity, Time, stored};
 
@@ -72,6 +73,42 @@ impl Headers {
         Self { converter, has_nanos, common, plain, last_attributes: Vec::new(), repeated: None }
     }
 
+    /// Returns whether a record gets a header with its time. A typed record keeps the full
+    /// resolution of a time that its source gave it.
+    #[inline]
+    pub(super) fn has_nanos(&self, time: Time, nanos: u64) -> bool {
+        self.has_nanos
+            || self.converter.stores_types
+                && matches!(time, Time::WallNanos(_))
+                && !nanos.is_multiple_of(NANOS_PER_MILLI)
+    }
+
+    /// Returns whether the headers of these attributes can be reused, which is faster than a plan.
+    /// Otherwise they become the previous record's.
+    #[inline]
+    pub(super) fn repeats(&mut self, fields: Fields<'_>) -> bool {
+        let is_repeated = fields.is_empty() || fields.as_bytes() == self.last_attributes;
+        if !is_repeated {
+            fields.as_bytes().clone_into(&mut self.last_attributes);
+            self.repeated = None;
+        }
+        is_repeated
+    }
+
+    pub(super) fn compile(&mut self, out: &mut Compiler, outline: &Outline, variant: Variant) {
+        // The header with the types precedes the attributes.
+        let first = usize::from(self.converter.stores_types);
+        let strings = headers_of(self.converter.all(outline.fields()));
+        let own = strings.enumerate().map(|(index, header)| {
+            let variable = index.checked_sub(first).and_then(|index| outline.variable(index));
+            (header, variable.map(|variable| Slot::Value(variable, Form::Text)))
+        });
+        let time = variant.has_nanos.then_some(((TIME_HEADER, None), Some(Slot::Nanos)));
+        out.message(outline);
+        compile_headers(out, variant.severity, &Vec::from_iter(time.into_iter().chain(own)));
+    }
+
+    /// Appends a record. `is_repeated` is what [`Headers::repeats`] returned for it.
     #[inline]
     pub(super) fn push(
         &mut self,
@@ -79,18 +116,13 @@ impl Headers {
         record: &RecordView<'_>,
         fields: Fields<'_>,
         nanos: u64,
+        is_repeated: bool,
     ) {
-        // A typed record keeps the full resolution of a time that its source gave it.
-        let has_nanos = self.has_nanos
-            || self.converter.stores_types
-                && matches!(record.time(), Time::WallNanos(_))
-                && !nanos.is_multiple_of(NANOS_PER_MILLI);
+        let has_nanos = self.has_nanos(record.time(), nanos);
         let all = match (has_nanos, fields.is_empty()) {
             (false, true) => &self.plain[record.severity as usize],
-            (false, false) if fields.as_bytes() == self.last_attributes => {
-                self.repeated(fields, Some(record.severity))
-            }
-            _ => return self.push_unique(builder, record, fields, nanos, has_nanos),
+            (false, false) if is_repeated => self.repeated(fields, Some(record.severity)),
+            _ => return self.push_unique(builder, record, fields, nanos, is_repeated),
         };
         let (timestamp_ms, key) = (millis(nanos), record.key);
         if key.is_none() {
@@ -116,13 +148,14 @@ impl Headers {
         record: &RecordView<'_>,
         fields: Fields<'_>,
         nanos: u64,
-        has_nanos: bool,
+        is_repeated: bool,
     ) {
-        let (own, common) = if fields.as_bytes() == self.last_attributes {
+        let has_nanos = self.has_nanos(record.time(), nanos);
+        let (own, common) = if fields.is_empty() {
+            (fields, Some(&self.common))
+        } else if is_repeated {
             (Fields::default(), Some(self.repeated(fields, None)))
         } else {
-            fields.as_bytes().clone_into(&mut self.last_attributes);
-            self.repeated = None;
             match self.converter.own(fields) {
                 Some(own) => (own, Some(&self.common)),
                 None => (self.converter.all(fields), None),

@@ -14,7 +14,7 @@ const FRACTION_DIGITS: usize = 13;
 pub(super) fn write(
     text: &mut Text,
     number: impl zmij::Float + Into<f64>,
-    spec: &Spec<'_>,
+    spec: &Spec,
     style: Style,
 ) -> Option<()> {
     let (start, double): (_, f64) = (text.as_bytes().len(), number.into());
@@ -91,12 +91,7 @@ fn write_shortest(
     }
 }
 
-fn write_hexadecimal(
-    text: &mut Text,
-    magnitude: f64,
-    spec: &Spec<'_>,
-    style: Style,
-) -> fmt::Result {
+fn write_hexadecimal(text: &mut Text, magnitude: f64, spec: &Spec, style: Style) -> fmt::Result {
     let (biased, fraction) = (magnitude.to_bits() >> 52, magnitude.to_bits() & ((1 << 52) - 1));
     let exponent = if magnitude == 0.0 { 0 } else { biased.max(1).cast_signed() - 1023 };
     let needed = FRACTION_DIGITS.saturating_sub(fraction.trailing_zeros() as usize / 4);

@@ -6,9 +6,12 @@
 mod float;
 mod spec;
 
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
-use crate::record::braces::spec::{Operands, Spec};
+pub(crate) use spec::Spec;
+
+use crate::record::braces::spec::Operands;
+use crate::record::message::{Conversion, Writer};
 use crate::record::statement::Argument;
 use crate::record::text::Text;
 
@@ -24,13 +27,13 @@ pub(crate) enum Style {
     Standard,
 }
 
-/// Appends the formatted message.
-pub(crate) fn write(text: &mut Text, format: &[u8], arguments: &[Argument<'_>], style: Style) {
-    let start = text.as_bytes().len();
-    if write_valid(text, format, Operands::new(arguments), style).is_none() {
-        text.truncate(start);
-        write_invalid(text, format, arguments, style);
+/// Writes the message.
+pub(super) fn write(out: &mut Writer<'_>, format: &[u8], style: Style) -> fmt::Result {
+    if write_valid(out, format, style).is_some() {
+        return Ok(());
     }
+    out.restart();
+    write_invalid(out, format, Conversion::PlainBraces(style))
 }
 
 /// Returns whether the size of the arguments bounds that of the message: no argument is repeated or
@@ -55,70 +58,70 @@ pub(crate) fn is_bounded(mut format: &[u8]) -> bool {
     true
 }
 
-fn write_valid(
-    text: &mut Text,
-    mut format: &[u8],
-    mut operands: Operands<'_>,
-    style: Style,
-) -> Option<()> {
+fn write_valid(out: &mut Writer<'_>, mut format: &[u8], style: Style) -> Option<()> {
+    let mut operands = Operands::new(out.arguments());
     while let Some(at) = format.iter().position(|byte| matches!(byte, b'{' | b'}')) {
-        text.push(&format[..at]);
+        out.constant(&format[..at]);
         format = match &format[at..] {
             [b'{', b'}', rest @ ..] => {
-                write_plain(text, operands.automatic()?, style);
+                out.argument(operands.automatic()?, Conversion::PlainBraces(style)).ok()?;
                 rest
             }
             [brace, next, rest @ ..] if brace == next => {
-                text.push(&[*brace]);
+                out.constant(&[*brace]);
                 rest
             }
-            [b'{', rest @ ..] if text.as_bytes().len() <= TEXT_BYTES_MAX => {
+            [b'{', rest @ ..] if out.written_bytes() <= TEXT_BYTES_MAX => {
                 let mut rest = rest;
-                let argument = operands.select(&mut rest)?;
-                write_field(text, argument, &Spec::parse(&mut rest, &mut operands)?, style)?;
+                let position = operands.select(&mut rest)?;
+                let spec = Spec::parse(&mut rest, &mut operands)?;
+                out.argument(position, Conversion::Braces(spec, style)).ok()?;
                 rest
             }
             _ => return None,
         };
     }
-    text.push(format);
+    out.constant(format);
     Some(())
 }
 
 /// With one `{}` per argument, other braces are text, as in `{"id": {}}`. Otherwise the arguments
 /// follow the unchanged format.
-fn write_invalid(text: &mut Text, format: &[u8], arguments: &[Argument<'_>], style: Style) {
+fn write_invalid(out: &mut Writer<'_>, format: &[u8], plain: Conversion) -> fmt::Result {
     let holes = (0..format.len()).filter(|at| format[*at..].starts_with(b"{}"));
-    if holes.clone().count() == arguments.len() {
+    if holes.clone().count() == out.arguments().len() {
         let mut copied = 0;
-        for (at, argument) in holes.zip(arguments) {
-            text.push(&format[copied..at]);
-            write_plain(text, *argument, style);
+        for (position, at) in holes.enumerate() {
+            out.constant(&format[copied..at]);
+            out.argument(position, plain)?;
             copied = at + 2;
         }
-        return text.push(&format[copied..]);
+        out.constant(&format[copied..]);
+        return Ok(());
     }
-    text.push(format);
-    text.push(b" [invalid format; arguments:");
-    for argument in arguments {
-        text.push(b" ");
-        write_plain(text, *argument, style);
+    out.constant(format);
+    out.constant(b" [invalid format; arguments:");
+    for position in 0..out.arguments().len() {
+        out.constant(b" ");
+        out.argument(position, plain)?;
     }
-    text.push(b"]");
+    out.constant(b"]");
+    Ok(())
 }
 
-fn write_plain(text: &mut Text, argument: Argument<'_>, style: Style) {
-    let _infallible = match argument {
+pub(super) fn write_plain(text: &mut Text, argument: Argument<'_>, style: Style) -> fmt::Result {
+    match argument {
         Argument::Float(number) => float::write(text, number, &Spec::default(), style),
         Argument::Float32(number) => float::write(text, number, &Spec::default(), style),
         other => text.push_argument(other).ok(),
-    };
+    }
+    .ok_or(fmt::Error)
 }
 
-fn write_field(
+pub(super) fn write_field(
     text: &mut Text,
     argument: Argument<'_>,
-    spec: &Spec<'_>,
+    spec: &Spec,
     style: Style,
 ) -> Option<()> {
     match (argument, spec.presentation) {
@@ -139,7 +142,7 @@ fn write_field(
     }
 }
 
-fn write_integer(text: &mut Text, number: i128, spec: &Spec<'_>) -> Option<()> {
+fn write_integer(text: &mut Text, number: i128, spec: &Spec) -> Option<()> {
     let (start, magnitude) = (text.as_bytes().len(), number.unsigned_abs() as u64);
     let presentation = spec.presentation.unwrap_or(b'd');
     spec.write_sign(text, number < 0 && presentation != b'c');
@@ -162,7 +165,7 @@ fn write_integer(text: &mut Text, number: i128, spec: &Spec<'_>) -> Option<()> {
     Some(())
 }
 
-fn write_string(text: &mut Text, string: &[u8], spec: &Spec<'_>) -> Option<()> {
+fn write_string(text: &mut Text, string: &[u8], spec: &Spec) -> Option<()> {
     if spec.sign.is_some() || spec.is_alternate || spec.pads_with_zeros {
         return None;
     }
@@ -217,7 +220,7 @@ mod tests {
 
     fn rendered(format: &str, arguments: &[Argument<'_>]) -> String {
         let mut text = Text::default();
-        write(&mut text, format.as_bytes(), arguments, Style::Fmt);
+        write(&mut Writer::new(&mut text, arguments, b"."), format.as_bytes(), Style::Fmt).unwrap();
         String::from_utf8_lossy(text.as_bytes()).into_owned()
     }
 

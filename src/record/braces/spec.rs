@@ -1,6 +1,8 @@
 //! Replacement fields: `{[index][:[[fill]align][sign][#][0][width][.precision][L][type]]}`.
 
 use crate::record::braces::Style;
+use crate::record::plan::{Radix, Shortcut};
+use crate::record::site::Kind;
 use crate::record::statement::Argument;
 use crate::record::text::Text;
 
@@ -19,16 +21,17 @@ impl<'a> Operands<'a> {
         Self { arguments, next: 0, is_manual: false }
     }
 
-    pub(super) fn automatic(&mut self) -> Option<Argument<'a>> {
+    /// Returns the position of the next argument.
+    pub(super) fn automatic(&mut self) -> Option<usize> {
         self.next += 1;
-        self.arguments.get(self.next - 1).copied().filter(|_| !self.is_manual)
+        (!self.is_manual).then_some(self.next - 1)
     }
 
-    /// Consumes an optional index.
-    pub(super) fn select(&mut self, input: &mut &[u8]) -> Option<Argument<'a>> {
+    /// Consumes an optional index, and returns the position of the argument.
+    pub(super) fn select(&mut self, input: &mut &[u8]) -> Option<usize> {
         let Some(index) = number(input) else { return self.automatic() };
         self.is_manual = true;
-        self.arguments.get(index).copied().filter(|_| self.next == 0)
+        (self.next == 0).then_some(index)
     }
 
     /// Consumes a width or precision: digits, or a nested field.
@@ -36,7 +39,7 @@ impl<'a> Operands<'a> {
         if one_of(input, b"{").is_none() {
             return number(input);
         }
-        let argument = self.select(input)?;
+        let argument = *self.arguments.get(self.select(input)?)?;
         one_of(input, b"}")?;
         match argument {
             Argument::Signed(count) => count.try_into().ok(),
@@ -47,9 +50,10 @@ impl<'a> Operands<'a> {
 }
 
 /// A format specification.
-#[derive(Default)]
-pub(super) struct Spec<'a> {
-    fill: Option<&'a [u8]>,
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Spec {
+    /// One character, whose first byte gives its length.
+    fill: Option<[u8; 8]>,
     align: Option<u8>,
     pub(super) sign: Option<u8>,
     pub(super) is_alternate: bool,
@@ -59,17 +63,18 @@ pub(super) struct Spec<'a> {
     pub(super) presentation: Option<u8>,
 }
 
-impl<'a> Spec<'a> {
+impl Spec {
     /// Consumes the rest of a field, including its closing brace.
-    pub(super) fn parse(input: &mut &'a [u8], operands: &mut Operands<'_>) -> Option<Self> {
+    pub(super) fn parse(input: &mut &[u8], operands: &mut Operands<'_>) -> Option<Self> {
         let mut spec = Self::default();
         if one_of(input, b":}")? == b'}' {
             return Some(spec);
         }
         let first = *input.first()?;
-        let fill_bytes = first.leading_ones().max(1) as usize;
+        let fill_bytes = character_bytes(first);
         if matches!(input.get(fill_bytes), Some(b'<' | b'>' | b'^')) && !b"{}".contains(&first) {
-            spec.fill = input.split_off(..fill_bytes);
+            let fill = input.split_off(..fill_bytes)?;
+            spec.fill.insert([0; _])[..fill_bytes].copy_from_slice(fill);
         }
         spec.align = one_of(input, b"<>^");
         spec.sign = one_of(input, b"+- ");
@@ -85,6 +90,33 @@ impl<'a> Spec<'a> {
         one_of(input, b"L");
         spec.presentation = one_of(input, b"aAbBcdeEfFgGosxX?");
         one_of(input, b"}").map(|_| spec)
+    }
+
+    pub(in crate::record) fn shortcut(&self, kind: Kind, style: Style) -> Shortcut {
+        let is_bare = self.width == 0 && !self.is_alternate;
+        match (kind, self.presentation, self.precision) {
+            _ if self.sign.is_some() || self.fill.is_some() => Shortcut::None,
+            (Kind::Signed | Kind::Unsigned, _, None) => self.integer_shortcut(),
+            (Kind::Float, None, None) if is_bare && style == Style::Standard => {
+                Shortcut::ShortestOfStdFormat
+            }
+            (_, None, None) if is_bare => Shortcut::display(kind),
+            (Kind::Float, Some(b'f'), Some(precision)) if is_bare => Shortcut::fixed(precision),
+            _ => Shortcut::None,
+        }
+    }
+
+    fn integer_shortcut(&self) -> Shortcut {
+        let has_zeros = self.pads_with_zeros && self.align.is_none();
+        let radix = match (self.presentation, self.is_alternate) {
+            _ if matches!(self.align, Some(b'<' | b'^')) => return Shortcut::None,
+            (None | Some(b'd'), _) => Radix::Decimal,
+            (Some(b'x'), false) => Radix::LowerHex,
+            (Some(b'X'), false) => Radix::UpperHex,
+            (Some(b'x'), true) if has_zeros || self.width == 0 => Radix::PrefixedHex,
+            _ => return Shortcut::None,
+        };
+        Shortcut::integer(u64::BITS, radix, self.width, if has_zeros { b'0' } else { b' ' })
     }
 
     pub(super) fn write_sign(&self, text: &mut Text, is_negative: bool) {
@@ -107,7 +139,7 @@ impl<'a> Spec<'a> {
     /// Pads infinity or NaN. {fmt} aligns them like strings, and never fills with zeros.
     pub(super) fn pad_non_finite(&self, text: &mut Text, start: usize, style: Style) {
         let (is_fmt, columns) = (style == Style::Fmt, text.as_bytes().len() - start);
-        let spec = Self { fill: self.fill.filter(|fill| !is_fmt || *fill != b"0"), ..*self };
+        let spec = Self { fill: self.fill.filter(|fill| !is_fmt || fill[0] != b'0'), ..*self };
         spec.pad(text, start, columns, if is_fmt && !self.pads_with_zeros { b'<' } else { b'>' });
     }
 
@@ -119,10 +151,14 @@ impl<'a> Spec<'a> {
             b'^' => padding / 2,
             _ => 0,
         };
-        let fill = self.fill.unwrap_or(b" ");
+        let fill = self.fill.as_ref().map_or(&b" "[..], |fill| &fill[..character_bytes(fill[0])]);
         insert(text, start, fill, before);
         (before..padding).for_each(|_| text.push(fill));
     }
+}
+
+fn character_bytes(first: u8) -> usize {
+    first.leading_ones().max(1) as usize
 }
 
 fn insert(text: &mut Text, at: usize, fill: &[u8], count: usize) {

@@ -8,6 +8,7 @@ use crate::record::json::plan::{Plan, Step, encode_key};
 use crate::record::json::schema::FLAT_NAME;
 use crate::record::json::string::write_hexadecimal;
 use crate::record::json::{Keys, Schema, write_integer, write_string, write_value};
+use crate::record::plan::{Compiler, Form, Outline, Slot};
 use crate::record::shapes::Shapes;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Value};
@@ -85,6 +86,55 @@ impl Encoder {
         out.push(b'}');
     }
 
+    /// Compiles what [`Encoder::write`] writes for the records of an outline. Returns `None` if the
+    /// structure of their documents depends on their values.
+    pub(crate) fn compile(
+        &self,
+        out: &mut Compiler,
+        outline: &Outline,
+        severity: Severity,
+        resource: Fields<'_>,
+    ) -> Option<()> {
+        let Style { schema, passthrough, needs_timestamp, .. } = self.style;
+        let plan = Plan::new(self.style, [outline.fields(), resource, Fields::default()]);
+        if passthrough || needs_timestamp || plan.has_overlap {
+            return None;
+        }
+        out.constant.extend_from_slice(&self.time_key);
+        out.slot(if schema == Schema::Plain { Slot::Nanos } else { Slot::Timestamp });
+        out.constant.extend_from_slice(&self.severities[severity as usize]);
+        out.quoted_message(outline)?;
+        out.constant.extend_from_slice(&self.version);
+        let members = outline.fields().chain(resource).zip(&plan.steps);
+        for (index, ((_, value), step)) in members.enumerate() {
+            let (variable, key, form) = match (outline.variable(index), step) {
+                (_, Step::Exception(_)) => return None,
+                (None, _) | (_, Step::Skip) => {
+                    write_member(&mut out.constant, None, step, value, schema);
+                    continue;
+                }
+                (Some(variable), Step::String(key)) => {
+                    (variable, key, if keeps_type(value, schema) { Form::Json } else { Form::Text })
+                }
+                (Some(variable), Step::Value(key)) => {
+                    let is_string = matches!(value, Value::String(_));
+                    (variable, key, if is_string { Form::Text } else { Form::Json })
+                }
+                (Some(variable), Step::Hexadecimal(key)) => (variable, key, Form::Hexadecimal),
+                (Some(variable), Step::Integer(key, _)) => (variable, key, Form::Integer),
+            };
+            key.write(&mut out.constant);
+            match form {
+                Form::Text | Form::Hexadecimal => out.string(Slot::Value(variable, form)),
+                Form::Json | Form::Integer | Form::Argument(_) => {
+                    out.slot(Slot::Value(variable, form));
+                }
+            }
+        }
+        out.constant.push(b'}');
+        Some(())
+    }
+
     fn write_head(&mut self, out: &mut Vec<u8>, entry: &Entry<'_>) {
         let schema = self.style.schema;
         out.extend_from_slice(&self.time_key);
@@ -145,27 +195,8 @@ impl Encoder {
         let mut write = |out: &mut Vec<u8>, fields| {
             for ((_, value), step) in Fields::zip(fields, &mut steps) {
                 match step {
-                    Step::Skip => {}
-                    Step::String(key) => {
-                        key.write(out);
-                        write_as_string(out, value, schema);
-                    }
-                    Step::Hexadecimal(key) => {
-                        key.write(out);
-                        out.push(b'"');
-                        value.with_encoded(|bytes| write_hexadecimal(out, bytes));
-                        out.push(b'"');
-                    }
-                    Step::Integer(key, _) if let Some(number) = alias::integer(value) => {
-                        key.write(out);
-                        write_integer(out, number);
-                    }
-                    Step::Value(key) | Step::Integer(_, key) => {
-                        let out = others.as_deref_mut().unwrap_or(out);
-                        key.write(out);
-                        write_value(out, value, Keys::Indexable);
-                    }
                     Step::Exception(index) => exception[*index] = Some(value),
+                    _ => write_member(out, others.as_deref_mut(), step, value, schema),
                 }
             }
         };
@@ -188,24 +219,67 @@ impl Encoder {
     }
 }
 
+/// Appends an attribute that is not part of the exception object.
+#[inline]
+fn write_member(
+    out: &mut Vec<u8>,
+    others: Option<&mut Vec<u8>>,
+    step: &Step,
+    value: Value<'_>,
+    schema: Schema,
+) {
+    match step {
+        Step::Skip | Step::Exception(_) => {}
+        Step::String(key) => {
+            key.write(out);
+            write_as_string(out, value, schema);
+        }
+        Step::Hexadecimal(key) => {
+            key.write(out);
+            out.push(b'"');
+            value.with_encoded(|bytes| write_hexadecimal(out, bytes));
+            out.push(b'"');
+        }
+        Step::Integer(key, _) if let Some(number) = alias::integer(value) => {
+            key.write(out);
+            write_integer(out, number);
+        }
+        Step::Value(key) | Step::Integer(_, key) => {
+            let out = others.unwrap_or(out);
+            key.write(out);
+            write_value(out, value, Keys::Indexable);
+        }
+    }
+}
+
 /// The text of a time, which is formatted once per second.
 #[derive(Debug, Default)]
-struct TimeText {
+pub(crate) struct TimeText {
     second: Option<u64>,
     /// `"2026-12-23T10:00:00`.
     start: [u8; 20],
 }
 
 impl TimeText {
+    /// Returns the opening quote and the time up to its seconds.
+    #[inline(always)]
+    pub(crate) fn start(&mut self, nanos: u64) -> [u8; 20] {
+        if self.second != Some(nanos / NANOS_PER_SECOND) {
+            self.advance(nanos);
+        }
+        self.start
+    }
+
+    #[cold]
+    fn advance(&mut self, nanos: u64) {
+        let text = format!("\"{}", UtcNanos(nanos));
+        self.start = text.as_bytes().first_chunk().copied().unwrap_or_default();
+        self.second = Some(nanos / NANOS_PER_SECOND);
+    }
+
     #[inline]
     fn write(&mut self, out: &mut Vec<u8>, nanos: u64) {
-        let second = Some(nanos / NANOS_PER_SECOND);
-        if self.second != second {
-            let text = format!("\"{}", UtcNanos(nanos));
-            self.start = text.as_bytes().first_chunk().copied().unwrap_or_default();
-            self.second = second;
-        }
-        out.extend_from_slice(&self.start);
+        out.extend_from_slice(&self.start(nanos));
         // A leading 1 keeps the zeros, and becomes the decimal point.
         let point = out.len();
         write_integer(out, (NANOS_PER_SECOND + nanos % NANOS_PER_SECOND) as u32);
@@ -229,13 +303,16 @@ fn severity_fields(schema: Schema, severity: Option<&[u8]>) -> Vec<u8> {
     out
 }
 
+/// Returns whether a value keeps its JSON form in a field of type string.
+fn keeps_type(value: Value<'_>, schema: Schema) -> bool {
+    matches!(value, Value::Null | Value::Bytes(_)) && schema != Schema::Plain
+}
+
 #[inline]
 fn write_as_string(out: &mut Vec<u8>, value: Value<'_>, schema: Schema) {
     match value {
         Value::String(text) => write_string(out, text),
-        Value::Null | Value::Bytes(_) if schema != Schema::Plain => {
-            write_value(out, value, Keys::Unchanged);
-        }
+        _ if keeps_type(value, schema) => write_value(out, value, Keys::Unchanged),
         _ => {
             let mut text = Text::default();
             value.write_text(&mut text);

@@ -13,9 +13,9 @@ mod unique_names;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-pub(crate) use document::{Encoder, Style};
+pub(crate) use document::{Encoder, Style, TimeText};
 pub(crate) use schema::Schema;
-pub(crate) use string::{last_word, plain_prefix, write_string};
+pub(crate) use string::{last_word, plain_prefix, write_hexadecimal, write_string};
 pub(crate) use unique_names::UniqueNames;
 
 use crate::record::value::{Fields, Value};
@@ -64,7 +64,7 @@ pub(crate) fn is_lossless(value: Value<'_>) -> bool {
 }
 
 #[inline]
-fn write_integer(out: &mut Vec<u8>, number: impl itoa::Integer) {
+pub(crate) fn write_integer(out: &mut Vec<u8>, number: impl itoa::Integer) {
     out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
 

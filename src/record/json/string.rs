@@ -39,7 +39,7 @@ fn write_escaped(out: &mut Vec<u8>, mut text: &[u8]) {
     }
 }
 
-pub(super) fn write_hexadecimal(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn write_hexadecimal(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend(bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|it| HEX[usize::from(it)]));
 }
 

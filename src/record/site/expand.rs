@@ -1,12 +1,14 @@
 //! Turns a descriptor and its values into a message and attributes.
 //!
-//! The reader of a ring and a call that cannot be deferred both use this, so their results agree.
+//! Plans, the reader of a ring and calls that cannot be deferred share this, so their results agree.
 
 use std::fmt;
 
 use crate::record::braces::{self, Style};
+use crate::record::message::Writer;
+use crate::record::printf;
 use crate::record::site::{C_DOUBLES, Descriptor, Dialect, Location, TYPED_LOCATION};
-use crate::record::statement::{self, Argument, Format};
+use crate::record::statement::{self, Argument};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 
@@ -28,21 +30,31 @@ impl<'a> Descriptor<'a> {
         text: &'a mut Text,
     ) -> Result<&'a [u8], fmt::Error> {
         let arguments = &values[..self.arguments];
-        let format = match (self.dialect, arguments) {
+        match (self.dialect, arguments) {
             (Dialect::Literal, _) => return Ok(self.format),
             (Dialect::Message, [Argument::Text(message), ..]) => return Ok(message),
-            (Dialect::Message, _) => Format::Holes(b"{}"),
-            (Dialect::Rust, _) => Format::Rust(str::from_utf8(self.format).or(Err(fmt::Error))?),
-            (Dialect::Printf, _) => Format::Printf(self.format, decimal_point),
-            (Dialect::Holes, _) => Format::Holes(self.format),
-            (Dialect::Fmt | Dialect::StdFormat, _) => {
-                let style = if self.dialect == Dialect::Fmt { Style::Fmt } else { Style::Standard };
-                braces::write(text, self.format, arguments, style);
-                return text.is_whole().then_some(text.as_bytes()).ok_or(fmt::Error);
-            }
-        };
-        statement::write(text, format, arguments.iter().copied())?;
+            _ => self.parse_format(&mut Writer::new(text, arguments, decimal_point))?,
+        }
         if text.is_whole() { Ok(text.as_bytes()) } else { Err(fmt::Error) }
+    }
+
+    /// Passes the parts of the message to `out`.
+    pub(in crate::record) fn parse_format(&self, out: &mut Writer<'_>) -> fmt::Result {
+        let format = self.format;
+        match self.dialect {
+            Dialect::Literal => {
+                out.constant(format);
+                Ok(())
+            }
+            Dialect::Message => statement::write_holes(out, b"{}"),
+            Dialect::Holes => statement::write_holes(out, format),
+            Dialect::Rust => {
+                statement::write_rust(out, str::from_utf8(format).or(Err(fmt::Error))?)
+            }
+            Dialect::Printf => printf::write(out, format),
+            Dialect::Fmt => braces::write(out, format, Style::Fmt),
+            Dialect::StdFormat => braces::write(out, format, Style::Standard),
+        }
     }
 
     /// Returns the format that the `template` and `redact` options apply to.
@@ -94,7 +106,27 @@ impl Argument<'_> {
     #[doc(hidden)]
     #[inline]
     pub fn write_field(self, name: &str, sends_types: bool, flags: u8, out: &mut FieldsBuf) {
-        let is_c_text = !sends_types && flags & C_DOUBLES != 0;
+        if let Argument::Other(value) = self {
+            return out.push_formatted(name, format_args!("{value}"));
+        }
+        self.with_value(is_c_text(sends_types, flags), |value| match value {
+            Value::Signed(_) | Value::Unsigned(_) | Value::Double(_) | Value::Bool(_)
+                if !sends_types =>
+            {
+                // Saves the output a second pass over the fields.
+                out.push_as_string(name.as_bytes(), value);
+            }
+            _ => out.push(name, value),
+        });
+    }
+
+    /// Calls `take` with the value of an attribute, unless only the caller can format it.
+    #[inline]
+    pub(in crate::record) fn with_value<T>(
+        self,
+        is_c_text: bool,
+        take: impl FnOnce(Value<'_>) -> T,
+    ) -> Option<T> {
         let (mut digits, character);
         let value = match self {
             Argument::Float(number) if is_c_text => {
@@ -122,16 +154,13 @@ impl Argument<'_> {
             Argument::Bytes(bytes) => Value::Bytes(bytes),
             Argument::Array(fields) => Value::Array(fields),
             Argument::Map(fields) => Value::Map(fields),
-            Argument::Other(value) => return out.push_formatted(name, format_args!("{value}")),
+            Argument::Other(_) => return None,
         };
-        match value {
-            Value::Signed(_) | Value::Unsigned(_) | Value::Double(_) | Value::Bool(_)
-                if !sends_types =>
-            {
-                // Saves the output a second pass over the fields.
-                out.push_as_string(name.as_bytes(), value);
-            }
-            _ => out.push(name, value),
-        }
+        Some(take(value))
     }
+}
+
+/// Returns whether floating-point attributes become text in the style of [`C_DOUBLES`].
+pub(super) fn is_c_text(sends_types: bool, flags: u8) -> bool {
+    !sends_types && flags & C_DOUBLES != 0
 }

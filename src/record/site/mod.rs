@@ -18,11 +18,12 @@ mod values;
 
 use std::io::Write as _;
 use std::num::NonZeroU64;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub(crate) use expand::expanded_bytes_max;
 pub(crate) use table::Table;
+pub(crate) use values::{Call, SiteBody, encode_record};
 pub use values::{Kind, Raw, Values};
-pub(crate) use values::{SiteBody, encode_record};
 
 use crate::common::names::RESERVED_PREFIX;
 use crate::record::braces;
@@ -34,6 +35,11 @@ pub const VALUES_MAX: usize = 40;
 const DESCRIPTOR_BYTES_MAX: usize = 2048;
 /// The size of the process-wide table.
 pub(crate) const TABLE_BYTES_MAX: usize = 1 << 20;
+/// The part of the table that formats without a call site may take. They can be built at run time,
+/// so there may be any number of them.
+const DYNAMIC_BYTES_MAX: usize = 64 << 10;
+/// The largest encoded descriptor of such a format.
+const DYNAMIC_DESCRIPTOR_BYTES_MAX: usize = 512;
 
 /// Flag: only outputs with typed attributes get the source location.
 pub const TYPED_LOCATION: u8 = 1;
@@ -41,6 +47,7 @@ pub const TYPED_LOCATION: u8 = 1;
 pub const C_DOUBLES: u8 = 2;
 
 static REGISTERED: Interner<{ TABLE_BYTES_MAX / UNIT_BYTES }> = Interner::new();
+static DYNAMIC_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// How a format becomes a message. The numbers are part of the ring format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,15 +119,37 @@ impl Descriptor<'_> {
     ///
     /// Returns `None` if it is invalid or too large, or if the table is full.
     pub fn register(&self, kinds: &[Kind]) -> Option<SiteId> {
+        self.register_with(kinds, &mut [0; DESCRIPTOR_BYTES_MAX], &|bytes| REGISTERED.intern(bytes))
+    }
+
+    /// Like [`Descriptor::register`], for a format that is looked up in every call.
+    pub(crate) fn register_dynamic(&self, kinds: &[Kind]) -> Option<SiteId> {
+        let intern = |bytes: &[u8]| {
+            REGISTERED.find(bytes).or_else(|| {
+                let size = bytes.len().next_multiple_of(UNIT_BYTES);
+                let add = |used: usize| Some(used + size).filter(|sum| *sum <= DYNAMIC_BYTES_MAX);
+                // Relaxed: a counter that publishes nothing.
+                DYNAMIC_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+                REGISTERED.intern(bytes)
+            })
+        };
+        self.register_with(kinds, &mut [0; DYNAMIC_DESCRIPTOR_BYTES_MAX], &intern)
+    }
+
+    fn register_with(
+        &self,
+        kinds: &[Kind],
+        buffer: &mut [u8],
+        intern: &dyn Fn(&[u8]) -> Option<u16>,
+    ) -> Option<SiteId> {
         if !self.is_valid(kinds.len()) || !self.is_deferrable() {
             return None;
         }
         let shape = SiteId::without_index(self.dialect, kinds, self.arguments);
-        let mut buffer = [0; DESCRIPTOR_BYTES_MAX];
-        let mut rest = &mut buffer[..];
+        let mut rest = &mut *buffer;
         self.encode(shape, kinds, &mut rest).ok()?;
-        let length = DESCRIPTOR_BYTES_MAX - rest.len();
-        SiteId::from_bits(shape | u64::from(REGISTERED.intern(&buffer[..length])?))
+        let unused = rest.len();
+        SiteId::from_bits(shape | u64::from(intern(&buffer[..buffer.len() - unused])?))
     }
 
     /// Returns whether it describes `values` values and its names are allowed.
@@ -178,12 +207,13 @@ pub(crate) fn decode<T>(
         location: Location { file, line: u32::from_le_bytes(line), function },
         flags,
     };
-    descriptor.is_valid(count).then(|| then(&descriptor, &kinds[..count]))
+    (descriptor.is_valid(count) && descriptor.is_deferrable())
+        .then(|| then(&descriptor, &kinds[..count]))
 }
 
-/// Returns whether the message of an encoded descriptor needs formatting.
-pub(crate) fn has_format(encoded: &[u8]) -> bool {
-    ![Dialect::Literal as u8, Dialect::Message as u8].contains(&encoded[size_of::<SiteId>()])
+/// Returns a bit for each value that has a variable length.
+fn variable_bits(kinds: &[Kind]) -> u64 {
+    kinds.iter().rfold(0, |bits, kind| bits << 1 | u64::from(kind.is_variable()))
 }
 
 fn take_string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
@@ -207,10 +237,8 @@ impl SiteId {
     const VARIABLE_SHIFT: u32 = 24;
 
     fn without_index(dialect: Dialect, kinds: &[Kind], arguments: usize) -> u64 {
-        let variable =
-            kinds.iter().rfold(0, |bits, kind| bits << 1 | u64::from(kind.is_variable()));
         let has_point = dialect == Dialect::Printf && kinds[..arguments].contains(&Kind::Float);
-        variable << Self::VARIABLE_SHIFT
+        variable_bits(kinds) << Self::VARIABLE_SHIFT
             | Self::MARK
             | if has_point { Self::DECIMAL_POINT } else { 0 }
             | (kinds.len() as u64) << Self::COUNT_SHIFT
@@ -266,5 +294,15 @@ impl SiteId {
             bits &= bits - 1;
             Some(at as usize)
         })
+    }
+}
+
+#[cfg(test)]
+impl Descriptor<'_> {
+    /// Returns an arena's table that has only this descriptor, at index 0.
+    pub(crate) fn stored(&self, kinds: &[Kind]) -> Vec<u8> {
+        let mut table = vec![0; DESCRIPTOR_BYTES_MAX];
+        self.register_with(kinds, &mut table, &|_| Some(0)).unwrap();
+        table
     }
 }

@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use crate::record::RecordView;
+use crate::record::message::Message;
+use crate::record::plan::{Outline, Variable};
+use crate::record::site::expand::is_c_text;
 use crate::record::site::values::{HEAD_BYTES, REGISTERED_DIALECT, WORD_BYTES};
-use crate::record::site::{self, Descriptor, Dialect, Kind, Location, REGISTERED, VALUES_MAX};
-use crate::record::statement::{Argument, POINT};
+use crate::record::site::{self, Descriptor, Kind, REGISTERED, VALUES_MAX};
+use crate::record::statement::Argument;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf};
 use crate::sys::intern::UNIT_BYTES;
@@ -23,9 +26,8 @@ pub(crate) struct Table {
 
 #[derive(Debug)]
 struct Decoded {
-    dialect: Dialect,
-    format: Vec<u8>,
-    arguments: usize,
+    message: Message,
+    template: Option<Vec<u8>>,
     flags: u8,
     kinds: Vec<Kind>,
     /// The source location as encoded fields.
@@ -53,9 +55,7 @@ impl Table {
     ) -> Option<RecordView<'a>> {
         let (&[low, high, _, count], rest) = record.body.split_first_chunk::<HEAD_BYTES>()?;
         let (index, count) = (u16::from_le_bytes([low, high]), usize::from(count));
-        if self.decoded.get(usize::from(index)).is_none_or(Option::is_none) {
-            self.decode(index)?;
-        }
+        self.get(index)?;
         let site = self.decoded[usize::from(index)].as_deref()?;
         let (words, mut rest) = rest.split_at_checked(count * WORD_BYTES)?;
         let mut values = [Argument::Null; VALUES_MAX];
@@ -75,11 +75,44 @@ impl Table {
             }
             attributes = self.fields.fields().as_bytes();
         }
-        let Decoded { dialect, ref format, arguments, flags, .. } = *site;
-        let message =
-            Descriptor { dialect, format, arguments, flags, names: &[], location: Location::NONE };
-        let body = message.write_message(&values, POINT, text).ok()?;
-        Some(RecordView { attributes, body, format: message.template(), ..record })
+        site.message.write(text, &values)?;
+        let format = site.template.as_deref();
+        Some(RecordView { attributes, body: text.as_bytes(), format, ..record })
+    }
+
+    /// Returns the number of a descriptor's values, and a bit for each with a variable length.
+    pub(crate) fn layout(&mut self, index: u16) -> Option<(usize, u64)> {
+        let kinds = &self.get(index)?.kinds;
+        Some((kinds.len(), site::variable_bits(kinds)))
+    }
+
+    /// Returns the outline of a descriptor's records and its template, if a plan can write them.
+    pub(crate) fn outline(&mut self, index: u16) -> Option<(Outline, Option<&[u8]>)> {
+        let sends_types = self.sends_types;
+        let site = self.get(index)?;
+        if site.kinds.iter().any(|kind| matches!(kind, Kind::Array | Kind::Map)) {
+            return None;
+        }
+        let mut outline = Outline::of_message(&site.message, &site.kinds);
+        for (name, value) in Fields(&site.location) {
+            outline.push(name, value, None)?;
+        }
+        for (at, name) in &site.attributes {
+            let (kind, mut field) = (site.kinds[*at], FieldsBuf::default());
+            sample(kind)?.write_field(name, sends_types, site.flags, &mut field);
+            let is_c_text = is_c_text(sends_types, site.flags);
+            let (name, value) = field.fields().next()?;
+            outline.push(name, value, Some(Variable { at: *at as u8, kind, is_c_text }))?;
+        }
+        Some((outline, site.template.as_deref()))
+    }
+
+    #[inline]
+    fn get(&mut self, index: u16) -> Option<&Decoded> {
+        if self.decoded.get(usize::from(index)).is_none_or(Option::is_none) {
+            self.decode(index)?;
+        }
+        self.decoded[usize::from(index)].as_deref()
     }
 
     #[cold]
@@ -91,22 +124,28 @@ impl Table {
             }
             None => REGISTERED.get(index)?,
         };
-        let decoded = site::decode(bytes, |descriptor, kinds| {
+        let decode = |descriptor: &Descriptor<'_>, kinds: &[Kind]| {
+            let samples = kinds[..descriptor.arguments].iter().map(|kind| sample(*kind));
+            let samples = samples.collect::<Option<Vec<_>>>()?;
             self.fields.clear();
             descriptor.write_location(self.sends_types, &mut self.fields);
             let attributes = descriptor.attributes(self.sends_types);
-            Decoded {
-                dialect: descriptor.dialect,
-                format: descriptor.format.to_vec(),
-                arguments: descriptor.arguments,
+            Some(Decoded {
+                message: Message::record(&samples, |out| descriptor.parse_format(out))?,
+                template: descriptor.template().map(<[u8]>::to_vec),
                 flags: descriptor.flags,
                 kinds: kinds.to_vec(),
                 location: self.fields.fields().as_bytes().to_vec(),
                 attributes: attributes.map(|(at, name)| (at, name.to_owned())).collect(),
-            }
-        })?;
+            })
+        };
+        let decoded = site::decode(bytes, decode)??;
         self.decoded.resize_with(self.decoded.len().max(at + 1), || None);
         self.decoded[at] = Some(Box::new(decoded));
         Some(())
     }
+}
+
+fn sample(kind: Kind) -> Option<Argument<'static>> {
+    kind.argument(0, || Some(&[]))
 }

@@ -8,7 +8,7 @@
 use crate::common::ids::StreamId;
 use crate::record::site::SiteId;
 use crate::record::statement::Argument;
-use crate::record::value::Fields;
+use crate::record::value::{self, Fields};
 use crate::record::{self, Body, FLAG_STATEMENT, Severity};
 
 /// Distinguishes this encoding from a statement that includes its format.
@@ -51,6 +51,21 @@ impl Kind {
         all.get(usize::from(number.checked_sub(1)?)).copied()
     }
 
+    /// Returns the type that holds attribute values of this type.
+    pub(in crate::record) fn of_value(kind: value::Kind) -> Self {
+        match kind {
+            value::Kind::String => Kind::Text,
+            value::Kind::Null => Kind::Null,
+            value::Kind::Bool => Kind::Bool,
+            value::Kind::Signed => Kind::Signed,
+            value::Kind::Unsigned => Kind::Unsigned,
+            value::Kind::Double => Kind::Float,
+            value::Kind::Bytes => Kind::Bytes,
+            value::Kind::Array => Kind::Array,
+            value::Kind::Map => Kind::Map,
+        }
+    }
+
     /// Returns whether a value has bytes besides its word.
     #[inline(always)]
     pub fn is_variable(self) -> bool {
@@ -76,6 +91,45 @@ impl Kind {
             Kind::Bytes => Argument::Bytes(bytes()?),
             Kind::Array => Argument::Array(Fields::parse(bytes()?)?),
             Kind::Map => Argument::Map(Fields::parse(bytes()?)?),
+        })
+    }
+}
+
+/// A record that has only a descriptor and its values. They are not yet checked against each other.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Call<'a> {
+    pub(crate) severity: Severity,
+    pub(crate) stream: StreamId,
+    pub(crate) ticks: u64,
+    /// The index of the descriptor.
+    pub(crate) index: u16,
+    pub(crate) words: &'a [[u8; WORD_BYTES]],
+    /// The variable-length values.
+    pub(crate) bytes: &'a [u8],
+}
+
+impl<'a> Call<'a> {
+    /// Returns `None` for any other record.
+    #[inline(always)]
+    pub(crate) fn parse(record: &'a [u8]) -> Option<Self> {
+        let (&[severity, FLAG_STATEMENT, low, high, 0, 0, 0, 0, ticks @ ..], rest) =
+            record.split_first_chunk::<{ record::HEAD_BYTES }>()?
+        else {
+            return None;
+        };
+        let (&[index @ .., REGISTERED_DIALECT, count], rest) =
+            rest.split_first_chunk::<HEAD_BYTES>()?
+        else {
+            return None;
+        };
+        let (words, bytes) = rest.split_at_checked(usize::from(count) * WORD_BYTES)?;
+        Some(Self {
+            severity: Severity::from_number(severity)?,
+            stream: StreamId(u16::from_le_bytes([low, high])),
+            ticks: u64::from_le_bytes(ticks),
+            index: u16::from_le_bytes(index),
+            words: words.as_chunks().0,
+            bytes,
         })
     }
 }

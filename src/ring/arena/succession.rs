@@ -210,7 +210,7 @@ mod tests {
         let fast = || crate::ring::registry::push_site(0, stream, severity, id, values);
         for _arena in 0..3 {
             assert_eq!(fast(), None);
-            registry.with(|producer| producer.push_site(&record, id, false).map(drop)).unwrap();
+            registry.with(|producer| producer.push_site(&record, id).map(drop)).unwrap();
             registry.bind(0, stream, crate::common::clock::Clock::start());
             assert_eq!(fast(), Some(true));
             let (slice, table) = (drain(&mut consumer), registry.arena().stored_sites());

@@ -1,0 +1,241 @@
+//! Plans write the same bytes as formatting in the call followed by the general encoders.
+
+use fastrand::Rng;
+use proptest::prelude::*;
+
+use super::*;
+use crate::batch::Compressor;
+use crate::common::ids::{BatchIdentity, InstanceId, StreamId};
+use crate::record::site::{Descriptor, Dialect, Kind, Location};
+use crate::record::statement::{Argument, POINT};
+use crate::record::text::Text;
+use crate::record::{self, Structured};
+
+const CLOCK: Calibration = Calibration { ticks: 0, wall_nanos: 1 << 60, nanos_per_tick: 1 << 32 };
+const NAMES: &str = "a b a.b path message host host.name service error thread.id trace_id \
+    process.pid code.line.number template exception.type \"q\" é";
+const KINDS: [Kind; 9] = {
+    use Kind::*;
+    [Signed, Unsigned, Float, Text, Bool, Null, Float32, Char, Bytes]
+};
+
+fn pick<T: Copy>(rng: &mut Rng, all: &[T]) -> T {
+    all[rng.usize(..all.len())]
+}
+
+fn word(rng: &mut Rng, words: &'static str) -> &'static str {
+    pick(rng, &Vec::from_iter(words.split(' ')))
+}
+
+fn integer(rng: &mut Rng) -> u64 {
+    let near = [10_u64.pow(rng.u32(..20)), 1 << rng.u32(..64), rng.u64(..) >> rng.u32(..64), 0];
+    pick(rng, &near).wrapping_add_signed(rng.i64(-1..=1))
+}
+
+fn double(rng: &mut Rng) -> f64 {
+    let whole = integer(rng) as f64;
+    let all = [
+        whole,
+        whole / 10_f64.powi(rng.i32(0..20)),
+        whole / 1000.0,
+        whole / 2_f64.powi(rng.i32(0..40)),
+        rng.u32(..1_000_000) as f64 * 0.37,
+        -whole / 100.0,
+        f64::from_bits(rng.u64(..)),
+    ];
+    pick(rng, &all)
+}
+
+fn text(rng: &mut Rng) -> Vec<u8> {
+    let odd: [&[u8]; 8] = [b"\"", b"\\", b"\n", b"\x7f", "é".as_bytes(), b"\xc3", b"\xa9", b"0"];
+    match rng.u8(..60) {
+        0 => vec![b'x'; rng.usize(7_800..8_300)],
+        1..8 => vec![b'y'; rng.usize(60..68)],
+        8..20 => integer(rng).to_string().into_bytes(),
+        20..28 => [pick(rng, &odd), b"ada", pick(rng, &odd)].concat(),
+        _ => Vec::from_iter((0..rng.usize(..40)).map(|_| rng.u8(b'a'..=b'z'))),
+    }
+}
+
+/// Returns a word, and the bytes of a variable-length value.
+fn value(rng: &mut Rng, kind: Kind) -> (u64, Vec<u8>) {
+    match kind {
+        Kind::Text | Kind::Bytes => Some(text(rng)).map(|it| (it.len() as u64, it)).unwrap(),
+        Kind::Float | Kind::Float32 => (double(rng).to_bits(), Vec::new()),
+        _ => (integer(rng), Vec::new()),
+    }
+}
+
+fn placeholder(rng: &mut Rng, dialect: Dialect, kind: Kind) -> &'static str {
+    let is_float = matches!(kind, Kind::Float | Kind::Float32);
+    let is_integer = matches!(kind, Kind::Signed | Kind::Unsigned);
+    let choices = match dialect {
+        Dialect::Rust => "{} {} {x} {:.0} {:.2} {:.9} {:.10}",
+        Dialect::Printf if is_float => "%f %.0f %.3f %8.2f %.12f",
+        Dialect::Printf if is_integer => "%d %u %lld %zu %hhx %lX %5d %05d %-5d %020lx %40d %c",
+        Dialect::Printf => "%s %s %9s %p",
+        Dialect::Fmt | Dialect::StdFormat if is_float => {
+            "{} {} {:} {:f} {:.0f} {:.2f} {:#.0f} {:.3} {:9} {:+} {:e} {:.2F} {:d}"
+        }
+        Dialect::Fmt | Dialect::StdFormat if is_integer => {
+            "{} {:d} {:x} {:X} {:#x} {:#X} {:#010x} {:#9x} {:04} {:>8} {:>08} {:<8} {:*>8} {:+} \
+             {:32} {:33} {:b} {:c}"
+        }
+        Dialect::Fmt | Dialect::StdFormat => "{} {} {} {:s} {:6} {:é^9} {:.2} {:d} {:0} {9}",
+        _ => "{}",
+    };
+    word(rng, choices)
+}
+
+fn settings(rng: &mut Rng) -> (Mapping, bool) {
+    let mut scheme = &KAFKA;
+    let format = pick(rng, &[Format::Text, Format::Text, Format::Json, Format::Otel, Format::Ecs]);
+    if format == Format::Text {
+        scheme = pick(rng, &Vec::from_iter(crate::outputs::SCHEMES.iter()));
+    }
+    let settings = BatchSettings {
+        format,
+        template: pick(rng, &[Template::None, Template::None, Template::Id, Template::Text]),
+        timestamps: pick(rng, &[BatchSettings::default().timestamps, Timestamps::Nanoseconds]),
+        attributes: rng.bool().then(|| "service:shop, host.name:web1".to_owned()),
+        aliases: rng.bool(),
+        ..BatchSettings::default()
+    };
+    let sends_types = scheme.makes_documents || matches!(format, Format::Otel | Format::Ecs);
+    (Mapping::new(&settings, Fields::default(), scheme), sends_types)
+}
+
+fn push_without_plan(mapping: &mut Mapping, builder: &mut Builder, record: &RecordView<'_>) {
+    let fields = add_template(&mut mapping.with_template, mapping.template, record);
+    mapping.layout.push(builder, record, fields, wall_nanos(record.time(), &CLOCK), false);
+}
+
+fn sealed(mut builder: Builder) -> String {
+    let (instance, mut out) = (InstanceId([1; 16]), Vec::new());
+    let identity = BatchIdentity { instance, batch: 0, first_record: 0, record_count: 1 };
+    builder.seal(&identity, &mut Compressor::none(), &mut out).unwrap();
+    out.escape_ascii().to_string()
+}
+
+/// Writes records of one random call site in three ways: by the plan of the call site, by that of
+/// the shape, and without a plan. Returns the share that the first plan accepted.
+fn compare(seed: u64) -> f64 {
+    const RECORDS: u32 = 24;
+    let rng = &mut Rng::with_seed(seed);
+    let [(mut planned, sends_types), (mut shaped, _), (mut general, _)] =
+        [(); 3].map(|()| settings(&mut Rng::with_seed(!seed)));
+    use Dialect::{Fmt, Holes, Literal, Message, Printf, Rust, StdFormat};
+    let dialect = pick(rng, &[Rust, Printf, Fmt, StdFormat, Fmt, Holes, Literal, Message]);
+    let kind = |rng: &mut Rng| KINDS[rng.usize(..KINDS.len()).min(rng.usize(..KINDS.len()))];
+    let kinds = Vec::from_iter((0..rng.usize(..7)).map(|_| kind(rng)));
+    let names = Vec::from_iter(kinds.iter().map(|_| word(rng, NAMES)));
+    let (arguments, mut format) = (rng.usize(..=kinds.len()), Vec::new());
+    for kind in &kinds[..arguments] {
+        format.extend(word(rng, "order  \"took\" größe\n {{ %% 100").bytes());
+        format.extend((dialect == Holes && rng.u8(..9) == 0).then_some(0xc3));
+        format.extend(placeholder(rng, dialect, *kind).bytes());
+    }
+    let location = pick(rng, &[Location::NONE, Location { file: b"a.c", line: 7, function: b"f" }]);
+    let (format, names, flags) = (&format, &names, rng.u8(..4));
+    let site = Descriptor { dialect, format, arguments, names, location, flags };
+    let mut table = Table::new(Some(site.stored(&kinds).into()), sends_types);
+    let ([mut first, mut second, mut expected], mut accepted) = (<[Builder; 3]>::default(), 0);
+    for _ in 0..RECORDS {
+        let (severity, ticks) = (pick(rng, &[Severity::Info, Severity::Error]), rng.u64(..1 << 31));
+        let values = Vec::from_iter(kinds.iter().map(|kind| value(rng, *kind)));
+        let words = Vec::from_iter(values.iter().map(|(word, _)| word.to_le_bytes()));
+        let bytes = &Vec::from_iter(values.iter().flat_map(|(_, bytes)| bytes).copied());
+        let call = Call { severity, stream: StreamId(0), ticks, index: 0, words: &words, bytes };
+        let values = kinds
+            .iter()
+            .zip(&values)
+            .map(|(kind, (word, bytes))| kind.argument(*word, || Some(bytes)).unwrap());
+        let encoded = format_in_call(&site, &call, &Vec::from_iter(values), sends_types);
+        let mut view = RecordView::parse(&encoded).unwrap();
+        view.format = site.template();
+        match planned.push_call(&mut first, &call, &mut table, &CLOCK) {
+            Some(message_bytes) => {
+                assert_eq!(message_bytes, view.body.len());
+                accepted += 1;
+            }
+            None => push_without_plan(&mut planned, &mut first, &view),
+        }
+        shaped.push(&mut second, &view, &CLOCK);
+        push_without_plan(&mut general, &mut expected, &view);
+    }
+    let expected = sealed(expected);
+    assert_eq!(sealed(first), expected);
+    assert_eq!(sealed(second), expected);
+    f64::from(accepted) / f64::from(RECORDS)
+}
+
+fn format_in_call(
+    site: &Descriptor<'_>,
+    call: &Call<'_>,
+    values: &[Argument<'_>],
+    sends_types: bool,
+) -> Vec<u8> {
+    let (mut text, mut fields) = (Text::default(), FieldsBuf::default());
+    site.write_location(sends_types, &mut fields);
+    for (at, name) in site.attributes(sends_types) {
+        values[at].write_field(name, sends_types, site.flags, &mut fields);
+    }
+    let text = site.write_message(values, POINT, &mut text).unwrap();
+    let body = Structured { fields: fields.fields(), time: None, text };
+    let Call { severity, stream, ticks, .. } = *call;
+    record::Record { severity, stream, ticks, key: None, attributes: &[], body }.encoded()
+}
+
+proptest! {
+    #[test]
+    fn plans_write_what_the_general_encoders_write(seed: u64) {
+        compare(seed);
+    }
+}
+
+#[test]
+fn plans_accept_most_records() {
+    let share = (0..100).map(compare).sum::<f64>() / 100.0;
+    assert!(share > 0.6, "{share}");
+}
+
+#[test]
+fn a_plan_of_a_shape_keeps_keys_and_event_times() {
+    for seed in 0..40 {
+        let [(mut shaped, _), (mut general, _)] =
+            [(); 2].map(|()| settings(&mut Rng::with_seed(seed)));
+        let [mut actual, mut expected] = <[Builder; 2]>::default();
+        for number in 0..12_u64 {
+            let mut fields = FieldsBuf::default();
+            fields.push("number", Value::Unsigned(number));
+            let time = [None, Some(1 << 60), Some(7_000_000)][number as usize % 3];
+            let body = Structured { fields: fields.fields(), time, text: b"text" };
+            let (severity, stream) = (Severity::Info, StreamId(0));
+            let key = (number % 2 == 0).then_some(&b"key"[..]);
+            let bytes =
+                record::Record { severity, stream, ticks: 5, key, attributes: &[], body }.encoded();
+            shaped.push(&mut actual, &RecordView::parse(&bytes).unwrap(), &CLOCK);
+            push_without_plan(&mut general, &mut expected, &RecordView::parse(&bytes).unwrap());
+        }
+        assert_eq!(sealed(actual), sealed(expected));
+    }
+}
+
+#[test]
+fn a_plan_declines_a_call_that_does_not_match_its_descriptor() {
+    let (dialect, format, location) = (Dialect::Holes, b"user {}", Location::NONE);
+    let site = Descriptor { dialect, format, arguments: 1, names: &[""], location, flags: 0 };
+    let mut table = Table::new(Some(site.stored(&[Kind::Text]).into()), false);
+    let mut mapping = Mapping::new(&BatchSettings::default(), Fields::default(), &KAFKA);
+    let mut push = |index, lengths: &[u64]| {
+        let words = &Vec::from_iter(lengths.iter().map(|length| length.to_le_bytes()));
+        let (severity, stream) = (Severity::Info, StreamId(0));
+        let call = Call { severity, stream, ticks: 0, index, words, bytes: b"ada" };
+        mapping.push_call(&mut Builder::default(), &call, &mut table, &CLOCK)
+    };
+    assert_eq!([push(0, &[3]), push(0, &[3])], [None, Some("user ada".len())]);
+    for lengths in [&[][..], &[2], &[4], &[3, 0], &[3 | 1 << 32], &[u64::MAX]] {
+        assert_eq!(push(0, lengths), None, "{lengths:?}");
+    }
+    assert_eq!([push(1, &[3]), push(1, &[3])], [None, None]);
+}

@@ -1,0 +1,129 @@
+//! The plans of one encoder, by call site and by shape.
+
+use crate::record::Severity;
+use crate::record::plan::Plan;
+use crate::record::shapes::Shapes;
+use crate::record::site::{Call, Table};
+use crate::record::value::Fields;
+
+/// The memory of all plans. Beyond it, new call sites and shapes use the general encoders.
+const PLAN_BYTES_MAX: usize = 4 << 20;
+/// After this many records found no room for a plan, all plans are dropped, so that unused ones
+/// make way.
+const MISSES_MAX: u32 = 1 << 20;
+
+/// What selects a plan besides the call site or shape.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Variant {
+    pub(super) severity: Severity,
+    /// Whether the record has a header with its time in nanoseconds.
+    pub(super) has_nanos: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Plans {
+    /// By the index of the descriptor.
+    sites: Vec<Option<Box<Site>>>,
+    shapes: Shapes<Variants>,
+    budget: Budget,
+}
+
+#[derive(Debug)]
+struct Site {
+    /// The number of values, and a bit for each that has a variable length.
+    layout: (usize, u64),
+    variants: Variants,
+}
+
+/// A variant without a plan cannot be compiled.
+#[derive(Debug, Default)]
+struct Variants {
+    /// A call site or shape that occurs only once is not worth a compilation.
+    is_seen: bool,
+    plans: Vec<(Variant, Option<Plan>)>,
+}
+
+#[derive(Debug, Default)]
+struct Budget {
+    bytes: usize,
+    misses: u32,
+}
+
+impl Plans {
+    /// Returns the plan of a call, and the bits of its variable-length values.
+    #[inline]
+    pub(super) fn of_call(
+        &mut self,
+        call: &Call<'_>,
+        variant: Variant,
+        table: &mut Table,
+        compile: impl FnOnce(&mut Table) -> Option<Plan>,
+    ) -> Option<(&Plan, u64)> {
+        let index = usize::from(call.index);
+        if self.sites.get(index).is_none_or(Option::is_none) {
+            self.add_site(index, table.layout(call.index)?);
+        }
+        let site = self.sites[index].as_deref_mut()?;
+        let plan = site.variants.get(variant, &mut self.budget, || compile(table))?;
+        (site.layout.0 == call.words.len()).then_some((plan, site.layout.1))
+    }
+
+    #[cold]
+    fn add_site(&mut self, index: usize, layout: (usize, u64)) {
+        self.sites.resize_with(self.sites.len().max(index + 1), || None);
+        self.sites[index] = Some(Box::new(Site { layout, variants: Variants::default() }));
+    }
+
+    #[inline]
+    pub(super) fn of_shape(
+        &mut self,
+        fields: Fields<'_>,
+        variant: Variant,
+        compile: impl FnOnce() -> Option<Plan>,
+    ) -> Option<&Plan> {
+        self.shapes.get(&[fields], Variants::default).get(variant, &mut self.budget, compile)
+    }
+
+    /// Drops all plans if too many records have found no room for theirs.
+    pub(super) fn evict(&mut self) {
+        if self.budget.misses >= MISSES_MAX {
+            *self = Self::default();
+        }
+    }
+}
+
+impl Variants {
+    #[inline]
+    fn get(
+        &mut self,
+        variant: Variant,
+        budget: &mut Budget,
+        compile: impl FnOnce() -> Option<Plan>,
+    ) -> Option<&Plan> {
+        match self.plans.iter().position(|(own, _)| *own == variant) {
+            Some(index) => self.plans[index].1.as_ref(),
+            None => self.add(variant, budget, compile),
+        }
+    }
+
+    #[cold]
+    fn add(
+        &mut self,
+        variant: Variant,
+        budget: &mut Budget,
+        compile: impl FnOnce() -> Option<Plan>,
+    ) -> Option<&Plan> {
+        if !std::mem::replace(&mut self.is_seen, true) {
+            return None;
+        }
+        if budget.bytes >= PLAN_BYTES_MAX {
+            budget.misses = budget.misses.saturating_add(1);
+            return None;
+        }
+        let plan = compile();
+        budget.bytes += plan.as_ref().map_or(size_of::<Plan>(), Plan::bytes);
+        self.plans.reserve_exact(1);
+        self.plans.push((variant, plan));
+        self.plans.last()?.1.as_ref()
+    }
+}

@@ -1,0 +1,152 @@
+//! Messages as constant text and conversions of arguments.
+//!
+//! Each dialect has one parser, which drives a [`Writer`]. The writer either formats at once, for a
+//! call without a registered descriptor, or records a [`Message`] that is parsed only this once.
+
+use std::fmt;
+
+use crate::record::braces::{self, Spec, Style};
+use crate::record::plan::Shortcut;
+use crate::record::printf;
+use crate::record::site::Kind;
+use crate::record::statement::{Argument, POINT};
+use crate::record::text::Text;
+
+/// How a placeholder turns its argument into text. Whether it fails depends only on the type.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Conversion {
+    /// Rust's `{}`.
+    Display,
+    /// Rust's `{:.2}`.
+    Precise(usize),
+    Printf(printf::Conversion),
+    /// C++'s `{}`, which accepts every type.
+    PlainBraces(Style),
+    Braces(Spec, Style),
+}
+
+impl Conversion {
+    pub(super) fn write(
+        &self,
+        text: &mut Text,
+        argument: Argument<'_>,
+        point: &[u8],
+    ) -> fmt::Result {
+        match self {
+            Self::Display => text.push_argument(argument),
+            Self::Precise(precision) => text.push_precisely(argument, *precision),
+            Self::Printf(conversion) => conversion.write(text, argument, point),
+            Self::PlainBraces(style) => braces::write_plain(text, argument, *style),
+            Self::Braces(spec, style) => {
+                braces::write_field(text, argument, spec, *style).ok_or(fmt::Error)
+            }
+        }
+    }
+
+    /// Returns how a plan writes the common values of this type.
+    pub(super) fn shortcut(&self, kind: Kind) -> Shortcut {
+        match (self, kind) {
+            (Self::Display, _) => Shortcut::display(kind),
+            (Self::Precise(precision), Kind::Float) => Shortcut::fixed(*precision),
+            (Self::Precise(_), _) => Shortcut::None,
+            (Self::Printf(conversion), _) => conversion.shortcut(kind),
+            (Self::PlainBraces(style), _) => Spec::default().shortcut(kind, *style),
+            (Self::Braces(spec, style), _) => spec.shortcut(kind, *style),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Placeholder {
+    /// Its position in the constant text.
+    offset: usize,
+    /// The position of its argument.
+    pub(super) at: usize,
+    pub(super) conversion: Conversion,
+}
+
+/// Receives the parts of a format.
+pub(crate) struct Writer<'a> {
+    text: &'a mut Text,
+    arguments: &'a [Argument<'a>],
+    point: &'a [u8],
+    /// If present, arguments are only samples of their types, and are not written.
+    placeholders: Option<&'a mut Vec<Placeholder>>,
+}
+
+impl<'a> Writer<'a> {
+    /// Creates a writer that formats into the empty `text`.
+    pub(crate) fn new(text: &'a mut Text, arguments: &'a [Argument<'a>], point: &'a [u8]) -> Self {
+        Self { text, arguments, point, placeholders: None }
+    }
+
+    pub(super) fn arguments(&self) -> &'a [Argument<'a>] {
+        self.arguments
+    }
+
+    pub(super) fn written_bytes(&self) -> usize {
+        self.text.as_bytes().len()
+    }
+
+    #[inline]
+    pub(super) fn constant(&mut self, bytes: &[u8]) {
+        self.text.push(bytes);
+    }
+
+    /// Fails if the argument is missing or the conversion does not apply to it.
+    pub(super) fn argument(&mut self, at: usize, conversion: Conversion) -> fmt::Result {
+        let offset = self.written_bytes();
+        conversion.write(self.text, *self.arguments.get(at).ok_or(fmt::Error)?, self.point)?;
+        if let Some(placeholders) = &mut self.placeholders {
+            self.text.truncate(offset);
+            placeholders.push(Placeholder { offset, at, conversion });
+        }
+        Ok(())
+    }
+
+    /// Discards everything that was written.
+    pub(super) fn restart(&mut self) {
+        self.text.clear();
+        self.placeholders.iter_mut().for_each(|placeholders| placeholders.clear());
+    }
+}
+
+/// A parsed format.
+#[derive(Debug)]
+pub(super) struct Message {
+    constants: Vec<u8>,
+    placeholders: Vec<Placeholder>,
+}
+
+impl Message {
+    /// Records what `parse` writes for arguments of the types of `samples`.
+    pub(super) fn record(
+        samples: &[Argument<'_>],
+        parse: impl FnOnce(&mut Writer<'_>) -> fmt::Result,
+    ) -> Option<Self> {
+        let (mut text, mut found) = (Text::default(), Vec::new());
+        let placeholders = Some(&mut found);
+        parse(&mut Writer { text: &mut text, arguments: samples, point: POINT, placeholders })
+            .ok()?;
+        text.is_whole().then(|| Self { constants: text.as_bytes().to_vec(), placeholders: found })
+    }
+
+    /// Returns each constant with the placeholder that follows it. The last constant has none.
+    pub(super) fn parts(&self) -> impl Iterator<Item = (&[u8], Option<&Placeholder>)> {
+        let mut start = 0;
+        self.placeholders.iter().map(Some).chain([None]).map(move |placeholder| {
+            let end = placeholder.map_or(self.constants.len(), |it| it.offset);
+            (&self.constants[std::mem::replace(&mut start, end)..end], placeholder)
+        })
+    }
+
+    pub(super) fn write(&self, text: &mut Text, arguments: &[Argument<'_>]) -> Option<()> {
+        for (constant, placeholder) in self.parts() {
+            text.push(constant);
+            if let Some(Placeholder { at, conversion, .. }) = placeholder {
+                conversion.write(text, *arguments.get(*at)?, POINT).ok()?;
+            }
+        }
+        text.is_whole().then_some(())
+    }
+}

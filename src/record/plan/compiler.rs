@@ -1,0 +1,101 @@
+//! Builds a plan from constants and slots.
+
+use crate::record::json::write_string;
+use crate::record::plan::renderer::OUTPUT_BYTES_MAX;
+use crate::record::plan::{Framing, Mark, Outline, PIECE_BYTES, Plan, STEPS_MAX};
+use crate::record::plan::{Shortcut, Slot, Step};
+
+/// Receives the value of a record and then its headers.
+#[derive(Debug, Default)]
+pub(crate) struct Compiler {
+    /// The constant bytes since the last slot. Encoders append to it.
+    pub(crate) constant: Vec<u8>,
+    steps: Vec<Step>,
+    slots: Vec<Slot>,
+    message: [Mark; 2],
+    escape_bytes: usize,
+    value_end: Mark,
+    header_count: usize,
+    /// Whether a constant is too long for any output.
+    is_oversized: bool,
+}
+
+impl Compiler {
+    pub(crate) fn slot(&mut self, slot: Slot) {
+        self.framed(slot, Framing::None);
+    }
+
+    /// Appends a JSON string.
+    pub(crate) fn string(&mut self, slot: Slot) {
+        self.constant.push(b'"');
+        self.framed(slot, Framing::Escaped);
+        self.constant.push(b'"');
+    }
+
+    /// Appends the value of a Kafka header, with its length.
+    pub(crate) fn header_value(&mut self, slot: Slot) {
+        self.constant.push(0);
+        self.framed(slot, Framing::Header);
+    }
+
+    /// Appends the message as it is.
+    pub(crate) fn message(&mut self, outline: &Outline) {
+        self.message[0] = self.mark();
+        for (constant, slot) in outline.message() {
+            self.constant.extend_from_slice(constant);
+            slot.into_iter().for_each(|slot| self.slot(slot));
+        }
+        self.message[1] = self.mark();
+    }
+
+    /// Appends the message as a JSON string. Returns `None` for a constant that is not UTF-8,
+    /// because an argument could complete its last character.
+    pub(crate) fn quoted_message(&mut self, outline: &Outline) -> Option<()> {
+        self.constant.push(b'"');
+        self.message[0] = self.mark();
+        for (constant, slot) in outline.message() {
+            let mut quoted = Vec::new();
+            write_string(&mut quoted, str::from_utf8(constant).ok()?.as_bytes());
+            let escaped = &quoted[1..quoted.len() - 1];
+            self.escape_bytes += escaped.len() - constant.len();
+            self.constant.extend_from_slice(escaped);
+            slot.into_iter().for_each(|slot| self.framed(slot, Framing::EscapedMessage));
+        }
+        self.message[1] = self.mark();
+        self.constant.push(b'"');
+        Some(())
+    }
+
+    /// Ends the value. What follows are the encoded `header_count` and the headers.
+    pub(crate) fn end_value(&mut self, header_count: usize) {
+        (self.value_end, self.header_count) = (self.mark(), header_count);
+    }
+
+    /// Returns `None` if the plan is too large.
+    pub(crate) fn finish(mut self) -> Option<Plan> {
+        self.step(0, Shortcut::End, Framing::None);
+        let Self { steps, slots, message, escape_bytes, value_end, header_count, .. } = self;
+        let fits = steps.len() <= STEPS_MAX && !self.is_oversized;
+        let (steps, slots) = (steps.into(), slots.into());
+        fits.then_some(Plan { steps, slots, message, escape_bytes, value_end, header_count })
+    }
+
+    fn mark(&self) -> Mark {
+        Mark { step: self.steps.len() as u8, offset: self.constant.len() }
+    }
+
+    fn framed(&mut self, slot: Slot, framing: Framing) {
+        self.step(slot.position(), slot.shortcut(), framing);
+        self.slots.push(slot);
+    }
+
+    fn step(&mut self, at: u8, shortcut: Shortcut, framing: Framing) {
+        let mut constant = std::mem::take(&mut self.constant);
+        self.is_oversized |= constant.len() > OUTPUT_BYTES_MAX;
+        let constant_bytes = constant.len() as u16;
+        constant.resize(constant.len().max(1).next_multiple_of(PIECE_BYTES), 0);
+        let pieces = constant.as_chunks().0;
+        let (first, more) = (pieces[0], pieces[1..].into());
+        self.steps.push(Step { first, more, constant_bytes, at, shortcut, framing });
+    }
+}

@@ -1,0 +1,70 @@
+//! What the records of one call site or shape have in common, whatever the output format.
+
+use crate::common::names::is_reserved;
+use crate::record::message::Message;
+use crate::record::plan::{Form, Slot, Variable};
+use crate::record::site::{Kind, VALUES_MAX};
+use crate::record::value::{Fields, FieldsBuf, Value};
+
+/// The input of a compilation.
+#[derive(Debug)]
+pub(crate) struct Outline {
+    /// Constants, each with the slot that follows it.
+    message: Vec<(Vec<u8>, Option<Slot>)>,
+    /// The attributes. A variable one has a sample of its type.
+    fields: FieldsBuf,
+    /// By attribute, or `None` for a constant.
+    variables: Vec<Option<Variable>>,
+}
+
+impl Outline {
+    /// Starts the outline of a call site whose values have these `kinds`.
+    pub(in crate::record) fn of_message(message: &Message, kinds: &[Kind]) -> Self {
+        let parts = message.parts().map(|(constant, placeholder)| {
+            let slot = placeholder.map(|placeholder| {
+                let (at, form) = (placeholder.at, Form::Argument(placeholder.conversion));
+                Slot::Value(Variable { at: at as u8, kind: kinds[at], is_c_text: false }, form)
+            });
+            (constant.to_vec(), slot)
+        });
+        Self { message: parts.collect(), fields: FieldsBuf::unbounded(), variables: Vec::new() }
+    }
+
+    /// Returns the outline of the records with a formatted message and attributes like these.
+    pub(crate) fn of_shape(fields: Fields<'_>) -> Option<Self> {
+        let message = vec![(Vec::new(), Some(Slot::Message))];
+        let mut outline = Self { message, fields: FieldsBuf::unbounded(), variables: Vec::new() };
+        for (at, (name, value)) in fields.enumerate() {
+            let kind = Kind::of_value(value.kind());
+            let variable = Variable { at: at as u8, kind, is_c_text: false };
+            outline.push(name, value, Some(variable))?;
+        }
+        (outline.variables.len() <= VALUES_MAX).then_some(outline)
+    }
+
+    /// Adds an attribute. Returns `None` for one that only the general encoders handle.
+    pub(crate) fn push(
+        &mut self,
+        name: &[u8],
+        value: Value<'_>,
+        variable: Option<Variable>,
+    ) -> Option<()> {
+        (!is_reserved(name) && !value.kind().is_nested()).then(|| {
+            self.fields.push(name, value);
+            self.variables.push(variable);
+        })
+    }
+
+    pub(super) fn message(&self) -> impl Iterator<Item = (&[u8], Option<Slot>)> {
+        self.message.iter().map(|(constant, slot)| (constant.as_slice(), *slot))
+    }
+
+    pub(crate) fn fields(&self) -> Fields<'_> {
+        self.fields.fields()
+    }
+
+    /// Returns the source of the attribute at `index`, unless that is constant or does not exist.
+    pub(crate) fn variable(&self, index: usize) -> Option<Variable> {
+        *self.variables.get(index)?
+    }
+}

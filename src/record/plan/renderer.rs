@@ -1,0 +1,347 @@
+//! Runs plans.
+//!
+//! Positions in the output are taken modulo its size, so fixed-size stores need no bounds check. A
+//! record that exceeds the output is declined at its end.
+
+use crate::record::json::{self, TimeText};
+use crate::record::plan::shortcut::{self, Integer, Radix, WIDTH_MAX};
+use crate::record::plan::{Framing, Mark, PIECE_BYTES, Plan, STEPS_MAX, Shortcut, Slot, Step};
+use crate::record::site::Call;
+use crate::record::text::{self, Text};
+use crate::record::value::{Fields, Kind};
+
+/// The longest output. Its lengths take at most two bytes as varints.
+pub(super) const OUTPUT_BYTES_MAX: usize = WINDOW_BYTES - 1;
+const WINDOW_BYTES: usize = 8 << 10;
+/// A power of two above the number of values.
+const WORDS: usize = 64;
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
+
+/// The value and the headers of a record.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rendered<'a> {
+    /// The value, the encoded number of headers, and the headers.
+    pub(crate) bytes: &'a [u8],
+    pub(crate) value_bytes: usize,
+    pub(crate) header_count: usize,
+    /// The length of the message without escapes.
+    pub(crate) message_bytes: usize,
+}
+
+/// The buffers for running plans.
+#[derive(Debug)]
+pub(crate) struct Renderer {
+    window: [u8; WINDOW_BYTES + PIECE_BYTES],
+    /// By value: the number, or the length with the offset in the upper half.
+    words: [u64; WORDS],
+    /// By step: where its output starts.
+    starts: [u16; STEPS_MAX],
+    time: TimeText,
+    general: General,
+}
+
+/// The parts of a record besides its words.
+#[derive(Clone, Copy)]
+struct Input<'a> {
+    /// Contains the variable-length values.
+    bytes: &'a [u8],
+    message: &'a [u8],
+    nanos: u64,
+}
+
+impl<'a> Input<'a> {
+    #[inline(always)]
+    fn text(&self, word: u64) -> Option<&'a [u8]> {
+        self.bytes.get((word >> 32) as usize..)?.get(..word as u32 as usize)
+    }
+}
+
+impl Renderer {
+    pub(crate) fn new() -> Box<Self> {
+        let (time, general) = Default::default();
+        Box::new(Self { window: [0; _], words: [0; _], starts: [0; _], time, general })
+    }
+
+    /// Renders a call whose values have a variable length at the bits of `variable`. Returns `None`
+    /// if the plan declines it or it is malformed.
+    #[inline]
+    pub(crate) fn call(
+        &mut self,
+        plan: &Plan,
+        call: &Call<'_>,
+        mut variable: u64,
+        nanos: u64,
+    ) -> Option<Rendered<'_>> {
+        let mut offset = 0;
+        for (place, word) in self.words.iter_mut().zip(call.words) {
+            *place = u64::from_le_bytes(*word);
+            if variable & 1 != 0 {
+                let length = u64::from(u16::try_from(*place).ok()?);
+                *place |= offset << 32;
+                offset += length;
+            }
+            variable >>= 1;
+        }
+        if offset != call.bytes.len() as u64 {
+            return None;
+        }
+        self.run(plan, &Input { bytes: call.bytes, message: &[], nanos })
+    }
+
+    /// Renders a record that has the shape of the plan. Returns `None` if the plan declines it.
+    pub(crate) fn shaped(
+        &mut self,
+        plan: &Plan,
+        message: &[u8],
+        mut fields: Fields<'_>,
+        nanos: u64,
+    ) -> Option<Rendered<'_>> {
+        let bytes = fields.as_bytes();
+        if bytes.len() + message.len() > OUTPUT_BYTES_MAX {
+            return None;
+        }
+        for place in &mut self.words {
+            let Some((_, kind, value)) = fields.next_encoded() else { break };
+            let offset = bytes.len() - fields.as_bytes().len() - value.len();
+            *place = match value.first_chunk() {
+                _ if kind == Kind::String as u8 || kind == Kind::Bytes as u8 => {
+                    (offset as u64) << 32 | value.len() as u64
+                }
+                Some(word) => u64::from_le_bytes(*word),
+                None => value.first().copied().unwrap_or_default().into(),
+            };
+        }
+        self.run(plan, &Input { bytes, message, nanos })
+    }
+
+    #[inline(never)]
+    fn run(&mut self, plan: &Plan, input: &Input<'_>) -> Option<Rendered<'_>> {
+        let mut out = Output { window: &mut self.window, end: 0 };
+        self.general.escape_bytes = plan.escape_bytes;
+        for (index, step) in plan.steps.iter().enumerate() {
+            self.starts[index % STEPS_MAX] = out.end as u16;
+            out.constant(step);
+            let (start, word) = (out.end, self.words[usize::from(step.at) % WORDS]);
+            if out.shortcut(step, word, input, &mut self.time).is_none() {
+                let bytes =
+                    self.general.write(plan.slots.get(index)?, step.framing, word, input)?;
+                out.copy(bytes)?;
+            }
+            if step.framing == Framing::Header {
+                out.write_length(start)?;
+            }
+        }
+        let end = out.end;
+        let position = |mark: Mark| usize::from(self.starts[usize::from(mark.step)]) + mark.offset;
+        (end <= OUTPUT_BYTES_MAX).then(|| Rendered {
+            bytes: &self.window[..end],
+            value_bytes: position(plan.value_end),
+            header_count: plan.header_count,
+            message_bytes: position(plan.message[1])
+                - position(plan.message[0])
+                - self.general.escape_bytes,
+        })
+    }
+}
+
+/// Converts the values that a shortcut declines.
+#[derive(Debug, Default)]
+struct General {
+    text: Text,
+    json: Vec<u8>,
+    quoted: Vec<u8>,
+    /// What escaping has added to the current message.
+    escape_bytes: usize,
+}
+
+impl General {
+    #[inline(never)]
+    fn write<'a>(
+        &'a mut self,
+        slot: &Slot,
+        framing: Framing,
+        word: u64,
+        input: &Input<'a>,
+    ) -> Option<&'a [u8]> {
+        self.text.clear();
+        self.json.clear();
+        let bytes = match slot {
+            Slot::Nanos | Slot::Timestamp => return None,
+            Slot::Message => input.message,
+            Slot::Value(variable, form) => {
+                let argument = variable.kind.argument(word, || input.text(word))?;
+                form.write(argument, variable.is_c_text, &mut self.text, &mut self.json)?
+            }
+        };
+        if !is_escaped(framing) || is_plain(bytes) {
+            return Some(bytes);
+        }
+        // Invalid UTF-8 could form a character with its neighbour.
+        self.quoted.clear();
+        json::write_string(&mut self.quoted, str::from_utf8(bytes).ok()?.as_bytes());
+        let escaped = &self.quoted[1..self.quoted.len() - 1];
+        if framing == Framing::EscapedMessage {
+            self.escape_bytes += escaped.len() - bytes.len();
+        }
+        Some(escaped)
+    }
+}
+
+#[inline(always)]
+fn is_escaped(framing: Framing) -> bool {
+    matches!(framing, Framing::Escaped | Framing::EscapedMessage)
+}
+
+#[inline(always)]
+fn is_plain(text: &[u8]) -> bool {
+    json::plain_prefix::<true>(text) == text.len()
+}
+
+/// Methods that return `None` have not advanced the end.
+struct Output<'a> {
+    window: &'a mut [u8; WINDOW_BYTES + PIECE_BYTES],
+    end: usize,
+}
+
+impl Output<'_> {
+    #[inline(always)]
+    fn store<const N: usize>(&mut self, at: usize, bytes: &[u8; N]) {
+        const { assert!(N <= PIECE_BYTES) };
+        if let Some(room) = self.window[at % WINDOW_BYTES..].first_chunk_mut() {
+            *room = *bytes;
+        }
+    }
+
+    /// Appends the first `count` bytes.
+    #[inline(always)]
+    fn put<const N: usize>(&mut self, (bytes, count): ([u8; N], usize)) {
+        self.store(self.end, &bytes);
+        self.end += count;
+    }
+
+    #[inline(always)]
+    fn constant(&mut self, step: &Step) {
+        let mut at = self.end;
+        self.store(at, &step.first);
+        for piece in &step.more {
+            at += PIECE_BYTES;
+            self.store(at, piece);
+        }
+        self.end += usize::from(step.constant_bytes);
+    }
+
+    #[inline(always)]
+    fn copy(&mut self, bytes: &[u8]) -> Option<()> {
+        self.window.get_mut(self.end..)?.get_mut(..bytes.len())?.copy_from_slice(bytes);
+        self.end += bytes.len();
+        Some(())
+    }
+
+    #[inline(always)]
+    fn shortcut(
+        &mut self,
+        step: &Step,
+        word: u64,
+        input: &Input<'_>,
+        time: &mut TimeText,
+    ) -> Option<()> {
+        match step.shortcut {
+            Shortcut::End => {}
+            Shortcut::Decimal(bits) if word >> bits == 0 => self.put(shortcut::decimal(word)),
+            Shortcut::Integer(integer) if word >> integer.bits == 0 => self.integer(word, integer),
+            Shortcut::None | Shortcut::Decimal(_) | Shortcut::Integer(_) => return None,
+            Shortcut::Nanos => self.copy(itoa::Buffer::new().format(input.nanos).as_bytes())?,
+            Shortcut::Timestamp => {
+                let start = time.start(input.nanos);
+                self.put((start, start.len()));
+                self.put((shortcut::decimals(input.nanos % NANOS_PER_SECOND, 9), 10));
+                self.put((*b"Z\"", 2));
+            }
+            Shortcut::Message | Shortcut::Text => {
+                let is_message = matches!(step.shortcut, Shortcut::Message);
+                let text = if is_message { input.message } else { input.text(word)? };
+                if is_escaped(step.framing) && !is_plain(text) {
+                    return None;
+                }
+                self.copy(text)?;
+            }
+            Shortcut::Digits => match input.text(word)? {
+                digits @ [b'1'..=b'9', rest @ ..]
+                    if rest.len() < 18 && rest.iter().all(u8::is_ascii_digit) =>
+                {
+                    self.copy(digits)?;
+                }
+                _ => return None,
+            },
+            Shortcut::Bool if word == 0 => self.put((*b"false", 5)),
+            Shortcut::Bool => self.put((*b"true", 4)),
+            Shortcut::Fixed(precision) => self.fixed(f64::from_bits(word), precision)?,
+            Shortcut::Shortest | Shortcut::ShortestWithPoint | Shortcut::ShortestOfStdFormat => {
+                self.shortest(f64::from_bits(word), step.shortcut)?;
+            }
+        }
+        Some(())
+    }
+
+    #[inline(always)]
+    fn integer(&mut self, number: u64, Integer { radix, width, fill, .. }: Integer) {
+        let end = self.end + usize::from(width);
+        if radix == Radix::PrefixedHex {
+            self.put((*b"0x", 2));
+        }
+        let (digits, count) = match radix {
+            Radix::Decimal => shortcut::decimal(number),
+            _ => shortcut::hexadecimal(number, radix == Radix::UpperHex),
+        };
+        self.put(([fill; WIDTH_MAX], end.saturating_sub(self.end + count)));
+        self.put((digits, count));
+    }
+
+    #[inline(always)]
+    fn fixed(&mut self, number: f64, precision: u8) -> Option<()> {
+        let (whole, fraction) = text::round_fixed(number, precision.into())?;
+        self.put(shortcut::decimal(whole));
+        if precision > 0 {
+            self.put((shortcut::decimals(fraction, precision), usize::from(precision) + 1));
+        }
+        Some(())
+    }
+
+    #[inline(always)]
+    fn shortest(&mut self, number: f64, style: Shortcut) -> Option<()> {
+        // No style uses an exponent for a fraction in this range.
+        if !(1e-3..1e12).contains(&number) && number.to_bits() != 0 {
+            return None;
+        }
+        // No two decimals of up to 15 digits give the same double, so such a match is the shortest.
+        let thousandths = (number * 1000.0 + 0.5) as i64;
+        if thousandths as f64 / 1000.0 != number {
+            shortcut::has_no_tie(number).then_some(())?;
+            return self.copy(zmij::Buffer::new().format_finite(number).as_bytes());
+        }
+        let (whole, fraction) = (thousandths as u64 / 1000, thousandths as u64 % 1000);
+        let (decimals, length) = shortcut::thousandths(fraction);
+        let length = match style {
+            Shortcut::ShortestWithPoint => length.max(2),
+            Shortcut::ShortestOfStdFormat if length == 0 && whole >= 100_000 => return None,
+            _ => length,
+        };
+        self.put(shortcut::decimal(whole));
+        self.put((decimals, length));
+        Some(())
+    }
+
+    /// Writes the length of what follows `start` before it, as a zig-zag varint.
+    #[inline(always)]
+    fn write_length(&mut self, start: usize) -> Option<()> {
+        let zigzagged = 2 * (self.end - start);
+        if zigzagged < 1 << 7 {
+            self.store(start - 1, &[zigzagged as u8]);
+            return Some(());
+        }
+        self.window.get_mut(start..=self.end)?.copy_within(..zigzagged / 2, 1);
+        self.store(start - 1, &[zigzagged as u8 | 0x80, (zigzagged >> 7) as u8]);
+        self.end += 1;
+        Some(())
+    }
+}

@@ -1,0 +1,172 @@
+//! Fast conversions for the common values of a slot: non-negative numbers of moderate size.
+//!
+//! Digits are assembled in registers, with the first digit in the lowest byte.
+
+use crate::record::site::Kind;
+use crate::record::text;
+
+const ZEROS: u64 = u64::from_le_bytes([b'0'; 8]);
+const TEN_TO_THE_8: u64 = 100_000_000;
+/// Numbers of this many bits have at most 16 decimal digits.
+const DECIMAL_BITS_MAX: u32 = 53;
+/// The widest padding of an integer.
+pub(super) const WIDTH_MAX: usize = 32;
+
+/// How the renderer writes a slot without the general conversion.
+#[derive(Clone, Copy, Debug)]
+#[repr(u8)]
+pub(crate) enum Shortcut {
+    /// The last step has no slot.
+    End,
+    None,
+    Nanos,
+    Timestamp,
+    Message,
+    Text,
+    /// Text that is the canonical form of an integer.
+    Digits,
+    Bool,
+    /// An integer of at most this many bits.
+    Decimal(u8),
+    Integer(Integer),
+    /// A double with this many decimals.
+    Fixed(u8),
+    /// The shortest form of a double. A whole number has no point.
+    Shortest,
+    /// As `Shortest`, but a whole number ends in `.0`.
+    ShortestWithPoint,
+    /// As `Shortest`, but a large whole number may have an exponent.
+    ShortestOfStdFormat,
+}
+
+/// A right-aligned integer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Integer {
+    /// Values with more bits are negative or truncated.
+    pub(in crate::record) bits: u8,
+    pub(in crate::record) radix: Radix,
+    pub(in crate::record) width: u8,
+    pub(in crate::record) fill: u8,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Radix {
+    Decimal,
+    LowerHex,
+    UpperHex,
+    /// Lower case, with `0x` before the padding.
+    PrefixedHex,
+}
+
+impl Shortcut {
+    /// Returns the shortcut for Rust's `{}`.
+    pub(in crate::record) fn display(kind: Kind) -> Self {
+        match kind {
+            Kind::Signed | Kind::Unsigned => Self::Decimal(DECIMAL_BITS_MAX as u8),
+            Kind::Float => Self::Shortest,
+            Kind::Bool => Self::Bool,
+            Kind::Text | Kind::Bytes => Self::Text,
+            Kind::Null | Kind::Float32 | Kind::Char | Kind::Array | Kind::Map => Self::None,
+        }
+    }
+
+    pub(in crate::record) fn fixed(precision: usize) -> Self {
+        if precision <= text::FIXED_PRECISION_MAX {
+            Self::Fixed(precision as u8)
+        } else {
+            Self::None
+        }
+    }
+
+    pub(in crate::record) fn integer(bits: u32, radix: Radix, width: usize, fill: u8) -> Self {
+        let bits = bits.min(if radix == Radix::Decimal { DECIMAL_BITS_MAX } else { 63 }) as u8;
+        match (radix, width) {
+            (Radix::Decimal, 0) => Self::Decimal(bits),
+            (_, ..=WIDTH_MAX) => Self::Integer(Integer { bits, radix, width: width as u8, fill }),
+            _ => Self::None,
+        }
+    }
+}
+
+/// Returns the values of the eight digits of a number below 10^8.
+#[inline(always)]
+fn digit_values(number: u64) -> u64 {
+    // Each division is a multiplication that is exact in the range of its lanes.
+    let high = (number * 109_951_163) >> 40;
+    let fours = high | (number - high * 10_000) << 32;
+    let high = ((fours * 10_486) >> 20) & 0x7f_0000_007f;
+    let twos = high | (fours - high * 100) << 16;
+    let high = ((twos * 103) >> 10) & 0x000f_000f_000f_000f;
+    high | (twos - high * 10) << 8
+}
+
+/// Returns the eight digits of a number below 10^8, with leading zeros.
+#[inline(always)]
+pub(super) fn eight_digits(number: u64) -> u64 {
+    digit_values(number) | ZEROS
+}
+
+/// Returns the digits of a number below 10^8, and their count.
+#[inline(always)]
+fn short_decimal(number: u64) -> (u64, usize) {
+    let values = digit_values(number);
+    let zeros = (values | 1 << 56).trailing_zeros() / 8;
+    ((values | ZEROS) >> (8 * zeros), 8 - zeros as usize)
+}
+
+/// Returns the digits of a number below 10^16, and their count.
+#[inline(always)]
+pub(super) fn decimal(number: u64) -> ([u8; 16], usize) {
+    if number < TEN_TO_THE_8 {
+        let (digits, count) = short_decimal(number);
+        return (u128::from(digits).to_le_bytes(), count);
+    }
+    let (high, count) = short_decimal(number / TEN_TO_THE_8);
+    let low = u128::from(eight_digits(number % TEN_TO_THE_8));
+    ((u128::from(high) | low << (8 * count)).to_le_bytes(), count + 8)
+}
+
+/// Returns the hexadecimal digits of a number, and their count.
+#[inline(always)]
+pub(super) fn hexadecimal(number: u64, is_upper: bool) -> ([u8; 16], usize) {
+    let letter_offset = u64::from(if is_upper { b'A' } else { b'a' } - b'9' - 1);
+    let eight = |half: u64| {
+        let spread = (half | half << 16) & 0x0000_ffff_0000_ffff;
+        let spread = (spread | spread << 8) & 0x00ff_00ff_00ff_00ff;
+        let nibbles = (spread | spread << 4) & 0x0f0f_0f0f_0f0f_0f0f;
+        let letters = (nibbles + 0x0606_0606_0606_0606) >> 4 & 0x0101_0101_0101_0101;
+        (nibbles + ZEROS + letters * letter_offset).swap_bytes()
+    };
+    let zeros = (number | 1).leading_zeros() / 4;
+    let aligned = number << (4 * zeros);
+    let digits = u128::from(eight(aligned >> 32)) | u128::from(eight(aligned & 0xffff_ffff)) << 64;
+    (digits.to_le_bytes(), 16 - zeros as usize)
+}
+
+/// Returns a point and the last `count` of nine decimals.
+#[inline(always)]
+pub(super) fn decimals(fraction: u64, count: u8) -> [u8; 16] {
+    let first = u128::from(b'0' + (fraction / TEN_TO_THE_8) as u8);
+    let nine = first | u128::from(eight_digits(fraction % TEN_TO_THE_8)) << 8;
+    (nine >> (8 * (9 - count)) << 8 | u128::from(b'.')).to_le_bytes()
+}
+
+/// Returns a point and three decimals, and their length without trailing zeros.
+#[inline(always)]
+pub(super) fn thousandths(fraction: u64) -> ([u8; 4], usize) {
+    let fraction = fraction as u32;
+    let (tenths, hundredths) = (fraction / 100, fraction / 10);
+    let values =
+        tenths << 8 | (hundredths - 10 * tenths) << 16 | (fraction - 10 * hundredths) << 24;
+    let length = 4 - values.leading_zeros() as usize / 8;
+    ((values | u32::from_le_bytes(*b".000")).to_le_bytes(), length)
+}
+
+/// Returns whether one shortest decimal is closest to `number`, which is positive and normal.
+/// Formatters break ties differently. A tie needs an exact expansion of at most 18 digits, and a
+/// number with 26 or more binary places has more.
+#[inline(always)]
+pub(super) fn has_no_tie(number: f64) -> bool {
+    let bits = number.to_bits();
+    (bits >> 52) + u64::from((bits | 1 << 52).trailing_zeros()) <= 1075 - 26
+}
