@@ -12,6 +12,7 @@ use crate::batch::RECORDS_BYTES_MAX_HARD;
 use crate::batch::codec::Codec;
 use crate::batch::codec::CompressError;
 use crate::batch::codec::Compressor;
+use crate::batch::codec::Hint;
 use crate::batch::format::HEADER_BYTES;
 use crate::batch::format::Header;
 use crate::batch::format::LENGTH_OVERHEAD_BYTES;
@@ -108,6 +109,8 @@ pub enum SealError {
 #[derive(Debug, Default)]
 pub struct Builder {
     records: Vec<u8>,
+    /// Where the constants of plans are in `records`.
+    hints: Vec<Hint>,
     record_count: u32,
     base_timestamp: i64,
     max_timestamp: i64,
@@ -154,6 +157,7 @@ impl Builder {
     /// Forgets all records, keeps the memory.
     pub fn clear(&mut self) {
         self.records.clear();
+        self.hints.clear();
         self.record_count = 0;
     }
 
@@ -215,8 +219,11 @@ impl Builder {
         key: Option<&[u8]>,
         rendered: &Rendered<'_>,
     ) {
-        let Rendered { bytes, value_bytes, header_count, .. } = *rendered;
+        let Rendered { bytes, value_bytes, header_count, starts, keys, .. } = *rendered;
         if key.is_none() && self.begin_short(timestamp_ms, value_bytes, bytes.len()) {
+            let origin = self.records.len() as u32;
+            let hint = |(start, &key): (&u16, _)| Hint { at: origin + u32::from(*start), key };
+            self.hints.extend(starts.iter().zip(keys).map(hint));
             return self.records.extend_from_slice(bytes);
         }
         let (value, headers) = bytes.split_at(value_bytes);
@@ -325,7 +332,7 @@ impl Builder {
 
     /// Bytes allocated for records.
     pub(crate) fn capacity(&self) -> usize {
-        self.records.capacity()
+        self.records.capacity() + self.hints.capacity() * size_of::<Hint>()
     }
 
     pub(super) fn seal_as_is(
@@ -341,7 +348,7 @@ impl Builder {
         if compressor.codec() == Codec::None && out.is_empty() {
             std::mem::swap(&mut self.records, out);
         } else {
-            compressor.compress(&self.records, out)?;
+            compressor.compress_with_hints(&self.records, &self.hints, out)?;
         }
         let sealed = self.describe(compressor.codec(), &out[start..]);
         self.clear();

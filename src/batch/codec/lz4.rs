@@ -22,6 +22,7 @@ use twox_hash::XxHash32;
 
 use crate::batch::codec::CappedOutput;
 use crate::batch::codec::Failure;
+use crate::batch::codec::Hint;
 use crate::batch::codec::check_end;
 
 mod block;
@@ -70,7 +71,12 @@ impl Compressor {
         Self::Dense(Wide::new())
     }
 
-    pub(super) fn compress(&mut self, records: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
+    pub(super) fn compress(
+        &mut self,
+        records: &[u8],
+        mut hints: &[Hint],
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         out.extend_from_slice(&MAGIC);
         let is_wide = matches!(self, Self::Dense(_)) && records.len() > BLOCK_BYTES;
         let block_bytes = if is_wide { Wide::BLOCK_BYTES } else { BLOCK_BYTES };
@@ -78,7 +84,10 @@ impl Compressor {
         for start in (0..records.len()).step_by(block_bytes) {
             let rest = &records[start..];
             let input = &rest[..rest.len().min(block_bytes)];
-            let smaller = self.encode(rest, input)?;
+            let own;
+            (own, hints) =
+                hints.split_at(hints.partition_point(|it| (it.at as usize) < start + block_bytes));
+            let smaller = self.encode(rest, input, (own, start))?;
             let (mark, block) =
                 if smaller.len() < input.len() { (0, smaller) } else { (STORED, input) };
             out.extend_from_slice(&(block.len() as u32 | mark).to_le_bytes());
@@ -89,10 +98,15 @@ impl Compressor {
     }
 
     /// `input` as a block; `behind` begins with it and goes on.
-    fn encode(&mut self, behind: &[u8], input: &[u8]) -> Result<&[u8], String> {
+    fn encode(
+        &mut self,
+        behind: &[u8],
+        input: &[u8],
+        hints: (&[Hint], usize),
+    ) -> Result<&[u8], String> {
         match self {
-            Self::Fast(encoder) => Ok(encoder.encode(behind, input.len())),
-            Self::Dense(encoder) => Ok(encoder.encode(behind, input.len())),
+            Self::Fast(encoder) => Ok(encoder.encode(behind, input.len(), hints)),
+            Self::Dense(encoder) => Ok(encoder.encode(behind, input.len(), hints)),
             Self::Small { table, block } => {
                 let length = compress_into_with_table(input, block, table);
                 Ok(&block[..length.map_err(|error| error.to_string())?])

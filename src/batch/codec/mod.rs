@@ -154,6 +154,14 @@ impl FromStr for Codec {
     }
 }
 
+/// Marks bytes that probably repeat those at the previous hint with the same key. They are compared
+/// anyway, so a wrong hint costs only compression.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Hint {
+    pub(super) at: u32,
+    pub(super) key: u16,
+}
+
 /// One codec at one level with its working memory, reusable batch after batch.
 ///
 /// Allocates when it is made and while `out` grows, not per batch. Use one per thread.
@@ -210,6 +218,16 @@ impl Compressor {
 
     /// Appends the compressed `records` to `out`; on an error `out` is as it was.
     pub fn compress(&mut self, records: &[u8], out: &mut Vec<u8>) -> Result<(), CompressError> {
+        self.compress_with_hints(records, &[], out)
+    }
+
+    /// Like [`Compressor::compress`]. The `hints` are ascending; only the default LZ4 uses them.
+    pub(super) fn compress_with_hints(
+        &mut self,
+        records: &[u8],
+        hints: &[Hint],
+        out: &mut Vec<u8>,
+    ) -> Result<(), CompressError> {
         let start = out.len();
         let result = match &mut self.0 {
             State::None => {
@@ -218,7 +236,7 @@ impl Compressor {
             }
             State::Gzip(gzip) => gzip.compress(records, out),
             State::Snappy(snappy) => snappy.compress(records, out),
-            State::Lz4(lz4) => lz4.compress(records, out),
+            State::Lz4(lz4) => lz4.compress(records, hints, out),
             State::Zstd(zstd) => zstd.compress(records, out),
         };
         result.map_err(|detail| {

@@ -4,7 +4,7 @@ use fastrand::Rng;
 use proptest::prelude::*;
 
 use super::*;
-use crate::batch::Compressor;
+use crate::batch::{Codec, Compressor};
 use crate::common::ids::{BatchIdentity, InstanceId, StreamId};
 use crate::record::site::{Descriptor, Dialect, Kind, Location};
 use crate::record::statement::{Argument, POINT};
@@ -12,6 +12,8 @@ use crate::record::text::Text;
 use crate::record::{self, Structured};
 
 const CLOCK: Calibration = Calibration { ticks: 0, wall_nanos: 1 << 60, nanos_per_tick: 1 << 32 };
+const IDENTITY: BatchIdentity =
+    BatchIdentity { instance: InstanceId([1; 16]), batch: 0, first_record: 0, record_count: 1 };
 const NAMES: &str = "a b a.b path message host host.name service error thread.id trace_id \
     process.pid code.line.number template exception.type \"q\" é";
 const KINDS: [Kind; 9] = {
@@ -111,9 +113,8 @@ fn push_without_plan(mapping: &mut Mapping, builder: &mut Builder, record: &Reco
 }
 
 fn sealed(mut builder: Builder) -> String {
-    let (instance, mut out) = (InstanceId([1; 16]), Vec::new());
-    let identity = BatchIdentity { instance, batch: 0, first_record: 0, record_count: 1 };
-    builder.seal(&identity, &mut Compressor::none(), &mut out).unwrap();
+    let mut out = Vec::new();
+    builder.seal(&IDENTITY, &mut Compressor::none(), &mut out).unwrap();
     out.escape_ascii().to_string()
 }
 
@@ -197,6 +198,40 @@ proptest! {
 fn plans_accept_most_records() {
     let share = (0..100).map(compare).sum::<f64>() / 100.0;
     assert!(share > 0.6, "{share}");
+}
+
+#[test]
+fn hints_keep_the_compression_of_many_call_sites() {
+    let sites = Vec::from_iter((0..20).map(|number| {
+        let format = format!("order {{}} of shop {number} took {{}} us at {{}}");
+        let (dialect, format, location) = (Dialect::Holes, format.as_bytes(), Location::NONE);
+        let site =
+            Descriptor { dialect, format, arguments: 3, names: &[""; 3], location, flags: 0 };
+        site.register(&[Kind::Unsigned, Kind::Unsigned, Kind::Text]).unwrap().to_bits() as u16
+    }));
+    for format in [Format::Text, Format::Ecs] {
+        let settings = BatchSettings { format, ..BatchSettings::default() };
+        let mut mapping = Mapping::new(&settings, Fields::default(), &KAFKA);
+        let (mut table, mut builder) = (Table::new(None, true), Builder::default());
+        let rng = &mut Rng::with_seed(1);
+        for number in 0..4_000 {
+            let bytes = word(rng, "/api/v1/cart/items /api/v1/orders/checkout /healthz").as_bytes();
+            let words =
+                &[1_000_000 + number, rng.u64(..999), bytes.len() as u64].map(u64::to_le_bytes);
+            let (severity, stream, index) = (Severity::Info, StreamId(0), pick(rng, &sites));
+            let call = Call { severity, stream, ticks: 90 * number, index, words, bytes };
+            mapping.push_call(&mut builder, &call, &mut table, &CLOCK);
+        }
+        let lz4 = &mut Compressor::new(Codec::Lz4, None).unwrap();
+        let (raw_bytes, [mut hinted, mut raw, mut searched]) =
+            (builder.raw_bytes(), [(); 3].map(|()| vec![]));
+        builder.seal(&IDENTITY, lz4, &mut hinted).unwrap();
+        crate::batch::decompress(Codec::Lz4, &hinted, raw_bytes, &mut raw).unwrap();
+        lz4.compress(&raw, &mut searched).unwrap();
+        assert_eq!(raw.len(), raw_bytes);
+        let sizes = [hinted.len(), searched.len()];
+        assert!(hinted != searched && 10 * sizes[0] <= 11 * sizes[1], "{format:?}: {sizes:?}");
+    }
 }
 
 #[test]

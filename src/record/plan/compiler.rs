@@ -1,9 +1,15 @@
 //! Builds a plan from constants and slots.
 
+use twox_hash::XxHash32;
+
 use crate::record::json::write_string;
 use crate::record::plan::renderer::OUTPUT_BYTES_MAX;
 use crate::record::plan::{Framing, Mark, Outline, PIECE_BYTES, Plan, STEPS_MAX};
 use crate::record::plan::{Shortcut, Slot, Step};
+
+/// Call sites share the key of a constant of this length. A shorter one is worth a match only with
+/// the start of the next value, which resembles that of the same call site.
+const SHARED_BYTES_MIN: usize = 8;
 
 /// Receives the value of a record and then its headers.
 #[derive(Debug, Default)]
@@ -12,6 +18,9 @@ pub(crate) struct Compiler {
     pub(crate) constant: Vec<u8>,
     steps: Vec<Step>,
     slots: Vec<Slot>,
+    keys: Vec<u16>,
+    /// Of all constants so far.
+    hash: u32,
     message: [Mark; 2],
     escape_bytes: usize,
     value_end: Mark,
@@ -76,8 +85,8 @@ impl Compiler {
         self.step(0, Shortcut::End, Framing::None);
         let Self { steps, slots, message, escape_bytes, value_end, header_count, .. } = self;
         let fits = steps.len() <= STEPS_MAX && !self.is_oversized;
-        let (steps, slots) = (steps.into(), slots.into());
-        fits.then_some(Plan { steps, slots, message, escape_bytes, value_end, header_count })
+        let (steps, slots, keys) = (steps.into(), slots.into(), self.keys.into());
+        fits.then_some(Plan { steps, slots, keys, message, escape_bytes, value_end, header_count })
     }
 
     fn mark(&self) -> Mark {
@@ -92,6 +101,9 @@ impl Compiler {
     fn step(&mut self, at: u8, shortcut: Shortcut, framing: Framing) {
         let mut constant = std::mem::take(&mut self.constant);
         self.is_oversized |= constant.len() > OUTPUT_BYTES_MAX;
+        self.hash = XxHash32::oneshot(self.hash, &constant);
+        let is_shared = constant.len() >= SHARED_BYTES_MIN;
+        self.keys.push(if is_shared { XxHash32::oneshot(0, &constant) } else { self.hash } as u16);
         let constant_bytes = constant.len() as u16;
         constant.resize(constant.len().max(1).next_multiple_of(PIECE_BYTES), 0);
         let pieces = constant.as_chunks().0;

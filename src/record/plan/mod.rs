@@ -26,6 +26,8 @@ pub(crate) struct Plan {
     steps: Box<[Step]>,
     /// By step, for the values that its shortcut declines. The last step has none.
     slots: Box<[Slot]>,
+    /// By step: a hash that identifies its constant to the compressor.
+    keys: Box<[u16]>,
     /// The start and end of the message.
     message: [Mark; 2],
     /// What escaping has added to the constants of the message.

@@ -26,6 +26,9 @@ pub(crate) struct Rendered<'a> {
     pub(crate) header_count: usize,
     /// The length of the message without escapes.
     pub(crate) message_bytes: usize,
+    /// Where the constants start in `bytes`, and their keys for the compressor, if there are any.
+    pub(crate) starts: &'a [u16],
+    pub(crate) keys: &'a [u16],
 }
 
 /// The buffers for running plans.
@@ -65,13 +68,13 @@ impl Renderer {
     /// Renders a call whose values have a variable length at the bits of `variable`. Returns `None`
     /// if the plan declines it or it is malformed.
     #[inline]
-    pub(crate) fn call(
-        &mut self,
-        plan: &Plan,
+    pub(crate) fn call<'a>(
+        &'a mut self,
+        plan: &'a Plan,
         call: &Call<'_>,
         mut variable: u64,
         nanos: u64,
-    ) -> Option<Rendered<'_>> {
+    ) -> Option<Rendered<'a>> {
         let mut offset = 0;
         for (place, word) in self.words.iter_mut().zip(call.words) {
             *place = u64::from_le_bytes(*word);
@@ -89,13 +92,13 @@ impl Renderer {
     }
 
     /// Renders a record that has the shape of the plan. Returns `None` if the plan declines it.
-    pub(crate) fn shaped(
-        &mut self,
-        plan: &Plan,
+    pub(crate) fn shaped<'a>(
+        &'a mut self,
+        plan: &'a Plan,
         message: &[u8],
         mut fields: Fields<'_>,
         nanos: u64,
-    ) -> Option<Rendered<'_>> {
+    ) -> Option<Rendered<'a>> {
         let bytes = fields.as_bytes();
         if bytes.len() + message.len() > OUTPUT_BYTES_MAX {
             return None;
@@ -111,11 +114,12 @@ impl Renderer {
                 None => value.first().copied().unwrap_or_default().into(),
             };
         }
-        self.run(plan, &Input { bytes, message, nanos })
+        // The values of a shape include its messages and locations, which only a search finds.
+        Some(Rendered { keys: &[], ..self.run(plan, &Input { bytes, message, nanos })? })
     }
 
     #[inline(never)]
-    fn run(&mut self, plan: &Plan, input: &Input<'_>) -> Option<Rendered<'_>> {
+    fn run<'a>(&'a mut self, plan: &'a Plan, input: &Input<'_>) -> Option<Rendered<'a>> {
         let mut out = Output { window: &mut self.window, end: 0 };
         self.general.escape_bytes = plan.escape_bytes;
         for (index, step) in plan.steps.iter().enumerate() {
@@ -137,6 +141,8 @@ impl Renderer {
             bytes: &self.window[..end],
             value_bytes: position(plan.value_end),
             header_count: plan.header_count,
+            starts: &self.starts,
+            keys: &plan.keys,
             message_bytes: position(plan.message[1])
                 - position(plan.message[0])
                 - self.general.escape_bytes,

@@ -4,8 +4,13 @@
 //! match is looked for at every third byte, by the last place where the same eight bytes stood.
 //! Then it grows to both sides.
 //!
+//! A [`Hint`] replaces the search: it is compared with the previous hint of the same key. Only long
+//! gaps between hints are searched.
+//!
 //! Invariant: places in a block and in the output are taken modulo the lengths of their arrays,
 //! which have [`SPARE_BYTES`] more. So no access is out of bounds, and none needs a check.
+
+use crate::batch::codec::Hint;
 
 /// Bytes behind a block that are read, and change nothing.
 const SPARE_BYTES: usize = 64;
@@ -34,12 +39,22 @@ const STEP_BYTES: usize = 3;
 const LEAD_BYTES: usize = 2;
 /// Shorter blocks are all literals.
 const BLOCK_BYTES_MIN: usize = 128;
+/// A shorter gap before a hint is not searched. It is mostly a number, which rarely repeats.
+const GAP_BYTES_MIN: usize = 14;
+/// The search of a gap ends this far before the hint.
+const GAP_END_BYTES: usize = 6;
+/// The size of the table of hints.
+const KEYS: usize = 1 << 13;
+/// Bytes that are compared at once after a hint.
+const PIECE_BYTES: usize = 32;
 
 /// `IN` and `OUT` are the lengths of the arrays, `PLACES` that of the hash table.
 pub(crate) struct Encoder<const IN: usize, const OUT: usize, const PLACES: usize> {
     /// A copy of the last blocks, which lack the spare bytes.
     padded: Box<[u8; IN]>,
     places: Box<[u16; PLACES]>,
+    /// By key: the position of the last hint.
+    hinted: Box<[u16; KEYS]>,
     output: Box<[u8; OUT]>,
 }
 
@@ -49,38 +64,98 @@ impl<const IN: usize, const OUT: usize, const PLACES: usize> Encoder<IN, OUT, PL
 
     /// An encoder that can be used block after block.
     pub(crate) fn new() -> Self {
-        Self { padded: zeroed(), places: zeroed(), output: zeroed() }
+        Self { padded: zeroed(), places: zeroed(), hinted: zeroed(), output: zeroed() }
     }
 
-    /// The first `length` bytes of `input` as a block.
-    pub(crate) fn encode(&mut self, input: &[u8], length: usize) -> &[u8] {
+    /// Encodes the first `length` bytes of `input` as a block. The positions of the `hints` count
+    /// from `origin` bytes before `input`.
+    pub(crate) fn encode(
+        &mut self,
+        input: &[u8],
+        length: usize,
+        (hints, origin): (&[Hint], usize),
+    ) -> &[u8] {
         let input = input.first_chunk().unwrap_or_else(|| {
             self.padded[..input.len()].copy_from_slice(input);
             &*self.padded
         });
-        let mut output = Output { room: &mut self.output, written: 0 };
-        let mut places = Places(&mut self.places);
-        places.0.fill(0);
-        let mut done = 0;
+        self.places.fill(0);
+        let (output, places) = (Output { room: &mut self.output, written: 0 }, &mut *self.places);
+        let mut block = Block { input, length, output, places: Places(places), done: 0 };
         if length >= BLOCK_BYTES_MIN {
-            let mut from = MATCH_BYTES_MIN;
-            while let Some((at, before)) = places.find(input, from, length - MATCH_BEFORE_END) {
-                let start = at - same_before(input, at, before).min(at - done);
-                let end = same_until(input, at, before, length - LITERALS_AT_END);
-                let beyond = end - start - MATCH_BYTES_MIN;
-                output.push_literals(input, done, start, beyond);
-                output.push_match((at - before) as u16, beyond);
-                // The next line is more likely to repeat this occurrence than the earlier one.
-                for inside in [end - 2, end - 4, at + 1, at + 2] {
-                    places.note(input, inside);
+            if !hints.is_empty() && !is_wide(IN) {
+                self.hinted.fill(0);
+                for hint in hints {
+                    let at = (hint.at as usize).wrapping_sub(origin);
+                    let last = &mut self.hinted[usize::from(hint.key) % KEYS];
+                    block.follow(at, std::mem::replace(last, at as u16).into());
                 }
-                done = end;
-                from = end + LEAD_BYTES;
+            }
+            block.search(length - MATCH_BEFORE_END);
+        }
+        block.output.push_literals(input, block.done, length, 0);
+        let written = block.output.written;
+        &self.output[..written]
+    }
+}
+
+/// The block that is being encoded.
+struct Block<'a, const IN: usize, const OUT: usize, const PLACES: usize> {
+    input: &'a [u8; IN],
+    length: usize,
+    output: Output<'a, OUT>,
+    places: Places<'a, PLACES>,
+    /// The end of the last match.
+    done: usize,
+}
+
+impl<const IN: usize, const OUT: usize, const PLACES: usize> Block<'_, IN, OUT, PLACES> {
+    /// Writes a match if the bytes at `at` repeat those at `before`.
+    #[inline(always)]
+    fn follow(&mut self, at: usize, before: usize) {
+        let (input, end) = (self.input, self.length - LITERALS_AT_END);
+        let is_allowed = before < at && self.done <= at && at <= self.length - MATCH_BEFORE_END;
+        if !is_allowed || (load(input, at) ^ load(input, before)) as u32 != 0 {
+            return;
+        }
+        if at - self.done >= GAP_BYTES_MIN {
+            self.search(at - GAP_END_BYTES);
+            if at < self.done {
+                return;
             }
         }
-        output.push_literals(input, done, length, 0);
-        let written = output.written;
-        &self.output[..written]
+        // Constants are often long.
+        let mut same = 0;
+        while at + same < end && piece(input, at + same) == piece(input, before + same) {
+            same += PIECE_BYTES;
+        }
+        self.push_match(at, before, same);
+    }
+
+    /// Writes the matches that start up to `last`.
+    #[inline(always)]
+    fn search(&mut self, last: usize) {
+        let mut from = (self.done + LEAD_BYTES).max(MATCH_BYTES_MIN);
+        while let Some((at, before)) = self.places.find(self.input, from, last) {
+            self.push_match(at, before, seed_bytes(IN));
+            // The next line is more likely to repeat this occurrence than the earlier one.
+            for inside in [self.done - 2, self.done - 4, at + 1, at + 2] {
+                self.places.note(self.input, inside);
+            }
+            from = self.done + LEAD_BYTES;
+        }
+    }
+
+    /// Extends a match of `same` known bytes to both sides, and writes it.
+    #[inline(always)]
+    fn push_match(&mut self, at: usize, before: usize, same: usize) {
+        let input = self.input;
+        let start = at - same_before(input, at, before).min(at - self.done);
+        let end = same_until(input, at + same, before + same, self.length - LITERALS_AT_END);
+        let beyond = end - start - MATCH_BYTES_MIN;
+        self.output.push_literals(input, self.done, start, beyond);
+        self.output.push_match((at - before) as u16, beyond);
+        self.done = end;
     }
 }
 
@@ -203,6 +278,11 @@ fn load<const IN: usize>(input: &[u8; IN], at: usize) -> u64 {
     input[at % (IN - SPARE_BYTES)..].first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
+#[inline(always)]
+fn piece<const IN: usize>(input: &[u8; IN], at: usize) -> Option<&[u8; PIECE_BYTES]> {
+    input[at % (IN - SPARE_BYTES)..].first_chunk()
+}
+
 const fn is_wide(input_bytes: usize) -> bool {
     input_bytes - SPARE_BYTES > 1 << 16
 }
@@ -229,7 +309,7 @@ fn same_before<const IN: usize>(input: &[u8; IN], at: usize, before: usize) -> u
 /// Where the bytes that follow the two places cease to be the same; `end` at most.
 #[inline(always)]
 fn same_until<const IN: usize>(input: &[u8; IN], at: usize, before: usize, end: usize) -> usize {
-    let mut same = seed_bytes(IN);
+    let mut same = 0;
     while at + same < end {
         let differ = load(input, at + same) ^ load(input, before + same);
         if differ != 0 {
@@ -301,22 +381,39 @@ mod tests {
             behind: u8,
         ) {
             text.truncate(Narrow::BLOCK_BYTES);
-            check(Narrow::new(), &text, behind);
+            check(Narrow::new(), &text, &[], behind);
+        }
+
+        #[test]
+        fn no_hint_corrupts_a_block(
+            mut text in lines(),
+            mut hints in vec((0..70_000_u32, 0..4_u16), 0..3_000),
+            is_sorted: bool,
+        ) {
+            text.truncate(Narrow::BLOCK_BYTES);
+            if is_sorted {
+                hints.iter_mut().for_each(|(at, _)| *at %= text.len() as u32 + 20);
+                hints.sort_unstable();
+            }
+            let hints = Vec::from_iter(hints.into_iter().map(|(at, key)| Hint { at, key }));
+            check(Narrow::new(), &text, &hints, 0);
         }
     }
 
     fn check<const I: usize, const O: usize, const P: usize>(
         mut encoder: Encoder<I, O, P>,
         text: &[u8],
+        hints: &[Hint],
         behind: u8,
     ) -> usize {
         let mut encode = |behind| {
             let mut input = vec![behind; I];
             input[..text.len()].copy_from_slice(text);
-            encoder.encode(&input, text.len()).to_vec()
+            encoder.encode(&input, text.len(), (hints, 0)).to_vec()
         };
         let block = encode(behind);
         assert!(decode(&block) == text);
+        assert!(lz4_flex::block::decompress(&block, text.len()).unwrap() == text);
         assert!(encode(!behind) == block);
         block.len()
     }
@@ -327,7 +424,7 @@ mod tests {
             let lines = (0u64..).map(|it| format!("request {}\n", it.pow(3) % 1_000_003));
             let text = lines.flat_map(String::into_bytes).take(period).collect::<Vec<_>>();
             let text: Vec<u8> = text.into_iter().cycle().take(Wide::BLOCK_BYTES).collect();
-            let bytes = check(Wide::new(), &text, 0);
+            let bytes = check(Wide::new(), &text, &[], 0);
             assert!(period > 65_535 || bytes < period + 2_000, "{period}: {bytes}");
         }
     }
