@@ -328,7 +328,8 @@ impl Encoder {
         self.spare_bodies.truncate(SPARE_BODIES_MAX);
     }
 
-    /// Encodes all records of `slice`.
+    /// Encodes all records of `slice`. Not inlined, so that `.ci/c-package` can count it.
+    #[inline(never)]
     pub(crate) fn encode(
         &mut self,
         slice: &Slice,

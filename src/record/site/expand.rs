@@ -1,6 +1,6 @@
 //! Turns a descriptor and its values into a message and attributes.
 //!
-//! Plans, the reader of a ring and calls that cannot be deferred share this, so their results agree.
+//! Plans, the reader of a ring and calls that format share this, so their results agree.
 
 use std::fmt;
 
