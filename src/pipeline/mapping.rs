@@ -405,11 +405,13 @@ mod tests {
         use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteBody};
 
         let (dialect, format, location) = (Dialect::Holes, b"order {}", Location::NONE);
-        let site = Descriptor { dialect, format, arguments: 1, names: &[""], location, flags: 0 };
-        let id = site.register(&[Kind::Unsigned]).unwrap();
-        let body = SiteBody::new(id, &[Raw::Word(7)][..]).unwrap();
+        let names = &["", "host"];
+        let site = Descriptor { dialect, format, arguments: 1, names, location, flags: 0 };
+        let id = site.register(&[Kind::Unsigned, Kind::Text]).unwrap();
+        let values = [Raw::Word(7), Raw::Bytes(b"db")];
+        let body = SiteBody::new(id, &values[..]).unwrap();
         let (severity, stream) = (Severity::Warn, StreamId(0));
-        let attributes: &[(&str, &[u8])] = &[("host", b"db")];
+        let attributes: &[(&str, &[u8])] = &[];
         let bytes =
             crate::record::Record { severity, stream, ticks: 0, key: None, attributes, body }
                 .encoded();

@@ -83,7 +83,7 @@ fn placeholder(rng: &mut Rng, dialect: Dialect, kind: Kind) -> &'static str {
             "{} {:d} {:x} {:X} {:#x} {:#X} {:#010x} {:#9x} {:04} {:>8} {:>08} {:<8} {:*>8} {:+} \
              {:32} {:33} {:b} {:c}"
         }
-        Dialect::Fmt | Dialect::StdFormat => "{} {} {} {:s} {:6} {:é^9} {:.2} {:d} {:0} {9}",
+        Dialect::Fmt | Dialect::StdFormat => "{} {} {} {:s} {:6} {:é^9} {:.2} {:d} {:0} {x}",
         _ => "{}",
     };
     word(rng, choices)
