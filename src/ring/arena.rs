@@ -86,7 +86,7 @@ pub struct Arena {
     is_closed: AtomicBool,
     memory: Memory,
     description: Description,
-    /// While more chunks are free, no floor applies and the arena is not backed up.
+    /// While more chunks are free, no floor applies and less than a quarter is used.
     plenty_chunks: u32,
     reserve_percent: u32,
     record_bytes_max: usize,
@@ -125,6 +125,8 @@ struct Released {
 const CHUNKS_MIN: u32 = 2;
 /// One of so many chunks is no quiet thread's to keep.
 const MOVING_CHUNKS: u32 = 8;
+/// Chunks are plentiful while less than one in this many is used.
+const PLENTY_USED_DIVISOR: u32 = 4;
 
 /// A ring with at most this backlog, in chunks, is quiet.
 const QUIET_CHUNKS: u32 = 1;
@@ -218,7 +220,7 @@ impl Arena {
         };
         let count = description.chunk_count;
         let floor_max = arena.floor(Severity::Info, count);
-        arena.plenty_chunks = floor_max.max(count - count / BACKED_UP_CHUNKS);
+        arena.plenty_chunks = floor_max.max(count - count / PLENTY_USED_DIVISOR);
         arena
     }
 

@@ -159,7 +159,7 @@ fn the_quick_switch_stops_before_any_floor_or_threshold_applies() {
         producer.finish(body, Some(0)).unwrap();
         let switch = || producer.switch_chunk().then(|| producer.push(&info(&LINE)).unwrap());
         assert_eq!(std::iter::from_fn(switch).count(), expected);
-        assert!(!arena.is_backed_up() && !arena.is_half_used());
+        assert!(!arena.is_half_used());
         assert_eq!(drain_all(&mut Consumer::new(arena)).0.len(), 1 + expected);
     }
 }
