@@ -419,3 +419,168 @@ fn a_forked_child_does_not_keep_a_dead_parents_slot_alive() {
     drop(writer);
     check(&store, &["dead"]);
 }
+
+fn local_client(dir: &Path, place: &str) -> Client {
+    Client::open(&format!("{place}?name=app&ring.dir={}", dir.join("ring").display())).unwrap()
+}
+
+fn redirect(number: libc::c_int, to: &impl std::os::fd::AsRawFd) {
+    // SAFETY: replaces a standard stream of a forked child.
+    assert_eq!(unsafe { libc::dup2(to.as_raw_fd(), number) }, number);
+}
+
+fn appending(path: &Path) -> std::fs::File {
+    std::fs::File::options().append(true).create(true).open(path).unwrap()
+}
+
+fn messages(source: impl std::io::Read) -> Vec<String> {
+    let text = std::io::read_to_string(source).unwrap();
+    text.lines().map(|line| line.rsplit(' ').next().unwrap().to_owned()).collect()
+}
+
+fn messages_in(path: &Path) -> Vec<String> {
+    messages(std::fs::File::open(path).unwrap())
+}
+
+/// Leaves a record that was meant for a pipe, and that no process has written.
+fn leave_record_of_a_pipe(dir: &Path) {
+    wait_for(fork(|| {
+        redirect(1, &std::io::pipe().unwrap().1);
+        let client = local_client(dir, "stdout://");
+        client.info("left");
+        client.close(Duration::ZERO).is_err()
+    }));
+}
+
+#[test]
+fn records_go_to_the_stream_of_the_open_and_leave_its_locks_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
+    wait_for(fork(|| {
+        redirect(1, &appending(&first));
+        let host = appending(&first);
+        let number = std::os::fd::AsRawFd::as_raw_fd(&host);
+        // SAFETY: touches no memory.
+        let lock = |command| unsafe { libc::lockf(number, command, 0) } == 0;
+        let client = local_client(dir.path(), "stdout://");
+        redirect(1, &appending(&second));
+        assert!(lock(libc::F_LOCK));
+        client.info("pinned");
+        client.flush(DEADLINE).unwrap();
+        wait_for(fork(|| !lock(libc::F_TEST)));
+        client.close(DEADLINE).is_ok()
+    }));
+    assert_eq!((messages_in(&first), messages_in(&second)), (vec!["pinned".to_owned()], vec![]));
+}
+
+#[test]
+fn records_of_a_pipe_are_recovered_only_into_the_pipe_of_a_new_run() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |client: Client| {
+        client.info("own");
+        client.close(DEADLINE).is_ok()
+    };
+    leave_record_of_a_pipe(dir.path());
+    let file = dir.path().join("out");
+    for path in [Path::new("/dev/null"), &file] {
+        wait_for(fork(|| {
+            redirect(1, &appending(path));
+            run(local_client(dir.path(), "stdout://"))
+        }));
+    }
+    assert_eq!(messages_in(&file), ["own"]);
+    wait_for(fork(|| {
+        let (reader, writer) = std::io::pipe().unwrap();
+        redirect(1, &writer);
+        let client = local_client(dir.path(), "stdout://");
+        let (results, helpers) = std::io::pipe().unwrap();
+        wait_for(fork(|| {
+            redirect(1, &helpers);
+            client.info("helper");
+            client.flush(DEADLINE).unwrap();
+            wait_for_scan(&client)
+        }));
+        drop((writer, helpers));
+        assert_eq!(messages(results), ["helper"]);
+        redirect(1, &appending(&file));
+        assert!(run(client));
+        let mut found = messages(reader);
+        found.sort_unstable();
+        found == ["left", "own"]
+    }));
+}
+
+fn wait_for_scan(client: &Client) -> bool {
+    support::wait::until("orphans are scanned", || client.stats().sender.adoption_done);
+    client.flush(DEADLINE).is_ok() && client.stats().sender.adopted_slots == 0
+}
+
+#[test]
+fn a_child_that_redirects_its_stream_does_not_keep_the_pipe_open() {
+    let dir = tempfile::tempdir().unwrap();
+    wait_for(fork(|| {
+        let (reader, writer) = std::io::pipe().unwrap();
+        redirect(1, &writer);
+        drop(writer);
+        let client = local_client(dir.path(), "stdout://");
+        let pipe = std::fs::read_link("/proc/self/fd/1").unwrap();
+        wait_for(fork(|| {
+            client.info("child");
+            client.flush(DEADLINE).unwrap();
+            redirect(1, &appending(Path::new("/dev/null")));
+            let open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+            let ends = open.filter(|it| it.path().read_link().is_ok_and(|it| it == pipe));
+            // Only the read end.
+            ends.count() == 1
+        }));
+        drop(reader);
+        true
+    }));
+}
+
+#[test]
+fn close_on_exec_streams_get_records_and_warnings() {
+    let dir = tempfile::tempdir().unwrap();
+    let [out, err] = ["out", "err"].map(|name| dir.path().join(name));
+    wait_for(fork(|| {
+        for (number, path) in [(1, &out), (2, &err)] {
+            redirect(number, &appending(path));
+            // SAFETY: only sets the descriptor's flags, as libuv does.
+            unsafe { libc::fcntl(number, libc::F_SETFD, libc::FD_CLOEXEC) };
+        }
+        let client = local_client(dir.path(), "stdout://");
+        client.info("written");
+        assert!(client.log(Severity::Info, "x".repeat(2 << 20)).is_err());
+        client.close(DEADLINE).is_ok()
+    }));
+    assert!(messages_in(&out).contains(&"written".to_owned()));
+    assert!(std::fs::read_to_string(err).unwrap().contains("logdrive: "));
+}
+
+#[test]
+fn close_recovers_the_records_of_children_with_several_threads() {
+    for parent_logs in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("app.log");
+        wait_for(fork(|| {
+            let client = local_client(dir.path(), &format!("file://{}", path.display()));
+            if parent_logs {
+                client.info("parent");
+                assert!(wait_for_scan(&client));
+            }
+            wait_for(fork(|| {
+                let barrier = std::sync::Barrier::new(2);
+                let log = || {
+                    barrier.wait();
+                    client.log(Severity::Info, "child").is_ok()
+                };
+                std::thread::scope(|scope| {
+                    let other = scope.spawn(log);
+                    log() & other.join().unwrap()
+                })
+            }));
+            client.close(DEADLINE).is_ok()
+        }));
+        assert_eq!(messages_in(&path)[usize::from(parent_logs)..], ["child", "child"]);
+    }
+}

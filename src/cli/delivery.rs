@@ -150,15 +150,28 @@ impl Delivery {
     /// Stops as a signal would, once nobody has answered for as long as we may wait.
     fn give_up_in_time(&mut self, waiting_since: Moment) {
         if self.is_overdue(waiting_since) {
-            self.has_given_up = true;
-            // Relaxed: as a signal handler sets it.
-            self.is_stopping.store(true, Ordering::Relaxed);
+            self.give_up();
         }
+    }
+
+    fn give_up(&mut self) {
+        self.has_given_up = true;
+        // Relaxed: as a signal handler sets it.
+        self.is_stopping.store(true, Ordering::Relaxed);
     }
 
     /// Whether the deadline has passed since both `waiting_since` and the last acknowledgement.
     fn is_overdue(&mut self, waiting_since: Moment) -> bool {
-        self.deadline.is_some_and(|deadline| self.stalled_for(waiting_since) >= deadline)
+        self.has_lost_its_reader()
+            || self.deadline.is_some_and(|deadline| self.stalled_for(waiting_since) >= deadline)
+    }
+
+    /// Whether the output is a standard stream whose reader has left, which is final.
+    pub(crate) fn has_lost_its_reader(&self) -> bool {
+        let broken_pipe = io::Error::from_raw_os_error(libc::EPIPE).to_string();
+        self.client.stats().sender.receivers.iter().any(|it| {
+            matches!(it.address.as_str(), "stdout" | "stderr") && it.last_failure == broken_pipe
+        })
     }
 
     /// The time since `waiting_since` or the last acknowledgement, whichever is later.
@@ -227,6 +240,9 @@ impl Delivery {
         }
         self.shown_at = now;
         self.warn_of_page();
+        if self.has_lost_its_reader() {
+            self.give_up();
+        }
         if !self.is_terminal {
             return;
         }

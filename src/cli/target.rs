@@ -81,7 +81,8 @@ impl Target {
             config.set(name, value)?;
         }
         // So that a contradiction between options is told before a file is opened.
-        config.settings()?;
+        let place = config.settings()?.local.place;
+        place.filter(|place| place.number().is_some()).map_or(Ok(()), |stream| stream.probe())?;
         prepare(&mut config)?;
         Ok(config)
     }

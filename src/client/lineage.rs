@@ -36,6 +36,10 @@ use crate::sys::set_once::SetOnce;
 
 /// Pause before a child tries again to start a pipeline that could not be started.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// How long after one thread of a child begins to start its pipeline the others wait for it. The
+/// wait must end, because the caller may be a signal handler that has interrupted that thread.
+const START_PATIENCE: Duration = Duration::from_millis(500);
+const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// The generation of a node that its process has replaced. No process has it.
 const RETIRED: u64 = 0;
@@ -57,6 +61,8 @@ struct Child {
     node: SetOnce<Node>,
     /// The process in which a thread is starting the node now. One that is gone means nobody.
     started_by: AtomicU64,
+    /// Other threads wait for that one until this moment.
+    awaited_until: AtomicU64,
     /// No further try before this moment.
     retry_at: AtomicU64,
     /// Records refused while there was no node, until they move to its arena.
@@ -111,7 +117,11 @@ impl Node {
         self.registry.close();
         self.skip_exit_flush();
         // The lock is given back before the waiting begins.
-        let stopping = self.pipeline().and_then(|mut pipeline| pipeline.begin_stop());
+        let stopping = self.pipeline().and_then(|mut pipeline| {
+            // Children may have ended since the last scan. `finish` waits for their records.
+            let _awaited = (!deadline.is_zero()).then(|| pipeline.request_recovery());
+            pipeline.begin_stop()
+        });
         stopping.is_none_or(|stopping| stopping.finish(deadline))
     }
 
@@ -195,7 +205,7 @@ impl Lineage {
 
     /// This process's node, for a record: a forked child starts its own at its first one.
     ///
-    /// `None` while another thread of the child starts it, or where it cannot be started: the
+    /// `None` if another thread of the child takes too long to start it, or that fails: the
     /// record is refused, and counted.
     #[inline(always)]
     pub(crate) fn node_for_record(&self) -> Option<&Node> {
@@ -261,8 +271,9 @@ impl Lineage {
             Err(parent) => parent,
         };
         let _held = cancel::hold_off();
-        let node = self.start_child(parent, generation);
         let child = &parent.child;
+        let node =
+            self.start_child(parent, generation).or_else(|| self.await_child(child, generation));
         // AcqRel: of this addition and the starting thread's swap, the later one sees the other's
         // effects, so no count stays behind.
         child.refused.fetch_add(node.is_none().into(), Ordering::AcqRel);
@@ -273,6 +284,17 @@ impl Lineage {
             (0..refused).for_each(|_| arena.count_refused_without_ring(Refusal::Starting));
         }
         node
+    }
+
+    /// Waits for the node that another thread is starting.
+    fn await_child<'a>(&self, child: &'a Child, generation: u64) -> Option<&'a Node> {
+        // Acquire: pairs with the writes in `start_child`. Relaxed: published by them.
+        while child.started_by.load(Ordering::Acquire) == generation
+            && self.clock.moment().0 < child.awaited_until.load(Ordering::Relaxed)
+        {
+            std::thread::sleep(START_POLL_INTERVAL);
+        }
+        child.node.get()
     }
 
     fn start_child<'a>(&self, parent: &'a Node, generation: u64) -> Option<&'a Node> {
@@ -286,10 +308,12 @@ impl Lineage {
         if is_closed || busy_with == generation || now.0 < retry_at || parent.pipeline.is_none() {
             return None;
         }
-        // Acquire/Relaxed: partner is the release below; one thread at a time starts the node.
+        // Relaxed: published by the exchange.
+        child.awaited_until.store(now.after(START_PATIENCE).0, Ordering::Relaxed);
+        // AcqRel/Relaxed: partner is the release below; one thread at a time starts the node.
         child
             .started_by
-            .compare_exchange(busy_with, generation, Ordering::Acquire, Ordering::Relaxed)
+            .compare_exchange(busy_with, generation, Ordering::AcqRel, Ordering::Relaxed)
             .ok()?;
         // Another thread may have finished between the two looks.
         if let Some(node) = child.node.get() {
@@ -298,14 +322,15 @@ impl Lineage {
         }
         // Read without a lock, from our copy of the parent's memory.
         let topics = parent.registry.arena().streams();
-        let started = match Node::start(&self.settings, self.clock, &topics, Vec::new()) {
-            Ok(node) => child.node.set(Box::new(node)).ok(),
-            Err(_refused) => {
-                // Relaxed: a hint.
-                child.retry_at.store(now.after(RETRY_AFTER).0, Ordering::Relaxed);
-                None
-            }
-        };
+        let started =
+            match Node::start(&self.settings.for_successor(), self.clock, &topics, Vec::new()) {
+                Ok(node) => child.node.set(Box::new(node)).ok(),
+                Err(_refused) => {
+                    // Relaxed: a hint.
+                    child.retry_at.store(now.after(RETRY_AFTER).0, Ordering::Relaxed);
+                    None
+                }
+            };
         // Release: partner is the exchange above.
         child.started_by.store(0, Ordering::Release);
         started

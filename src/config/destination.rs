@@ -14,6 +14,7 @@ use crate::config::request::route;
 use crate::config::settings::Settings;
 use crate::outputs::SCHEMES;
 use crate::spool::Sync;
+use crate::sys::standard_stream::StandardStream;
 use crate::transport::host::{authority, parse_host};
 use crate::transport::local::Place;
 
@@ -33,6 +34,8 @@ const LOCAL: &str = "receivers://srv=";
 pub struct Destination {
     scheme: String,
     places: Vec<String>,
+    /// The label of a standard stream, or empty.
+    stream: String,
 }
 
 /// Which left slots a client of these settings may adopt: those of its own destination, whose list
@@ -52,11 +55,12 @@ impl Destination {
     pub fn of(settings: &Settings) -> Self {
         let (target, transport) = (&settings.target, &settings.transport);
         if let Some(place) = &settings.local.place {
-            let place = match place {
-                Place::File(path) => file_place(path),
-                Place::Stdout | Place::Stderr => format!("file=/dev/{place}"),
+            let (scheme, place) = match place {
+                Place::File(path) => ("file".to_owned(), file_place(path)),
+                Place::Stdout | Place::Stderr => (place.to_string(), format!("file=/dev/{place}")),
             };
-            return Self { scheme: target.scheme.name.to_owned(), places: vec![place] };
+            let stream = settings.local.stream.map(|it| it.label()).unwrap_or_default();
+            return Self { scheme, places: vec![place], stream };
         }
         let suffix = if target.tls { TLS_SUFFIX } else { "" };
         let scheme = format!("{}{suffix}", target.scheme.name);
@@ -78,34 +82,39 @@ impl Destination {
         Self {
             scheme,
             places: places.iter().map(|place| routed(place, route.as_deref())).collect(),
+            stream: String::new(),
         }
     }
 
     /// The text of a slot's `destination` file.
     pub(crate) fn stored(&self) -> String {
         let is_local = matches!(self.scheme.as_str(), "file" | "stdout" | "stderr");
-        format!("{}{self}", if is_local { LOCAL } else { "" })
+        format!("{}{self}{}", if is_local { LOCAL } else { "" }, self.stream)
     }
 
     /// Reads the text of a slot's `destination` file; none where it is anything else.
     pub fn parse(text: &str) -> Option<Self> {
         let local = match text.strip_prefix(LOCAL).and_then(|url| url.split_once("://")) {
-            Some((scheme @ "file", path)) => Some((scheme, format!("file={path}"))),
-            Some((scheme @ ("stdout" | "stderr"), "")) => {
-                Some((scheme, format!("file=/dev/{scheme}")))
+            Some((scheme @ "file", path)) => Some((scheme, format!("file={path}"), "")),
+            Some((scheme @ ("stdout" | "stderr"), stream)) => {
+                Some((scheme, format!("file=/dev/{scheme}"), stream))
             }
             _ => None,
         };
-        if let Some((scheme, place)) = local {
-            return is_place(&place)
-                .then(|| Self { scheme: scheme.to_owned(), places: vec![place] });
+        if let Some((scheme, place, stream)) = local {
+            let stream = stream.to_owned();
+            return is_place(&place).then(|| Self {
+                scheme: scheme.to_owned(),
+                places: vec![place],
+                stream,
+            });
         }
         let (scheme, places) = text.split_once("://")?;
         let plain = scheme.strip_suffix(TLS_SUFFIX).unwrap_or(scheme);
         let is_known = SCHEMES.iter().any(|known| known.name == plain);
         let places: Vec<String> = places.split(',').map(str::to_owned).collect();
         let is_good = is_known && places.iter().all(|place| is_place(place));
-        is_good.then(|| Self { scheme: scheme.to_owned(), places })
+        is_good.then(|| Self { scheme: scheme.to_owned(), places, stream: String::new() })
     }
 
     /// Its hosts and sources, as `adoption.former_hosts` takes them.
@@ -166,8 +175,15 @@ impl Adopter {
     /// Whether it may deliver what was meant for `left`.
     pub fn takes(&self, left: &Destination) -> bool {
         let is_one_of = |places: &[String]| left.places.iter().any(|place| places.contains(place));
-        let is_own = left.scheme == self.own.scheme && is_one_of(&self.own.places);
+        let own = &self.own.stream;
+        let is_own = self.shares_url(left)
+            && (own.is_empty() || StandardStream::continues(own, &left.stream));
         is_own || is_one_of(&self.former) && !self.is_downgrade(left)
+    }
+
+    /// Whether `left` has our scheme and one of our places. Its standard stream may be another.
+    pub(crate) fn shares_url(&self, left: &Destination) -> bool {
+        left.scheme == self.own.scheme && left.places.iter().any(|it| self.own.places.contains(it))
     }
 
     /// Whether what was meant to be encrypted would travel in plain text here, and nobody has said

@@ -92,7 +92,7 @@ mod tests {
         let adopters = urls.map(|url| Adopter::new(&settings(url).unwrap()));
         for (url, owner) in urls.iter().zip(&adopters) {
             let stored = owner.destination().stored();
-            assert_eq!(stored, format!("receivers://srv={url}"));
+            assert!(stored.starts_with(&format!("receivers://srv={url}")), "{stored}");
             let left = Destination::parse(&stored).unwrap();
             assert_eq!(left.to_string(), *url);
             assert!(owner.takes(&left));

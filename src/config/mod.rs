@@ -320,9 +320,16 @@ impl Config {
         {
             config.groups.stream.topic.get_or_insert_with(|| topic.to_owned());
         }
-        let settings = config.groups.with_target(target).ok_or(ConfigError::NoTopic)?;
+        let mut settings = config.groups.with_target(target).ok_or(ConfigError::NoTopic)?;
         check::check(&settings)?;
+        settings.local.identify_stream();
         Ok(settings)
+    }
+
+    /// Keeps the records of other runs out of a standard stream, and this run's out of theirs.
+    #[cfg(feature = "cli")]
+    pub(crate) fn make_stream_private(&mut self) {
+        self.groups.local.is_stream_private = true;
     }
 
     /// The URL first, so that the other entries of the same source override it.

@@ -28,8 +28,9 @@ use crate::outputs::session;
 use crate::outputs::session::Connect;
 use crate::outputs::session::Routing;
 use crate::record::json::{Schema, Style};
+use crate::sys::standard_stream::StandardStream;
 use crate::transport::host;
-use crate::transport::local::Rotation;
+use crate::transport::local::{Place, Rotation};
 
 /// Where batches go.
 #[doc(hidden)]
@@ -111,6 +112,14 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// The settings for a later pipeline of the same client, whose standard stream may differ.
+    pub(crate) fn for_successor(self: &std::sync::Arc<Self>) -> std::sync::Arc<Self> {
+        let Some(stream) = self.local.stream else { return self.clone() };
+        let mut settings = Self::clone(self);
+        settings.local.stream = Some(stream.identify_again());
+        settings.into()
+    }
+
     /// How long a batch may stay unacknowledged: as set, or the default of the scheme.
     pub fn acknowledgement_deadline(&self) -> Duration {
         let default = self.target.scheme.acknowledgement_deadline;
@@ -160,6 +169,13 @@ impl ProxySettings {
 }
 
 impl LocalSettings {
+    /// Notes what a standard stream leads to now.
+    pub(super) fn identify_stream(&mut self) {
+        self.place = self.place.take().map(Place::resolved);
+        let number = self.place.as_ref().and_then(Place::number);
+        self.stream = number.map(|number| StandardStream::identify(number, self.is_stream_private));
+    }
+
     pub(crate) fn rotation(&self) -> Rotation {
         Rotation {
             bytes: self.rotate_bytes,

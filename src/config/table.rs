@@ -54,6 +54,7 @@ use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::HttpOptions;
 use crate::record::Severity;
 use crate::spool::Sync;
+use crate::sys::standard_stream::StandardStream;
 use crate::transport::local::Place;
 
 options! {
@@ -399,6 +400,10 @@ options! {
     and {
         /// Where the URL leads, if it is local.
         place: Option<Place> = None;
+        /// What a standard stream leads to.
+        stream: Option<StandardStream> = None;
+        /// Whether a standard stream recovers only the records that were meant for it.
+        is_stream_private: bool = false;
     }
 
     /// The HTTP CONNECT proxy.

@@ -261,7 +261,7 @@ impl Roots {
     /// The orphans of our destination that still have an arena.
     pub(crate) fn unsealed_orphans(&self) -> Vec<InstanceId> {
         let mut instances = instances_in(&self.folder(&self.spool));
-        instances.retain(|it| self.has_arena(*it) && self.is_our_orphan(*it));
+        instances.retain(|it| self.has_arena(*it) && self.is_reclaimable(*it));
         instances
     }
 
@@ -272,7 +272,7 @@ impl Roots {
         if instances.len() <= count_min {
             return Vec::new();
         }
-        instances.retain(|it| !self.has_arena(*it) && self.is_our_orphan(*it));
+        instances.retain(|it| !self.has_arena(*it) && self.is_reclaimable(*it));
         let created = |it: &InstanceId| {
             self.spool_dir(*it).join(DESTINATION_FILE).metadata().and_then(|it| it.modified()).ok()
         };
@@ -283,6 +283,15 @@ impl Roots {
     /// How many losses of removed orphans a slot holds.
     pub(crate) fn inherited_loss_count(&self, instance: InstanceId) -> usize {
         inherited::count(&self.spool_dir(instance))
+    }
+
+    /// Includes the orphans of other standard streams, which no process may ever deliver.
+    fn is_reclaimable(&self, instance: InstanceId) -> bool {
+        let is_of_our_url = || {
+            let both = self.adopter.as_ref().zip(self.destination(instance));
+            both.is_none_or(|(adopter, left)| adopter.takes(&left) || adopter.shares_url(&left))
+        };
+        self.is_unlocked_slot(instance) && self.may_be_adopted(instance) && is_of_our_url()
     }
 
     fn is_our_orphan(&self, instance: InstanceId) -> bool {

@@ -253,7 +253,9 @@ fn advice(reason: &str) -> &'static str {
         "closed" => "the client is closed",
         "reentrant" => "they were logged from inside another log call",
         "invalid" => "a call had an invalid argument or attribute name, or its formatter failed",
-        "starting" => "the background threads could not be started; check the thread limit",
+        "starting" => {
+            "a forked child was still starting, or the background threads could not be started"
+        }
         _ => "see the client's metrics",
     }
 }

@@ -109,7 +109,7 @@ pub(crate) fn wait_readable<const COUNT: usize>(
     }
 }
 
-fn duplicate_high(original: BorrowedFd<'_>) -> Option<OwnedFd> {
+pub(super) fn duplicate_high(original: BorrowedFd<'_>) -> Option<OwnedFd> {
     let mut limit = libc::rlimit { rlim_cur: NUMBER_RANGE, rlim_max: 0 };
     // SAFETY: `limit` has room for the result, and keeps its value after a failure.
     unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) };

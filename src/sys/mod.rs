@@ -31,6 +31,7 @@ pub(crate) mod process;
 pub(crate) mod reopen;
 pub(crate) mod set_once;
 pub(crate) mod signals;
+pub(crate) mod standard_stream;
 pub(crate) mod stderr;
 pub(crate) mod stream;
 pub(crate) mod thread;

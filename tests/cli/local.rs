@@ -182,3 +182,81 @@ fn a_reader_that_stalls_or_leaves_costs_no_record() {
     text += str::from_utf8(&logdrive(&["drain", &spool, "--to", &url]).stdout).unwrap();
     assert_eq!(untimed(&text), Vec::from_iter(lines.iter().map(|line| format!("INFO {line}"))));
 }
+
+/// Runs a shell script in which `$0` is the program and `$1` is `url`.
+fn shell(site: &Site, script: &str, url: &str) -> std::process::Output {
+    let mut command = Command::new("sh");
+    command.args(["-c", script, env!("CARGO_BIN_EXE_logdrive"), url]);
+    command.current_dir(site.file(".")).output().unwrap()
+}
+
+#[test]
+fn a_path_to_standard_output_shares_the_offset_of_the_stream() {
+    let site = Site::new();
+    std::os::unix::fs::symlink("/dev/stdout", site.file("link")).unwrap();
+    for path in [Path::new("/dev/fd/1"), &site.file("link")] {
+        let script = r#"{ echo one | "$0" ship --to "$1"; echo Z host; } >out"#;
+        shell(&site, script, &file_url(&site, path, ""));
+        assert_eq!(untimed(&read(&site.file("out"))), ["INFO one", "host"]);
+    }
+}
+
+#[test]
+fn ship_refuses_a_closed_stream() {
+    let site = Site::new();
+    let ship = shell(&site, r#"echo one | "$0" ship --to "$1" >&-"#, &url(&site, "stdout://", ""));
+    assert_eq!(ship.status.code(), Some(2), "{ship:?}");
+    assert!(String::from_utf8(ship.stderr).unwrap().contains("stdout is closed"));
+}
+
+#[test]
+fn ship_ends_with_its_reader_and_keeps_its_rest_from_the_next_run() {
+    let site = Site::new();
+    let url = url(&site, "stdout://", "");
+    let first = shell(&site, r#"seq 20000 | "$0" ship --to "$1" | head -n 1"#, &url);
+    assert_eq!(untimed(str::from_utf8(&first.stdout).unwrap()), ["INFO 1"]);
+    let second = shell(&site, r#"echo own | "$0" ship --to "$1""#, &url);
+    assert_eq!(untimed(str::from_utf8(&second.stdout).unwrap()), ["INFO own"]);
+    let drain = logdrive(&["drain", site.spool_dir().to_str().unwrap(), "--to", &url]);
+    assert!(drain.stdout.ends_with(b"INFO 20000\n"));
+}
+
+#[test]
+fn a_full_pipe_tears_no_long_line() {
+    let site = Site::new();
+    let input = input(&site, &("x".repeat(10_000) + "\n").repeat(20));
+    let (mut reader, writer) = std::io::pipe().unwrap();
+    let status = Command::new(env!("CARGO_BIN_EXE_logdrive"))
+        .args(["ship", &input, "--deadline", "1s", "--to", &url(&site, "stdout://", "")])
+        .stdout(writer)
+        .stderr(Stdio::null())
+        .status();
+    assert_eq!(status.unwrap().code(), Some(1));
+    let mut text = String::new();
+    reader.read_to_string(&mut text).unwrap();
+    assert!(text.ends_with("x\n"), "{} bytes", text.len());
+}
+
+#[test]
+fn companions_and_rotated_files_get_the_owner_and_mode_of_the_log() {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+    let site = Site::new();
+    let path = site.file("logs/app.log");
+    fs::create_dir(site.file("logs")).unwrap();
+    fs::write(&path, "").unwrap();
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
+    let _only_as_root = chown(&path, Some(65_534), Some(65_534));
+    let access = |it: fs::Metadata| (it.uid(), it.gid(), it.mode());
+    let expected = access(path.metadata().unwrap());
+    let url = file_url(&site, &path, "rotate.bytes=1KiB&rotate.compress=true");
+    let log = Client::open(&url).unwrap();
+    (0..3).for_each(|_| log.info("x".repeat(900)));
+    let entries = || fs::read_dir(site.file("logs")).unwrap().map(Result::unwrap);
+    wait::until("a file is compressed", || {
+        entries().any(|entry| entry.path().extension().is_some_and(|it| it == "gz"))
+    });
+    log.close(PATIENCE).unwrap();
+    for entry in entries() {
+        assert_eq!(access(entry.metadata().unwrap()), expected, "{entry:?}");
+    }
+}

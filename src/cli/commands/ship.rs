@@ -73,7 +73,8 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
-    let config = arguments.target.config(&target::SHIP, arguments.spool.as_deref())?;
+    let mut config = arguments.target.config(&target::SHIP, arguments.spool.as_deref())?;
+    config.make_stream_private();
     // Opened before anything starts: where no file can be, that is a usage error.
     let mut opened = Opened::of(&arguments.files)?;
     let client = Client::start(&config)?;
@@ -83,6 +84,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let pieces = input::read(std::mem::take(&mut opened.inputs), is_stopping)?;
     let is_whole = Shipper::new(&mut delivery, record_bytes_max).ship(&pieces);
     let has_given_up = delivery.has_given_up();
+    let cause = match delivery.has_lost_its_reader() {
+        true => "the reader has closed the pipe",
+        false => "no acknowledgement within --deadline",
+    };
     let summary = delivery.finish();
     let unread = opened.unread_bytes();
     if arguments.json {
@@ -91,9 +96,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         stdio::remark(format_args!("{}", summary.text()));
     }
     if has_given_up {
-        stdio::remark(format_args!(
-            "logdrive: no acknowledgement within --deadline; not read: {unread} bytes of the files"
-        ));
+        stdio::remark(format_args!("logdrive: {cause}; not read: {unread} bytes of the files"));
     }
     let is_good = is_whole && opened.is_whole && !has_given_up;
     Ok(if is_good { summary.outcome() } else { Outcome::Bad })

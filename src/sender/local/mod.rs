@@ -5,6 +5,7 @@
 
 mod writer;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::ids::Moment;
@@ -15,6 +16,7 @@ use crate::sender::batch::Selection;
 use crate::sender::context::Context;
 use crate::spool::{DropReason, Resolution};
 use crate::stats::ReceiverStats;
+use crate::sys::standard_stream::{PinnedStream, StandardStream};
 use crate::transport::local::Place;
 use writer::{Job, Outcome, Writer};
 
@@ -32,6 +34,7 @@ struct InFlight {
 
 pub(super) struct LocalRouter {
     place: Place,
+    pinned: Option<Arc<PinnedStream>>,
     /// Started by the first frame.
     writer: Option<Writer>,
     in_flight: Option<InFlight>,
@@ -43,10 +46,11 @@ pub(super) struct LocalRouter {
 }
 
 impl LocalRouter {
-    pub(super) fn new(place: Place, is_relay: bool) -> Self {
+    pub(super) fn new(place: Place, stream: Option<StandardStream>, is_relay: bool) -> Self {
         let address = place.to_string();
         Self {
             place,
+            pinned: stream.map(|stream| Arc::new(PinnedStream::new(stream))),
             writer: None,
             in_flight: None,
             backoff: Backoff::default(),
@@ -87,7 +91,8 @@ impl LocalRouter {
             return cx.settle(selection, None, Resolution::Dropped(DropReason::Unreadable));
         };
         if self.writer.is_none() {
-            match Writer::start(self.place.clone(), &cx.settings, cx.lanes.waker()) {
+            let (place, pinned) = (self.place.clone(), self.pinned.clone());
+            match Writer::start(place, pinned, &cx.settings, cx.lanes.waker()) {
                 Ok(writer) => self.writer = Some(writer),
                 Err(error) => return self.fail(cx, format!("cannot start a thread: {error}")),
             }

@@ -1,6 +1,6 @@
 //! The thread that renders frames as lines and writes them (`logdrive-write`).
 
-use std::io;
+use std::io::{self, IsTerminal};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use crate::outputs::local::Renderer;
 use crate::spool::Sync;
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::signals;
+use crate::sys::standard_stream::PinnedStream;
 use crate::sys::thread::Thread;
 use crate::transport::Waker;
 use crate::transport::local::{Place, Sink, count_lines};
@@ -67,15 +68,23 @@ pub(super) struct Writer {
 
 impl Writer {
     /// `sender` is woken after each job.
-    pub(super) fn start(place: Place, settings: &Settings, sender: Waker) -> io::Result<Self> {
+    pub(super) fn start(
+        place: Place,
+        pinned: Option<Arc<PinnedStream>>,
+        settings: &Settings,
+        sender: Waker,
+    ) -> io::Result<Self> {
         let variable = |name: &str| std::env::var_os(name).unwrap_or_default();
+        let is_terminal =
+            pinned.as_ref().is_some_and(|it| it.get().is_ok_and(|it| it.is_terminal()));
         let has_colour =
-            place.is_terminal() && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb";
+            is_terminal && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb";
         let shared = Arc::<Shared>::default();
         let worker = Worker {
             shared: Arc::clone(&shared),
             renderer: Renderer::new(settings.batch.json_style(), has_colour),
-            sink: Sink::new(place, settings.local.rotation(), settings.spool.sync != Sync::None),
+            sink: Sink::new(place, settings.local.rotation(), settings.spool.sync != Sync::None)
+                .through(pinned),
         };
         // The thread inherits the mask, so SIGPIPE and SIGXFSZ become errors.
         let _blocked = signals::block_all();

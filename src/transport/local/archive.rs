@@ -21,7 +21,7 @@ use crate::sys::file::{remove_if_there, sync_directory};
 use crate::sys::file_lock::FileLock;
 use crate::sys::mutex::Mutex;
 use crate::sys::thread::Thread;
-use crate::transport::local::{companion, failed};
+use crate::transport::local::{LOCK_MODE_MAX, companion, copy_access, failed};
 
 const GZIP: &str = ".gz";
 /// Compression must keep up with the writer.
@@ -159,7 +159,13 @@ fn run(path: &Path, state: &Mutex<State>) {
 
 /// Leaves out the newest file, whose end a follower may not have read yet.
 fn compress_all(path: &Path, state: &Mutex<State>) -> io::Result<()> {
-    let _lock = FileLock::acquire(&companion(path, "logdrive-gzip"))?;
+    let lock_path = companion(path, "logdrive-gzip");
+    let lock = FileLock::acquire(&lock_path)?;
+    // During a rotation the log is missing for a moment.
+    let newest = list(path)?.last().map(|time_ms| name(path, *time_ms, ""));
+    if let Some(model) = fs::metadata(path).ok().or_else(|| fs::metadata(newest?).ok()) {
+        copy_access(lock.file()?, &lock_path, &model, LOCK_MODE_MAX);
+    }
     let partial = companion(path, "logdrive-partial");
     remove_if_there(&partial)?;
     for time_ms in list(path)?.into_iter().rev().skip(1) {
@@ -184,7 +190,7 @@ fn compress(plain: &Path, partial: &Path, state: &Mutex<State>) -> io::Result<()
     let source = OpenOptions::new().read(true).custom_flags(libc::O_NOFOLLOW).open(plain)?;
     let source = Descriptor::new(source);
     let target = Descriptor::new(File::create_new(partial)?);
-    target.get()?.set_permissions(source.get()?.metadata()?.permissions())?;
+    copy_access(target.get()?, partial, &source.get()?.metadata()?, 0o777);
     let (mut encoder, mut buffer) = (GzEncoder::new(Vec::new(), LEVEL), vec![0; COPY_BYTES]);
     while let length @ 1.. = source.get()?.read(&mut buffer)? {
         if state.lock().is_cancelled {

@@ -17,12 +17,11 @@ use crate::sys::os;
 use crate::transport::local::archive::{Archive, Rotation};
 use crate::transport::local::journal::{self, Intent, Journal};
 use crate::transport::local::{
-    RecordId, companion, count_lines, failed, first_lines, lines_within,
+    RecordId, companion, copy_access, count_lines, failed, first_lines, lines_within, links,
 };
 
 /// With less free space, blocks are reserved before a write, so that a full disk tears no line.
 const SCARCE_BYTES: u64 = 64 << 20;
-const SYMBOLIC_LINKS_MAX: usize = 16;
 
 pub(super) struct LogFile {
     rotation: Rotation,
@@ -70,12 +69,12 @@ impl LogFile {
         }
         receipt.time_ms = self.clock.wall_nanos() / 1_000_000;
         let mut log = Opened::create(path)?;
+        let model = log.file.get()?.metadata()?;
+        journal.copy_access(&companion(path, journal::SUFFIX), &model)?;
         if self.is_due(&log, &journal, first_lines(lines, 1), receipt.time_ms) {
             self.archive.rotate(path, receipt.time_ms)?;
-            let permissions = log.file.get()?.metadata()?.permissions();
             log = Opened::create(path)?;
-            // Not every file system has permissions.
-            let _unsupported = log.file.get()?.set_permissions(permissions);
+            copy_access(log.file.get()?, path, &model, 0o777);
         }
         let room = self.rotation.bytes.map_or(u64::MAX, |bytes| bytes.saturating_sub(log.size));
         let room = usize::try_from(room).unwrap_or(usize::MAX);
@@ -226,12 +225,7 @@ fn directory(path: &Path) -> &Path {
 
 /// The name that `path` leads to, which need not exist. All writers of a file share its journal.
 fn follow_links(path: &Path) -> PathBuf {
-    let mut path = path.to_owned();
-    for _ in 0..SYMBOLIC_LINKS_MAX {
-        let Ok(target) = fs::read_link(&path) else { break };
-        path = directory(&path).join(target);
-    }
-    path
+    links(path).last().unwrap_or_else(|| path.to_owned())
 }
 
 /// Opens the files that exist, and tries to create a file in the nearest existing directory.

@@ -4,6 +4,7 @@
 //! receipt names records that are in the log file, until their spool knows that. Neither depends on
 //! the log file's later fate. The layout is in docs/file-formats.md.
 
+use std::fs::Metadata;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
@@ -13,7 +14,7 @@ use crate::common::checksum::crc32c;
 use crate::common::ids::InstanceId;
 use crate::sys::file_id::FileId;
 use crate::sys::file_lock::FileLock;
-use crate::transport::local::RecordId;
+use crate::transport::local::{LOCK_MODE_MAX, RecordId, copy_access};
 
 pub(super) const SUFFIX: &str = "logdrive";
 /// The last byte is the version.
@@ -106,6 +107,12 @@ impl Journal {
             return Err(io::Error::other("a newer version of logdrive has written it"));
         }
         Ok(Self { lock, head })
+    }
+
+    /// Makes the journal at `path` as accessible as the `log`, whose lines it holds.
+    pub(super) fn copy_access(&self, path: &Path, log: &Metadata) -> io::Result<()> {
+        copy_access(self.lock.file()?, path, log, LOCK_MODE_MAX);
+        Ok(())
     }
 
     pub(super) fn intent(&self) -> Option<Intent> {

@@ -9,7 +9,10 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
+use std::os::fd::RawFd;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::{fmt, fs, io};
 
@@ -18,6 +21,12 @@ use file::LogFile;
 use stream::Stream;
 
 use crate::common::ids::InstanceId;
+use crate::sys::file_id::FileId;
+use crate::sys::standard_stream::PinnedStream;
+
+const SYMBOLIC_LINKS_MAX: usize = 16;
+/// The permissions that a journal or lock file may have. Any reader could hold up its writers.
+const LOCK_MODE_MAX: u32 = 0o660;
 
 /// Where a local output writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +55,7 @@ pub(crate) type RecordId = (InstanceId, u64);
 /// Writes lines to a [`Place`].
 pub(crate) struct Sink {
     place: Place,
+    pinned: Option<Arc<PinnedStream>>,
     file: LogFile,
     stream: Stream,
 }
@@ -53,7 +63,12 @@ pub(crate) struct Sink {
 impl Sink {
     /// Opens nothing. With `syncs`, lines in a file count as written once they are on the disk.
     pub(crate) fn new(place: Place, rotation: Rotation, syncs: bool) -> Self {
-        Self { place, file: LogFile::new(rotation, syncs), stream: Stream::default() }
+        Self { place, pinned: None, file: LogFile::new(rotation, syncs), stream: Stream::default() }
+    }
+
+    /// Gives a standard stream's sink its handle.
+    pub(crate) fn through(self, pinned: Option<Arc<PinnedStream>>) -> Self {
+        Self { pinned, ..self }
     }
 
     /// Writes some of `lines`, which hold consecutive records from `first` on. Returns the length
@@ -64,11 +79,13 @@ impl Sink {
         lines: &[u8],
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
-        match &self.place {
-            Place::File(path) if !is_special(path) => {
-                self.file.write(path, first, lines, is_cancelled)
+        match (&self.place, &self.pinned) {
+            (Place::File(path), _) if is_special(path) => {
+                self.stream.write_special(path, lines, is_cancelled)
             }
-            place => self.stream.write(place, lines, is_cancelled),
+            (Place::File(path), _) => self.file.write(path, first, lines, is_cancelled),
+            (_, Some(pinned)) => self.stream.write_pinned(pinned, lines, is_cancelled),
+            (_, None) => Err(io::ErrorKind::NotConnected.into()),
         }
     }
 
@@ -84,10 +101,34 @@ impl Sink {
 }
 
 impl Place {
-    /// Whether it is a standard stream that leads to a terminal.
-    pub(crate) fn is_terminal(&self) -> bool {
-        use io::IsTerminal;
-        !matches!(self, Self::File(_)) && stream::open(self).is_ok_and(|it| it.is_terminal())
+    /// The descriptor of a standard stream.
+    pub(crate) fn number(&self) -> Option<RawFd> {
+        match self {
+            Self::File(_) => None,
+            Self::Stdout => Some(libc::STDOUT_FILENO),
+            Self::Stderr => Some(libc::STDERR_FILENO),
+        }
+    }
+
+    /// Replaces a path that leads to a standard stream by that stream. Opening the path would give
+    /// a second offset in a regular file, at which the host's output overwrites ours.
+    pub(crate) fn resolved(self) -> Self {
+        let Self::File(path) = &self else { return self };
+        let stream = links(path).find_map(|hop| {
+            let dir = hop.parent()?;
+            let is_dir = |other: &str| {
+                let real = fs::canonicalize(dir).ok();
+                dir == Path::new(other) || real.is_some() && real == fs::canonicalize(other).ok()
+            };
+            match hop.file_name()?.to_str()? {
+                "stdout" if is_dir("/dev") => Some(Self::Stdout),
+                "stderr" if is_dir("/dev") => Some(Self::Stderr),
+                "1" if is_dir("/dev/fd") || is_dir("/proc/self/fd") => Some(Self::Stdout),
+                "2" if is_dir("/dev/fd") || is_dir("/proc/self/fd") => Some(Self::Stderr),
+                _ => None,
+            }
+        });
+        stream.unwrap_or(self)
     }
 
     /// Checks that it could be written, and leaves nothing behind.
@@ -97,9 +138,36 @@ impl Place {
             Self::File(path) if !is_special(path) => file::probe(path),
             // Opening and closing a FIFO would end its reader.
             Self::File(_) => Ok(()),
-            Self::Stdout | Self::Stderr => stream::open(self).map(drop),
+            _ if self.number().is_some_and(crate::sys::stream::at_start::was_closed) => {
+                Err(io::Error::other(format!("{self} is closed")))
+            }
+            Self::Stdout | Self::Stderr => Ok(()),
         }
     }
+}
+
+/// `path`, and then each name that its symbolic links lead to. The last need not exist.
+fn links(path: &Path) -> impl Iterator<Item = PathBuf> {
+    let follow = |path: &PathBuf| Some(path.parent()?.join(fs::read_link(path).ok()?));
+    std::iter::successors(Some(path.to_owned()), follow).take(SYMBOLIC_LINKS_MAX + 1)
+}
+
+/// Gives `file`, which was opened at `path`, the owner of `model` and its permissions within
+/// `mode_max`, so that a write by root does not lock the service out. Failures are ignored: only
+/// root may give a file away, and not every file system has permissions.
+fn copy_access(file: &fs::File, path: &Path, model: &fs::Metadata, mode_max: u32) {
+    // Whoever owns the directory could have linked the name to another user's file.
+    let is_plain = |it: &fs::Metadata| it.nlink() == 1 && FileId::at(path) == Some(FileId::of(it));
+    let mode = model.mode() & mode_max;
+    let differs = |it: &fs::Metadata| {
+        (it.uid(), it.gid(), it.mode() & 0o777) != (model.uid(), model.gid(), mode)
+    };
+    let Some(own) = file.metadata().ok().filter(differs).filter(is_plain) else { return };
+    let has_group = own.gid() == model.gid() || fchown(file, None, Some(model.gid())).is_ok();
+    // The permissions of the model's group are not meant for another group.
+    let mode = if has_group { mode } else { mode & (own.mode() | !0o070) };
+    let _not_permitted = file.set_permissions(fs::Permissions::from_mode(mode));
+    let _not_permitted = fchown(file, Some(model.uid()), None);
 }
 
 /// Whether `path` is a device or FIFO, which can be neither read back nor rotated.

@@ -3,38 +3,65 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::sys::descriptor::Descriptor;
+use crate::sys::standard_stream::PinnedStream;
 use crate::sys::stream;
-use crate::transport::local::{Place, first_lines, lines_within};
+use crate::transport::local::{first_lines, lines_within};
 
 /// How often a wait for the reader checks for cancellation.
 const POLL_MS: libc::c_int = 50;
 
 #[derive(Default)]
 pub(super) struct Stream {
-    /// A FIFO stays open, or its reader would see the end of the file. A standard stream does not,
-    /// because the host may redirect or close it.
+    /// A FIFO stays open, or its reader would see the end of the file.
     kept: Option<Descriptor<File>>,
     /// Whether a failure has left a line unterminated.
     is_torn: bool,
 }
 
+/// Returns the stream, after checking that its descriptor still leads to it.
+type Access<'a> = &'a dyn Fn() -> io::Result<&'a File>;
+
 impl Stream {
-    /// Writes whole lines of at most `PIPE_BUF` bytes, which a pipe takes atomically, or else one
-    /// longer line. Returns their length, or 0 if it was cancelled.
-    pub(super) fn write(
+    /// Like [`Stream::write`], to a standard stream.
+    pub(super) fn write_pinned(
         &mut self,
-        place: &Place,
+        stream: &PinnedStream,
         lines: &[u8],
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
-        let stream = self.kept.take().map_or_else(|| open(place).map(Descriptor::new), Ok)?;
+        self.write(&|| stream.get(), lines, is_cancelled)
+    }
+
+    /// Like [`Stream::write`], to the FIFO or device at `path`.
+    pub(super) fn write_special(
+        &mut self,
+        path: &Path,
+        lines: &[u8],
+        is_cancelled: &AtomicBool,
+    ) -> io::Result<usize> {
+        let flags = libc::O_NONBLOCK | libc::O_NOCTTY;
+        let open = || OpenOptions::new().append(true).custom_flags(flags).open(path);
+        let stream = self.kept.take().map_or_else(|| open().map(Descriptor::new), Ok)?;
+        let length = self.write(&|| stream.get(), lines, is_cancelled)?;
+        self.kept = Some(stream);
+        Ok(length)
+    }
+
+    /// Writes whole lines of at most `PIPE_BUF` bytes, which a pipe takes atomically, or else one
+    /// longer line. Returns their length, or 0 if it was cancelled.
+    fn write(
+        &mut self,
+        stream: Access<'_>,
+        lines: &[u8],
+        is_cancelled: &AtomicBool,
+    ) -> io::Result<usize> {
         let length = lines_within(lines, libc::PIPE_BUF).max(first_lines(lines, 1));
-        let is_written = (!self.is_torn || self.write_all(&stream, b"\n", is_cancelled)?)
-            && self.write_all(&stream, &lines[..length], is_cancelled)?;
-        self.kept = matches!(place, Place::File(_)).then_some(stream);
+        let is_written = (!self.is_torn || self.write_all(stream, b"\n", is_cancelled)?)
+            && self.write_all(stream, &lines[..length], is_cancelled)?;
         Ok(if is_written { length } else { 0 })
     }
 
@@ -42,17 +69,18 @@ impl Stream {
     /// nothing is written after the client has closed.
     fn write_all(
         &mut self,
-        stream: &Descriptor<File>,
+        stream: Access<'_>,
         mut rest: &[u8],
         is_cancelled: &AtomicBool,
     ) -> io::Result<bool> {
         while !rest.is_empty() {
-            let mut stream = stream.get()?;
-            let is_writable = stream::wait_writable(stream, POLL_MS);
+            let is_writable = stream::wait_writable(stream()?, rest.len(), POLL_MS);
             // Relaxed: the flag guards no data.
             if is_cancelled.load(Ordering::Relaxed) {
                 return Ok(false);
             }
+            // Checked again, because the host may have redirected it during the wait.
+            let mut stream = stream()?;
             match is_writable.then(|| stream.write(rest)) {
                 None => {}
                 Some(Ok(0)) => return Err(ErrorKind::WriteZero.into()),
@@ -67,16 +95,5 @@ impl Stream {
             }
         }
         Ok(true)
-    }
-}
-
-pub(super) fn open(place: &Place) -> io::Result<File> {
-    match place {
-        Place::Stdout => stream::standard(libc::STDOUT_FILENO),
-        Place::Stderr => stream::standard(libc::STDERR_FILENO),
-        Place::File(path) => {
-            let flags = libc::O_NONBLOCK | libc::O_NOCTTY;
-            OpenOptions::new().append(true).custom_flags(flags).open(path)
-        }
     }
 }

@@ -1,0 +1,153 @@
+//! The identity of a standard stream, and a handle that writes to that stream and no other.
+
+use std::fs::File;
+use std::io::{self, IsTerminal};
+use std::mem::ManuallyDrop;
+use std::os::fd::{AsFd, RawFd};
+use std::os::unix::fs::FileTypeExt;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use crate::sys::descriptor::{Descriptor, duplicate_high};
+use crate::sys::file_id::FileId;
+use crate::sys::fork;
+use crate::sys::stream::{borrow, fingerprint};
+
+/// Further clients of a process write without a duplicate.
+const DUPLICATES_MAX: usize = 64;
+
+/// The duplicates that a forked child closes: a fingerprint above a number, or 0.
+static DUPLICATES: [AtomicU64; DUPLICATES_MAX] = [const { AtomicU64::new(0) }; DUPLICATES_MAX];
+/// Not a `Once`, on which a child that was forked during registration would block.
+static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// Also a socket.
+    Pipe,
+    Terminal,
+    /// A regular file, a device such as `/dev/null`, or a closed stream.
+    Other,
+}
+
+/// What a standard stream led to when a client was opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StandardStream {
+    number: RawFd,
+    /// `None` if it was not open for writing.
+    id: Option<FileId>,
+    kind: Kind,
+    /// Whether it exchanges orphaned records with no other stream.
+    is_private: bool,
+    /// The fork generation of the process that opened the client.
+    opener: u64,
+}
+
+impl StandardStream {
+    /// Identifies the stream that `number` leads to now.
+    pub(crate) fn identify(number: RawFd, is_private: bool) -> Self {
+        // SAFETY: only reads the descriptor's flags.
+        let flags = unsafe { libc::fcntl(number, libc::F_GETFL) };
+        let file = borrow(number);
+        let metadata = file.metadata().ok().filter(|_| flags & libc::O_ACCMODE != libc::O_RDONLY);
+        let kind = match metadata.as_ref().map(std::fs::Metadata::file_type) {
+            Some(kind) if kind.is_fifo() || kind.is_socket() => Kind::Pipe,
+            Some(_) if file.is_terminal() => Kind::Terminal,
+            _ => Kind::Other,
+        };
+        let id = metadata.as_ref().map(FileId::of);
+        Self { number, id, kind, is_private, opener: fork::generation() }
+    }
+
+    /// The stream of a forked child. One that differs from the opener's serves another purpose,
+    /// such as a helper's results, so it is private.
+    pub(crate) fn identify_again(self) -> Self {
+        let now = Self::identify(self.number, self.is_private);
+        Self { is_private: self.is_private || now.id != self.id, opener: self.opener, ..now }
+    }
+
+    /// `CLASS-ID`, as a slot stores it.
+    pub(crate) fn label(&self) -> String {
+        let class = match self.kind {
+            Kind::Pipe if !self.is_private => "pipe",
+            Kind::Terminal if !self.is_private => "terminal",
+            _ => "private",
+        };
+        format!("{class}-{:x}", u128::from_le_bytes(self.id.unwrap_or_default().0))
+    }
+
+    /// Whether the stream with the label `own` may receive the records that were meant for `left`.
+    /// A restarted container or shell has a new pipe or terminal, which continues the old one.
+    pub(crate) fn continues(own: &str, left: &str) -> bool {
+        own.split_once('-')
+            .zip(left.split_once('-'))
+            .is_some_and(|(own, left)| own.1 == left.1 || own.0 == left.0 && own.0 != "private")
+    }
+}
+
+/// Writes to one stream, whatever the host does with its descriptor later.
+pub(crate) struct PinnedStream {
+    stream: StandardStream,
+    original: ManuallyDrop<File>,
+    /// With its entry in [`DUPLICATES`] and the entry's value.
+    duplicate: Option<(Descriptor<File>, &'static AtomicU64, u64)>,
+}
+
+impl PinnedStream {
+    /// A forked child takes no duplicate of a pipe: if it becomes a daemon, the reader must see the
+    /// end of the file.
+    pub(crate) fn new(stream: StandardStream) -> Self {
+        let original = borrow(stream.number);
+        let may_hold = stream.kind != Kind::Pipe || stream.opener == fork::generation();
+        let duplicate = (may_hold && stream.id.is_some()).then(|| duplicate(&original)).flatten();
+        Self { stream, original, duplicate }
+    }
+
+    /// Returns the stream for immediate use, unless no descriptor leads to it.
+    pub(crate) fn get(&self) -> io::Result<&File> {
+        let duplicate = self.duplicate.as_ref().map(|(duplicate, ..)| duplicate);
+        let held = duplicate.filter(|it| it.id() == self.stream.id).and_then(|it| it.get().ok());
+        let is_ours = |file: &&File| {
+            file.metadata().is_ok_and(|metadata| Some(FileId::of(&metadata)) == self.stream.id)
+        };
+        held.or_else(|| Some(&*self.original).filter(is_ours))
+            .ok_or_else(|| io::Error::other("the application has closed or redirected the stream"))
+    }
+}
+
+impl Drop for PinnedStream {
+    fn drop(&mut self) {
+        if let Some((_, entry, value)) = &self.duplicate {
+            // Relaxed: the entry publishes nothing else. A fork may have cleared it.
+            let _cleared = entry.compare_exchange(*value, 0, Ordering::Relaxed, Ordering::Relaxed);
+        }
+    }
+}
+
+fn duplicate(original: &File) -> Option<(Descriptor<File>, &'static AtomicU64, u64)> {
+    // Relaxed: only elects one thread.
+    if !HAS_HANDLER.swap(true, Ordering::Relaxed) {
+        // SAFETY: the handler only uses atomics, `stat` and `close`, which a forked child may.
+        unsafe { libc::pthread_atfork(None, None, Some(close_duplicates)) };
+    }
+    let duplicate = Descriptor::new(File::from(duplicate_high(original.as_fd())?));
+    let number = duplicate.number();
+    let value = (u64::from(fingerprint(number)?) << 32) | u64::from(number.cast_unsigned());
+    let entry = DUPLICATES.iter().find(|entry| {
+        // Relaxed: the entry publishes nothing else.
+        entry.compare_exchange(0, value, Ordering::Relaxed, Ordering::Relaxed).is_ok()
+    })?;
+    Some((duplicate, entry, value))
+}
+
+/// Runs in a forked child, which never uses its parent's pipelines.
+extern "C" fn close_duplicates() {
+    for entry in &DUPLICATES {
+        // Relaxed: the child has one thread.
+        let value = entry.swap(0, Ordering::Relaxed);
+        let number = (value as u32).cast_signed();
+        if value != 0 && fingerprint(number) == Some((value >> 32) as u32) {
+            // SAFETY: the number still refers to our duplicate, whose owner checks before each use.
+            unsafe { libc::close(number) };
+        }
+    }
+}
