@@ -4,7 +4,7 @@
 . "$(dirname "$0")/person"
 
 python3 -m venv environment
-environment/bin/pip install --quiet --disable-pip-version-check "$packages"/logdrive-*"$(uname -m)".whl fastapi uvicorn django
+environment/bin/pip install --quiet --disable-pip-version-check "$packages"/logdrive-*manylinux*"$(uname -m)".whl fastapi uvicorn django
 export LOGS=receivers://$address/python
 
 cat >settings.py <<'PYTHON'

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A service on tokio that logs by tracing, with the crates as the registry would have them.
 . "$(dirname "$0")/person"
+PATH=$PATH:$path_with_rust
 
 for crate in "$packages"/logdrive-*.crate; do tar -xzf "$crate"; done
 cargo new --quiet service

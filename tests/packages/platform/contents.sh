@@ -1,0 +1,67 @@
+#!/usr/bin/env bash
+# A platform's packages are complete, and their binaries are stripped and need only its C library.
+. "$(dirname "$0")/../person"
+
+processor=${platform%%-*}
+machine=X86-64 debian=amd64
+[ "$processor" = x86_64 ] || machine=AArch64 debian=arm64
+wheel=manylinux jni=linux-$processor allowed='lib(c|m|dl|rt|util|pthread)\.so\.[0-9]|ld-linux.*'
+[[ $platform != *-musl ]] || wheel=musllinux jni=linux-musl-$processor allowed='libc\.so'
+
+refuse() {
+    echo "$*" >&2
+    exit 1
+}
+
+check_binary() {
+    local needed newest
+    [[ $(readelf --file-header "$1") == *"$machine"* ]] || refuse "$1 is not for $machine"
+    [[ ! $(readelf --sections --wide "$1") =~ \.symtab|\.debug_info ]] || refuse "$1 is not stripped"
+    needed=$(readelf --dynamic "$1" | sed -n 's/.*NEEDED.*\[\(.*\)\]/\1/p')
+    if [ -n "$needed" ] && grep -Evx "$allowed" <<<"$needed"; then refuse "$1 needs those libraries"; fi
+    newest=$({ readelf --version-info "$1" | grep -oP 'GLIBC_\K[0-9.]+' || true; echo "$GLIBC_FLOOR"; } | sort -V | tail -1)
+    [ "$newest" = "$GLIBC_FLOOR" ] || refuse "$1 needs glibc $newest"
+}
+
+# No test loads the musl wheel or JNI library, so musl's dynamic linker resolves their symbols here.
+check_library() {
+    check_binary "$1"
+    [[ $platform == *-musl ]] || return 0
+    "$RUNTIME/run-dynamic" --list "$work/$1" >linked 2>&1 || true
+    grep -q 'libc.so =>' linked || refuse "$1: $(cat linked)"
+    if grep Error linked | grep -Ev ': _?Py\w+: symbol not found'; then refuse "$1 does not load"; fi
+}
+
+check_legal() {
+    local text
+    for text in 'The logdrive developers' 'Meta Platforms' 'Brian Smith' '"bomFormat": "CycloneDX"'; do
+        grep -rqF "$text" "$1" || refuse "$1 has no licence, notice or SBOM with '$text'"
+    done
+}
+
+check_binary logdrive/bin/logdrive
+check_library logdrive/lib/liblogdrive.so
+check_legal logdrive/share/doc
+diff <(readelf --syms --wide logdrive/lib/liblogdrive.a | awk '$5 ~ /GLOBAL|WEAK/ && $7 != "UND" { print $8 }' | sort) \
+    <(readelf --dyn-syms --wide logdrive/lib/liblogdrive.so | awk '$8 ~ /^logdrive_/ { print $8 }' | sort)
+tar -xzf "$packages"/logdrive-*-"$platform"-debug.tar.gz -C logdrive --strip-components 1
+for symbols in logdrive/{bin,lib}/.debug/*; do
+    [[ $(readelf --sections "$symbols" 2>/dev/null) == *.symtab* ]] || refuse "$symbols has no symbols"
+done
+
+unzip -q "$packages"/logdrive-*-"$wheel"*_"$processor".whl -d wheel
+check_library wheel/logdrive/_native.abi3.so
+check_legal wheel/logdrive-*.dist-info
+
+unzip -q "$packages"/logdrive-*.jar -d jar
+check_library "jar/META-INF/native/$jni/liblogdrive_jni.so"
+check_legal jar/META-INF
+
+if [[ $platform == *-musl ]]; then
+    [[ ! $(readelf --program-headers --dynamic logdrive/bin/logdrive) =~ INTERP|NEEDED ]] ||
+        refuse "the musl command is not static"
+else
+    dpkg-deb --extract "$packages"/logdrive_*_"$debian".deb deb
+    cmp deb/usr/bin/logdrive logdrive/bin/logdrive
+    check_legal deb/usr/share/doc
+fi
