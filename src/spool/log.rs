@@ -332,8 +332,10 @@ impl Log {
 impl Log {
     /// Accounts for all segments as released, for a spool that is drained and will be removed.
     pub(super) fn release_all(&mut self, end: Mark) -> Result<(), SpoolError> {
-        let has_no_files = self.ledger_file.is_none()
-            && self.tracked.iter().all(|tracked| matches!(tracked.content, Content::Gone));
+        // Nothing could be delivered again, so a full disk need not accept a ledger first.
+        let has_no_file =
+            |it: &Tracked| it.is_memory_alone() || matches!(it.content, Content::Gone);
+        let has_no_files = self.ledger_file.is_none() && self.tracked.iter().all(has_no_file);
         if self.tracked.is_empty() || has_no_files {
             return Ok(());
         }
