@@ -296,12 +296,17 @@ fn a_loss_report_survives_the_eviction_of_the_spool_that_holds_it() {
     let mut instances = Vec::new();
     // Each run evicts the whole spool of the previous one, and reports that.
     for is_last in [false, false, true] {
+        let earlier = site.slots(&site.ring_dir());
+        let is_earlier_data = |path: &std::path::PathBuf| {
+            let holds_records =
+                path.ends_with("arena") || path.extension().is_some_and(|it| it == "seg");
+            holds_records && earlier.iter().any(|slot| path.starts_with(slot))
+        };
         let client = site.client(&[address], OPTIONS);
         instances.extend(site.slots(&site.ring_dir()));
         wait::until("the previous spool is evicted", || {
             (0..20).for_each(|_| client.log(Severity::Info, &text).unwrap());
-            let stats = client.stats().sender;
-            stats.adoption_done && stats.adopted_slots == 0
+            client.stats().sender.adoption_done && !site.files_left().iter().any(is_earlier_data)
         });
         let dir = site.receiver_dir(0);
         let _receiver = is_last.then(|| ReceiverProcess::start_at(address, &dir, &[]));
