@@ -2,7 +2,7 @@
 //! for one fault after the other. Real processes, signals, disks and sockets; one oracle
 //! (`support::oracle`).
 //!
-//! Each row of docs/testing.md is a test here and prints one line: fault, runs, figures, the
+//! Each fault is a test, or *row* (docs/testing.md), and prints one line: fault, runs, figures, the
 //! oracle's difference, the seed. `.ci/faults` runs them and prints the table. From the
 //! environment:
 //!
