@@ -18,6 +18,7 @@ pub mod client {
 pub mod fuzz {
     #[cfg(feature = "http")]
     pub use crate::outputs::fuzz::http_response;
+    pub use crate::record::directives::fuzz as level_directives;
     pub use crate::record::fuzz::format_string;
     #[cfg(feature = "cli")]
     pub use crate::sidecar::files::fuzz::{checkpoint_file, log_file};
@@ -42,6 +43,7 @@ pub mod fuzz {
         replay("checkpoint_file", checkpoint_file);
         replay("format_string", format_string);
         replay("http_response", http_response);
+        replay("level_directives", level_directives);
         replay("log_file", log_file);
         replay("otlp_request", otlp_request);
         replay("relp_session", relp_session);
@@ -81,6 +83,9 @@ pub mod outputs {
 
 pub mod record {
     pub use crate::record::Structured;
+    pub mod directives {
+        pub use crate::record::directives::{Origin, Threshold};
+    }
     pub mod value {
         pub use crate::record::value::{
             DEPTH_MAX, FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind, Value,

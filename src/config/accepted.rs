@@ -10,12 +10,18 @@ use crate::config::destination::is_place;
 use crate::config::value::Accepts;
 use crate::config::value::Kind;
 use crate::config::{endpoint, headers, url};
+use crate::record::directives::Directives;
 use crate::record::redact;
 
 pub(super) const NAME: Accepts =
     Accepts::of(Kind::Text("1 to 64 of A-Z, a-z, 0-9, `.`, `_`, `-`; not `.` or `..`", |text| {
         names::is_plain(text, 64)
     }));
+
+pub(super) const DIRECTIVES: Accepts = Accepts::of(Kind::Text(
+    "one of trace, debug, info, warn, error, fatal, and up to 64 `name=level` rules",
+    |text| text.parse::<Directives>().is_ok(),
+));
 
 pub(super) const TOPIC: Accepts = Accepts::of(Kind::Text(
     "1 to 249 of A-Z, a-z, 0-9, `.`, `_`, `-`; not `.` or `..`",

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::common::event::Event;
 use crate::common::warning::Warning;
 use crate::config::value::{ByName, Confidential, display_duration};
-use crate::config::{Codec, Compression, Config, ConfigError, SpoolSync, URL};
+use crate::config::{Codec, Compression, Config, ConfigError, Directives, SpoolSync, URL};
 use crate::record::Severity;
 
 /// A chainable configuration with one typed method per option. Sizes are in bytes.
@@ -108,6 +108,8 @@ option_values! {
     [] u64: |number: u64| number;
     [] Duration: |duration: Duration| display_duration(duration);
     [] Severity: |severity: Severity| severity;
+    [] Directives: |directives: Directives| directives;
+    [] Directives: |text: &str| text;
     [S: AsRef<str>] String: |text: S| text.as_ref();
     [S: AsRef<str>] Confidential: |text: S| text.as_ref();
     [P: AsRef<Path>] PathBuf: |path: P| path.as_ref().to_str()?;
@@ -122,6 +124,12 @@ option_values! {
         SpoolSync::Batch => "batch".to_owned(),
         SpoolSync::Interval(interval) => display_duration(interval),
     };
+}
+
+impl<T: OptionValue<Severity>> OptionValue<Directives> for T {
+    fn into_option_text(self) -> Option<String> {
+        OptionValue::<Severity>::into_option_text(self)
+    }
 }
 
 #[cfg(test)]
@@ -149,6 +157,18 @@ mod tests {
             &record.truncate=true&redact=pin";
         let settings = |builder: Builder| builder.build().unwrap().settings().unwrap();
         assert_eq!(settings(typed), settings(Builder::default().url(url)));
+    }
+
+    #[test]
+    fn level_accepts_directives() {
+        let client = |builder: Builder| builder.build().map(|it| it.settings().unwrap().client);
+        let from_url = client(Builder::default().url("memory://?level=warn,db=debug")).unwrap();
+        assert_eq!(from_url.level, Severity::Warn);
+        assert_eq!(from_url.directives.to_string(), "warn,db=debug");
+        let typed = |text: &str| client(Builder::default().url("memory://").level(text));
+        assert_eq!(typed("db=off").unwrap().directives.to_string(), "trace,db=off");
+        let error = typed("info,db=loud").unwrap_err().to_string();
+        assert!(error.contains("`db=loud`: the level must be"), "{error}");
     }
 
     #[test]

@@ -11,6 +11,7 @@ use crate::config::value::Value;
 use crate::config::value::is_word;
 use crate::outputs::kafka::client::Acks;
 use crate::record::Severity;
+use crate::record::directives::Directives;
 use crate::spool::Sync;
 
 /// Gives the variants of an enum the words that select them.
@@ -200,12 +201,14 @@ impl Value for Compression {
     }
 }
 
-/// The words of a [`Severity`], mildest first (`level`).
-pub(super) const LEVELS: &[&str] = &["trace", "debug", "info", "warn", "error", "fatal"];
-
-impl Value for Severity {
+impl Value for Directives {
     fn parse(text: &str, _: &Kind) -> Option<Self> {
-        text.trim().parse().ok()
+        Some(Self::from(Severity::Trace).overridden_by(&text.parse().ok()?))
+    }
+
+    fn explain(text: &str) -> Option<String> {
+        // The accepted values already explain a single word.
+        text.parse::<Self>().err().filter(|_| text.contains([',', '='])).map(|it| it.to_string())
     }
 }
 

@@ -85,6 +85,7 @@ pub(crate) use crate::config::endpoint::Api;
 pub(crate) use crate::config::headers::{HeaderTemplate, SecretSource};
 use crate::config::settings::Groups;
 pub use crate::outputs::kafka::client::Acks;
+pub use crate::record::directives::{Directives, DirectivesError};
 pub use crate::spool::Sync as SpoolSync;
 
 /// The option that takes a complete URL: in [`Config::set`], in a file, or as `LOGDRIVE_URL`.

@@ -30,6 +30,8 @@ pub struct OptionSpec {
     pub(super) is_confidential: bool,
     /// Reads the text and stores it in its field; `None` (and nothing stored) if not accepted.
     pub(super) store: fn(&mut Groups, &str) -> Option<()>,
+    /// Says which part of a rejected text is wrong.
+    pub(super) explain: fn(&str) -> Option<String>,
     /// The text of its field, where an output reads that by its name.
     pub(super) by_name: fn(&Groups) -> Option<&str>,
 }
@@ -43,8 +45,8 @@ impl OptionSpec {
     /// Reads `text` into its field; nothing is changed when that fails.
     pub(super) fn apply(&self, groups: &mut Groups, text: &str) -> Result<(), ConfigError> {
         (self.store)(groups, text).ok_or_else(|| {
-            let advice =
-                advice(text, &self.accepts.kind).map_or(String::new(), |it| format!("; {it}"));
+            let advice = advice(text, &self.accepts.kind).or_else(|| (self.explain)(text));
+            let advice = advice.map_or(String::new(), |it| format!("; {it}"));
             ConfigError::InvalidValue {
                 option: self.name,
                 value: excerpt(if self.is_confidential { Confidential::HIDDEN } else { text }),
@@ -119,6 +121,7 @@ macro_rules! options {
                     groups.$group.$field = Value::parse(text, &$accepts.kind)?;
                     Some(())
                 },
+                explain: <$type as Value>::explain,
                 by_name: |groups| groups.$group.$field.by_name(),
             },
         )+)+];

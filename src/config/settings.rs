@@ -233,7 +233,8 @@ impl Groups {
         let Self { stream, client, ring, batch, spool, session, fleet, .. } = self;
         let Self { transport, http, local, proxy, tls, sasl, on_event, .. } = self;
         let topic = stream.topic?;
-        let mut batch = batch;
+        let (mut client, mut batch) = (client, batch);
+        client.level = client.directives.default_level().unwrap_or(client.level);
         batch.codec = batch.compression.codec();
         if target.scheme.makes_documents {
             // Its output makes the objects.

@@ -11,6 +11,7 @@ use crate::common::warning::WarningSink;
 use crate::config::accepted::ATTRIBUTES;
 use crate::config::accepted::CLIENT_ID;
 use crate::config::accepted::COMMAND;
+use crate::config::accepted::DIRECTIVES;
 use crate::config::accepted::NAME;
 use crate::config::accepted::PLACES;
 use crate::config::accepted::REDACT;
@@ -30,7 +31,6 @@ use crate::config::choices::Compression;
 use crate::config::choices::Console;
 use crate::config::choices::Discovery;
 use crate::config::choices::Format;
-use crate::config::choices::LEVELS;
 use crate::config::choices::RingFull;
 use crate::config::choices::SYNCS;
 use crate::config::choices::SaslMechanism;
@@ -53,6 +53,7 @@ use crate::config::value::Value;
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::HttpOptions;
 use crate::record::Severity;
+use crate::record::directives::Directives;
 use crate::spool::Sync;
 use crate::sys::standard_stream::StandardStream;
 use crate::transport::local::Place;
@@ -69,8 +70,9 @@ options! {
         /// Application name; use a different one for each application. A process recovers the
         /// undelivered records of dead processes with the same name and destination.
         name: String = ("name", "default", NAME);
-        /// Minimum severity to log. Can be changed at run time.
-        level: Severity = ("level", "trace", choice(LEVELS));
+        /// Minimum severity to log. Rules set it per logger, module or source path, as in
+        /// `info,db=debug,net/pool.cc=off`. Can be changed at run time.
+        directives: Directives = ("level", "trace", DIRECTIVES);
         /// How long closing waits for acknowledgements, including those of recovered records.
         /// Undelivered records stay in the spool for the next process with this `name`.
         close_deadline: Duration = ("close.deadline", "5s", duration(0, 3_600_000));
@@ -79,6 +81,8 @@ options! {
         warnings: bool = ("warnings", "true", Accepts::of(Kind::Flag));
     }
     and {
+        /// The default level of `directives`.
+        level: Severity = Severity::Trace;
         /// Where warnings go.
         warning_sink: WarningSink = WarningSink::Stderr;
         /// One message for each environment variable that was ignored.

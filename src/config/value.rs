@@ -115,6 +115,11 @@ pub(super) trait Value: Sized {
 
     fn parse(text: &str, kind: &Kind) -> Option<Self>;
 
+    /// Which part of a rejected text is wrong, for values that have several.
+    fn explain(_text: &str) -> Option<String> {
+        None
+    }
+
     /// The text, of an option that outputs may read by its name: those whose values are words.
     fn by_name(&self) -> Option<&str> {
         None

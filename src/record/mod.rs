@@ -27,6 +27,7 @@ pub(crate) use entry::Entry;
 
 pub(crate) mod alias;
 mod braces;
+pub(crate) mod directives;
 pub(crate) mod entry;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;

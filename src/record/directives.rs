@@ -1,0 +1,379 @@
+//! Level directives such as `info,db=debug,net/pool.cc=trace`: parsing and matching.
+
+use std::fmt;
+use std::str::FromStr;
+
+use thiserror::Error;
+
+use crate::record::Severity;
+
+/// Maximum length of the text form.
+pub(crate) const DIRECTIVES_BYTES_MAX: usize = 4096;
+/// Maximum number of `selector=level` rules in one text.
+const RULES_MAX: usize = 64;
+const SELECTOR_BYTES_MAX: usize = 256;
+
+/// A default level, and levels for individual loggers, modules and source paths.
+///
+/// ```
+/// let directives: logdrive::config::Directives = "info, db=DEBUG, net/pool.cc=off".parse()?;
+/// assert_eq!(directives.to_string(), "info,db=debug,net/pool.cc=off");
+/// # Ok::<(), logdrive::config::DirectivesError>(())
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Directives {
+    default: Option<Severity>,
+    /// No two have the same selector.
+    rules: Vec<(String, Threshold)>,
+}
+
+/// The lowest severity that is logged, or `OFF`. A lower threshold is more verbose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Threshold(u8);
+
+/// Where a record comes from. Unknown parts are empty.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Origin<'a> {
+    /// The logger name or target.
+    pub logger: &'a [u8],
+    /// The Rust module path.
+    pub module: &'a [u8],
+    /// The path of the source file.
+    pub file: &'a [u8],
+}
+
+/// How a selector matches, from the least to the most specific.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Match {
+    Module,
+    Logger,
+    Directory,
+    Wildcard,
+    File,
+}
+
+/// Why a text is not a list of level directives.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[error("{0}")]
+pub struct DirectivesError(String);
+
+impl Threshold {
+    /// Disables every severity.
+    pub const OFF: Self = Self(Severity::Fatal as u8 + 1);
+
+    /// Whether a record of this severity is logged.
+    pub fn allows(self, severity: Severity) -> bool {
+        severity as u8 >= self.0
+    }
+
+    /// The number of the lowest enabled severity; 6 for `OFF`.
+    pub fn number(self) -> u8 {
+        self.0
+    }
+
+    /// The name, as directives spell it.
+    pub fn name(self) -> &'static str {
+        ["trace", "debug", "info", "warn", "error", "fatal", "off"][usize::from(self.0)]
+    }
+}
+
+impl From<Severity> for Threshold {
+    fn from(severity: Severity) -> Self {
+        Self(severity as u8)
+    }
+}
+
+impl<'a> Origin<'a> {
+    /// A record of which only the logger name is known.
+    pub fn logger(name: &'a str) -> Self {
+        Self { logger: name.as_bytes(), ..Self::default() }
+    }
+}
+
+#[doc(hidden)]
+impl Directives {
+    /// The level of records that no rule matches, if one was given.
+    pub fn default_level(&self) -> Option<Severity> {
+        self.default
+    }
+
+    /// Replaces the default level and keeps the rules.
+    pub fn set_default_level(&mut self, level: Severity) {
+        self.default = Some(level);
+    }
+
+    /// The selectors with their thresholds.
+    pub fn rules(&self) -> impl ExactSizeIterator<Item = (&str, Threshold)> {
+        self.rules.iter().map(|(selector, threshold)| (selector.as_str(), *threshold))
+    }
+
+    /// The threshold of the most specific rule that matches, or else the default, if there is one.
+    ///
+    /// A file beats a wildcard, then come directory, logger and module. Within a kind the longer
+    /// selector wins. Does not allocate.
+    pub fn threshold(&self, origin: Origin<'_>) -> Option<Threshold> {
+        let matches = self.rules().filter_map(|(selector, threshold)| {
+            Some(((classify(selector.as_bytes(), origin)?, selector.len()), threshold))
+        });
+        let best = matches.max_by_key(|(specificity, _)| *specificity);
+        best.map(|(_, threshold)| threshold).or(self.default.map(Threshold::from))
+    }
+
+    /// The most verbose threshold among the rules and the default.
+    pub fn lowest(&self) -> Option<Threshold> {
+        self.rules().map(|(_, threshold)| threshold).chain(self.default.map(Threshold::from)).min()
+    }
+
+    /// The least verbose threshold among the rules and the default.
+    pub fn highest(&self) -> Option<Threshold> {
+        self.rules().map(|(_, threshold)| threshold).chain(self.default.map(Threshold::from)).max()
+    }
+
+    /// These directives with `overrides` applied: its default and rules replace their counterparts.
+    #[must_use]
+    pub fn overridden_by(&self, overrides: &Self) -> Self {
+        let mut merged = self.clone();
+        merged.default = overrides.default.or(self.default);
+        overrides.rules().for_each(|(selector, threshold)| merged.set_rule(selector, threshold));
+        merged
+    }
+
+    fn set_rule(&mut self, selector: &str, threshold: Threshold) {
+        self.rules.retain(|(other, _)| other != selector);
+        self.rules.push((selector.to_owned(), threshold));
+    }
+
+    fn add(&mut self, directive: &str) -> Result<(), &'static str> {
+        let Some((selector, level)) = directive.split_once('=') else {
+            let level = directive.parse().map_err(
+                |_| "expected trace, debug, info, warn, error, fatal or a rule such as db=debug",
+            )?;
+            self.default = Some(level);
+            return Ok(());
+        };
+        let (selector, level) = (selector.trim(), level.trim());
+        check_selector(selector)?;
+        let threshold = match level.parse::<Severity>() {
+            Ok(severity) => severity.into(),
+            Err(_) if level.eq_ignore_ascii_case("off") => Threshold::OFF,
+            Err(_) => {
+                return Err("the level must be trace, debug, info, warn, error, fatal or off");
+            }
+        };
+        self.set_rule(selector, threshold);
+        Ok(())
+    }
+}
+
+impl From<Severity> for Directives {
+    fn from(level: Severity) -> Self {
+        Self { default: Some(level), rules: Vec::new() }
+    }
+}
+
+impl FromStr for Directives {
+    type Err = DirectivesError;
+
+    fn from_str(text: &str) -> Result<Self, DirectivesError> {
+        let mut directives = Self::default();
+        if text.len() > DIRECTIVES_BYTES_MAX {
+            return Err(DirectivesError(format!("longer than {DIRECTIVES_BYTES_MAX} bytes")));
+        }
+        for directive in text.split(',').map(str::trim).filter(|it| !it.is_empty()) {
+            directives.add(directive).map_err(|reason| {
+                let excerpt = &directive[..directive.floor_char_boundary(80)];
+                DirectivesError(format!("`{}`: {reason}", excerpt.escape_debug()))
+            })?;
+            if directives.rules.len() > RULES_MAX {
+                return Err(DirectivesError(format!("more than {RULES_MAX} rules")));
+            }
+        }
+        if directives == Self::default() {
+            return Err(DirectivesError("no level is given".to_owned()));
+        }
+        Ok(directives)
+    }
+}
+
+impl fmt::Display for Directives {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut separator = "";
+        if let Some(level) = self.default {
+            f.write_str(Threshold::from(level).name())?;
+            separator = ",";
+        }
+        for (selector, threshold) in self.rules() {
+            write!(f, "{separator}{selector}={}", threshold.name())?;
+            separator = ",";
+        }
+        Ok(())
+    }
+}
+
+fn check_selector(selector: &str) -> Result<(), &'static str> {
+    let is_legal = |c: char| c.is_alphanumeric() || "._-:/*$+@#".contains(c);
+    if selector.is_empty() {
+        return Err("a logger, module or path must precede `=`");
+    }
+    if selector.len() > SELECTOR_BYTES_MAX {
+        return Err("the name is longer than 256 bytes");
+    }
+    if !selector.chars().all(is_legal) {
+        return Err("a name consists of letters, digits and . _ - : / $ + @ #");
+    }
+    match selector.split_once('*') {
+        Some((_, after)) if after.contains(['*', '/']) => {
+            Err("`*` can appear once, in the file name, as in db/*.cc")
+        }
+        Some((before, "")) if before.is_empty() || before.ends_with(['.', ':']) => {
+            Err("`*` matches file names only; a logger name already includes its children")
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn classify(selector: &[u8], origin: Origin<'_>) -> Option<Match> {
+    let Origin { logger, module, file } = origin;
+    if let Some(star) = selector.iter().position(|byte| *byte == b'*') {
+        let (before, after) = (&selector[..star], &selector[star + 1..]);
+        let is_name = |rest: &[u8]| rest.ends_with(after) && !rest.contains(&b'/');
+        let is_match = !file.is_empty() && remainders(file, before).any(is_name);
+        return is_match.then_some(Match::Wildcard);
+    }
+    if selector.ends_with(b"/") {
+        return remainders(file, selector).next().map(|_| Match::Directory);
+    }
+    if remainders(file, selector).any(<[u8]>::is_empty) {
+        Some(Match::File)
+    } else if is_within(logger, selector) {
+        Some(Match::Logger)
+    } else {
+        is_within(module, selector).then_some(Match::Module)
+    }
+}
+
+/// What follows `prefix` wherever it starts at a component of `path`.
+fn remainders<'a>(path: &'a [u8], prefix: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
+    let starts = (0..path.len()).filter(|at| *at == 0 || path[at - 1] == b'/');
+    starts.filter_map(|at| path[at..].strip_prefix(prefix))
+}
+
+/// Whether `name` is `ancestor` or one of its descendants.
+fn is_within(name: &[u8], ancestor: &[u8]) -> bool {
+    matches!(name.strip_prefix(ancestor), Some([] | [b'.' | b'$' | b'/', ..] | [b':', b':', ..]))
+}
+
+/// Fuzz harness: the first line is parsed, and the other lines are a logger, a module and a file.
+#[cfg(any(test, fuzzing))]
+pub fn fuzz(input: &[u8]) {
+    let mut lines = input.split(|byte| *byte == b'\n');
+    let mut next = || lines.next().unwrap_or_default();
+    let directives = match String::from_utf8_lossy(next()).parse::<Directives>() {
+        Ok(directives) => directives,
+        Err(error) => return assert!(!error.0.contains(char::is_control)),
+    };
+    assert!(directives.rules.len() <= RULES_MAX);
+    assert_eq!(directives.to_string().parse().as_ref(), Ok(&directives));
+    assert_eq!(directives.overridden_by(&directives), directives);
+    let threshold = directives.threshold(Origin { logger: next(), module: next(), file: next() });
+    assert!(threshold.is_none_or(|threshold| {
+        (directives.lowest()..=directives.highest()).contains(&Some(threshold))
+    }));
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn level(directives: &str, [logger, module, file]: [&str; 3]) -> &'static str {
+        let [logger, module, file] = [logger, module, file].map(str::as_bytes);
+        let directives: Directives = directives.parse().unwrap();
+        directives.threshold(Origin { logger, module, file }).map_or("unset", Threshold::name)
+    }
+
+    #[test]
+    fn selectors_match_whole_components() {
+        for (selector, origin, is_match) in [
+            ("db", ["db", "", ""], true),
+            ("db", ["db.pool", "", ""], true),
+            ("db", ["", "db::pool", ""], true),
+            ("db", ["dbus", "shop::db", "db/a.cc"], false),
+            ("shop.Cart", ["shop.Cart$Item", "", ""], true),
+            ("pool.cc", ["", "", "pool.cc"], true),
+            ("net/pool.cc", ["", "", "/src/net/pool.cc"], true),
+            ("net/pool.cc", ["", "", "/src/subnet/pool.cc"], false),
+            ("pool.c", ["", "", "net/pool.cc"], false),
+            ("net/", ["", "", "src/net/tcp/a.cc"], true),
+            ("net/", ["net", "", "src/subnet/a.cc"], false),
+            ("/src/", ["", "", "/src/a.cc"], true),
+            ("db/*.cc", ["", "", "src/db/a.cc"], true),
+            ("db/*.cc", ["", "", "src/db/sql/a.cc"], false),
+            ("db/*.cc", ["", "", "src/db/a.h"], false),
+            ("pool*", ["", "", "net/pool_test.cc"], true),
+            ("pool*", ["pool", "", ""], false),
+        ] {
+            let expected = if is_match { "off" } else { "unset" };
+            assert_eq!(
+                level(&format!("{selector}=off"), origin),
+                expected,
+                "{selector} {origin:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn invalid_directives_are_explained() {
+        let many = Vec::from_iter((0..=RULES_MAX).map(|n| format!("m{n}=info"))).join(",");
+        for (text, reason) in [
+            (" , ", "no level is given"),
+            ("inof", "`inof`: expected trace, debug"),
+            ("off", "`off`: expected trace, debug"),
+            ("info,db=loud", "`db=loud`: the level must be"),
+            ("=debug", "must precede `=`"),
+            ("a b=debug", "a name consists of"),
+            ("a\u{1b}=debug", "`a\\u{1b}=debug`"),
+            ("*/a.cc=debug", "`*` can appear once"),
+            ("com.shop.*=debug", "already includes its children"),
+            (&format!("{}=info", "a".repeat(257)), "longer than 256 bytes"),
+            (&"info,".repeat(820), "longer than 4096 bytes"),
+            (&many, "more than 64 rules"),
+        ] {
+            let error = text.parse::<Directives>().unwrap_err().to_string();
+            assert!(error.contains(reason), "{error}");
+        }
+    }
+
+    #[test]
+    fn overrides_replace_only_what_they_name() {
+        let configured: Directives = "warn,db=error,net=info".parse().unwrap();
+        let merged = |text: &str| configured.overridden_by(&text.parse().unwrap()).to_string();
+        assert_eq!(merged("db=debug"), "warn,net=info,db=debug");
+        assert_eq!(merged("trace"), "trace,db=error,net=info");
+    }
+
+    proptest! {
+        #[test]
+        fn the_most_specific_rule_wins_in_any_order(
+            ranks in proptest::sample::subsequence(Vec::from_iter(0..9usize), 1..=9).prop_shuffle(),
+        ) {
+            let selectors =
+                ["shop", "shop::io", "db", "db.pool", "net/", "src/net/", "*.rs", "a.rs", "net/a.rs"];
+            let best = *ranks.iter().max().unwrap();
+            let rule = |rank: &usize| {
+                format!("{}={}", selectors[*rank], if *rank == best { "debug" } else { "off" })
+            };
+            let text = format!("{},info", Vec::from_iter(ranks.iter().map(rule)).join(","));
+            prop_assert_eq!(level(&text, ["db.pool.x", "shop::io::y", "src/net/a.rs"]), "debug");
+            prop_assert_eq!(level(&text, ["web", "cart", "b.cc"]), "info");
+        }
+
+        #[test]
+        fn what_parses_is_displayed_and_read_back(
+            text in "(([ab./*: ]{0,5}=)?(info|OFF|warning| trace|x),){0,4}(\n[ab./:]{0,8}){3}",
+        ) {
+            fuzz(text.as_bytes());
+        }
+    }
+}
