@@ -1,41 +1,39 @@
-//! Blocks of LZ4, made for speed on log lines. Any decoder reads them.
+//! An LZ4 block encoder tuned for log lines. Its output is standard LZ4.
 //!
-//! A sequence is a token, literals, and a match: its length, and how far back it stood before. A
-//! match is looked for at every third byte, by the last place where the same eight bytes stood.
-//! Then it grows to both sides.
+//! A sequence is a token, literals, and a match (an offset and a length). The search probes a hash
+//! table of eight-byte prefixes at every third byte, and extends a match in both directions.
 //!
-//! A [`Hint`] replaces the search: it is compared with the previous hint of the same key. Only long
+//! A [`Hint`] retable the search: it is compared with an earlier hint of the same key. Only long
 //! gaps between hints are searched.
 //!
-//! Invariant: places in a block and in the output are taken modulo the lengths of their arrays,
-//! which have [`SPARE_BYTES`] more. So no access is out of bounds, and none needs a check.
+//! Positions in the input and output are taken modulo the block size, and both arrays have
+//! [`SPARE_BYTES`] more, so no access needs a bounds check.
 
 use crate::batch::codec::Hint;
 
-/// Bytes behind a block that are read, and change nothing.
+/// Bytes after a block that are read but do not affect the output.
 const SPARE_BYTES: usize = 64;
 
 /// For blocks of 64 KiB. Its table of 16 KiB stays in the first-level cache.
 pub(crate) type Narrow =
     Encoder<{ (64 << 10) + SPARE_BYTES }, { (128 << 10) + SPARE_BYTES }, { 1 << 13 }>;
 
-/// For blocks of 256 KiB, in which most bytes have the format's full window of 64 KiB behind them.
+/// For blocks of 256 KiB, in which most bytes can use the format's full window of 64 KiB.
 /// It also finds matches of five bytes.
 pub(crate) type Wide =
     Encoder<{ (256 << 10) + SPARE_BYTES }, { (512 << 10) + SPARE_BYTES }, { 1 << 15 }>;
 
-/// The format's rules: a block ends with so many literals,
+/// The format requires a block to end with this many literals.
 const LITERALS_AT_END: usize = 5;
-/// its last match begins so many bytes before its end,
+/// The format requires the last match to start at least this far before the end.
 const MATCH_BEFORE_END: usize = 12;
-/// a match has so many bytes,
 const MATCH_BYTES_MIN: usize = 4;
-/// and a length that a token cannot hold goes on behind it.
+/// A longer length continues in the bytes after the token.
 const TOKEN_LENGTH_MAX: usize = 15;
 
-/// From one look to the next. After each 64 that found nothing it is one byte more.
+/// The distance between probes. It grows by one byte after every 64 misses.
 const STEP_BYTES: usize = 3;
-/// From the end of a match to the next look.
+/// The distance from the end of a match to the next probe.
 const LEAD_BYTES: usize = 2;
 /// Shorter blocks are all literals.
 const BLOCK_BYTES_MIN: usize = 128;
@@ -48,23 +46,21 @@ const KEYS: usize = 1 << 13;
 /// Bytes that are compared at once after a hint.
 const PIECE_BYTES: usize = 32;
 
-/// `IN` and `OUT` are the lengths of the arrays, `PLACES` that of the hash table.
-pub(crate) struct Encoder<const IN: usize, const OUT: usize, const PLACES: usize> {
-    /// A copy of the last blocks, which lack the spare bytes.
+/// `IN` and `OUT` are the lengths of the arrays, `SLOTS` that of the hash table.
+pub(crate) struct Encoder<const IN: usize, const OUT: usize, const SLOTS: usize> {
+    /// Holds a copy of a block that is not followed by the spare bytes.
     padded: Box<[u8; IN]>,
-    places: Box<[u16; PLACES]>,
-    /// By key: the position of the last hint.
+    table: Box<[u16; SLOTS]>,
+    /// The position of the last hint, by key and also by key plus the distance to the next hint.
     hinted: Box<[u16; KEYS]>,
     output: Box<[u8; OUT]>,
 }
 
-impl<const IN: usize, const OUT: usize, const PLACES: usize> Encoder<IN, OUT, PLACES> {
-    /// Bytes of a block at most.
+impl<const IN: usize, const OUT: usize, const SLOTS: usize> Encoder<IN, OUT, SLOTS> {
     pub(crate) const BLOCK_BYTES: usize = IN - SPARE_BYTES;
 
-    /// An encoder that can be used block after block.
     pub(crate) fn new() -> Self {
-        Self { padded: zeroed(), places: zeroed(), hinted: zeroed(), output: zeroed() }
+        Self { padded: zeroed(), table: zeroed(), hinted: zeroed(), output: zeroed() }
     }
 
     /// Encodes the first `length` bytes of `input` as a block. The positions of the `hints` count
@@ -79,16 +75,22 @@ impl<const IN: usize, const OUT: usize, const PLACES: usize> Encoder<IN, OUT, PL
             self.padded[..input.len()].copy_from_slice(input);
             &*self.padded
         });
-        self.places.fill(0);
-        let (output, places) = (Output { room: &mut self.output, written: 0 }, &mut *self.places);
-        let mut block = Block { input, length, output, places: Places(places), done: 0 };
+        self.table.fill(0);
+        let (output, table) = (Output { room: &mut self.output, written: 0 }, &mut *self.table);
+        let mut block = Block { input, length, output, table: HashTable(table), done: 0 };
         if length >= BLOCK_BYTES_MIN {
             if !hints.is_empty() && !is_wide(IN) {
                 self.hinted.fill(0);
-                for hint in hints {
+                for [hint, next] in hints.array_windows() {
                     let at = (hint.at as usize).wrapping_sub(origin);
-                    let last = &mut self.hinted[usize::from(hint.key) % KEYS];
-                    block.follow(at, std::mem::replace(last, at as u16).into());
+                    let mut replace = |key: usize| {
+                        usize::from(std::mem::replace(&mut self.hinted[key % KEYS], at as u16))
+                    };
+                    // A string of the same length after the same constant is often the same string.
+                    let span = usize::from(next.at.wrapping_sub(hint.at) as u16);
+                    let key = usize::from(hint.key);
+                    let (latest, similar) = (replace(key), replace(key + span));
+                    block.follow(at, if similar == 0 { latest } else { similar });
                 }
             }
             block.search(length - MATCH_BEFORE_END);
@@ -100,16 +102,16 @@ impl<const IN: usize, const OUT: usize, const PLACES: usize> Encoder<IN, OUT, PL
 }
 
 /// The block that is being encoded.
-struct Block<'a, const IN: usize, const OUT: usize, const PLACES: usize> {
+struct Block<'a, const IN: usize, const OUT: usize, const SLOTS: usize> {
     input: &'a [u8; IN],
     length: usize,
     output: Output<'a, OUT>,
-    places: Places<'a, PLACES>,
+    table: HashTable<'a, SLOTS>,
     /// The end of the last match.
     done: usize,
 }
 
-impl<const IN: usize, const OUT: usize, const PLACES: usize> Block<'_, IN, OUT, PLACES> {
+impl<const IN: usize, const OUT: usize, const SLOTS: usize> Block<'_, IN, OUT, SLOTS> {
     /// Writes a match if the bytes at `at` repeat those at `before`.
     #[inline(always)]
     fn follow(&mut self, at: usize, before: usize) {
@@ -136,11 +138,11 @@ impl<const IN: usize, const OUT: usize, const PLACES: usize> Block<'_, IN, OUT, 
     #[inline(always)]
     fn search(&mut self, last: usize) {
         let mut from = (self.done + LEAD_BYTES).max(MATCH_BYTES_MIN);
-        while let Some((at, before)) = self.places.find(self.input, from, last) {
+        while let Some((at, before)) = self.table.find(self.input, from, last) {
             self.push_match(at, before, seed_bytes(IN));
             // The next line is more likely to repeat this occurrence than the earlier one.
             for inside in [self.done - 2, self.done - 4, at + 1, at + 2] {
-                self.places.note(self.input, inside);
+                self.table.insert(self.input, inside);
             }
             from = self.done + LEAD_BYTES;
         }
@@ -159,16 +161,16 @@ impl<const IN: usize, const OUT: usize, const PLACES: usize> Block<'_, IN, OUT, 
     }
 }
 
-/// An array that is not built on the stack.
+/// Allocates an array without building it on the stack.
 fn zeroed<T: Clone + Default + std::fmt::Debug, const N: usize>() -> Box<[T; N]> {
     vec![T::default(); N].try_into().expect("the vector has N elements")
 }
 
-/// By the hash of eight bytes, where they stood last, modulo 64 KiB; 0 stands for none as well.
-struct Places<'a, const PLACES: usize>(&'a mut [u16; PLACES]);
+/// Maps the hash of a prefix to its last position, modulo 64 KiB. An empty slot reads as 0.
+struct HashTable<'a, const SLOTS: usize>(&'a mut [u16; SLOTS]);
 
-impl<const PLACES: usize> Places<'_, PLACES> {
-    /// The next place up to `last` whose eight bytes stood somewhere before, and where.
+impl<const SLOTS: usize> HashTable<'_, SLOTS> {
+    /// Returns the next position up to `last` whose prefix occurred before, and that occurrence.
     #[inline(always)]
     fn find<const IN: usize>(
         &mut self,
@@ -178,10 +180,10 @@ impl<const PLACES: usize> Places<'_, PLACES> {
     ) -> Option<(usize, usize)> {
         let (mut at, mut step) = (from, STEP_BYTES << 6);
         while at <= last {
-            let before = self.note(input, at);
-            // What was stepped over is found all the same.
-            self.note(input, at - 1);
-            self.note(input, at - 2);
+            let before = self.insert(input, at);
+            // Skipped positions must remain available as match candidates.
+            self.insert(input, at - 1);
+            self.insert(input, at - 2);
             if seed(input, before) == seed(input, at) {
                 return Some((at, before));
             }
@@ -191,29 +193,28 @@ impl<const PLACES: usize> Places<'_, PLACES> {
         None
     }
 
-    /// Notes where the eight bytes at `at` stand; the place that was noted before.
+    /// Stores the position of the prefix at `at`, and returns the one that it retable.
     #[inline(always)]
-    fn note<const IN: usize>(&mut self, input: &[u8; IN], at: usize) -> usize {
+    fn insert<const IN: usize>(&mut self, input: &[u8; IN], at: usize) -> usize {
         let hash = seed(input, at).wrapping_mul(0x9e37_79b1_85eb_ca87);
-        let place = &mut self.0[(hash >> (64 - PLACES.ilog2())) as usize % PLACES];
-        let before = std::mem::replace(place, at as u16);
+        let slot = &mut self.0[(hash >> (64 - SLOTS.ilog2())) as usize % SLOTS];
+        let before = std::mem::replace(slot, at as u16);
         match is_wide(IN) {
-            // A distance of 0 stands for 64 KiB, which is out of reach: any other one will do.
+            // A distance of 0 means 64 KiB, which is out of range. Any candidate is verified.
             true => at.wrapping_sub((at as u16).wrapping_sub(before).max(1).into()),
             false => usize::from(before),
         }
     }
 }
 
-/// The block that is written.
 struct Output<'a, const OUT: usize> {
     room: &'a mut [u8; OUT],
     written: usize,
 }
 
 impl<const OUT: usize> Output<'_, OUT> {
-    /// Writes a token and the literals from `start` to `end`. `beyond` is what the match behind
-    /// them has beyond the shortest one.
+    /// Writes a token and the literals from `start` to `end`. `beyond` is the length of the
+    /// following match minus [`MATCH_BYTES_MIN`].
     #[inline(always)]
     fn push_literals<const IN: usize>(
         &mut self,
@@ -243,7 +244,7 @@ impl<const OUT: usize> Output<'_, OUT> {
         }
     }
 
-    /// Writes what a token cannot hold of a length.
+    /// Writes the part of a length that does not fit into the token.
     #[inline(always)]
     fn push_length(&mut self, length: usize) {
         let mut rest = length - TOKEN_LENGTH_MAX;
@@ -262,7 +263,7 @@ impl<const OUT: usize> Output<'_, OUT> {
         self.written += N;
     }
 
-    /// Copies `N` bytes, of which the first `count` are meant.
+    /// Copies `N` bytes and advances by `count`, because a fixed size needs no call of `memcpy`.
     #[inline(always)]
     fn copy<const N: usize, const IN: usize>(&mut self, input: &[u8; IN], at: usize, count: usize) {
         let room = self.room[self.written % (OUT - SPARE_BYTES)..].first_chunk_mut::<N>();
@@ -287,7 +288,7 @@ const fn is_wide(input_bytes: usize) -> bool {
     input_bytes - SPARE_BYTES > 1 << 16
 }
 
-/// Bytes that must be the same for a match.
+/// Returns the length of the prefix that is hashed.
 const fn seed_bytes(input_bytes: usize) -> usize {
     if is_wide(input_bytes) { 5 } else { 8 }
 }
@@ -297,7 +298,7 @@ fn seed<const IN: usize>(input: &[u8; IN], at: usize) -> u64 {
     load(input, at) << (64 - 8 * seed_bytes(IN))
 }
 
-/// How many bytes in front of the two places are the same; eight at most.
+/// Counts the equal bytes that precede the two positions, up to eight.
 #[inline(always)]
 fn same_before<const IN: usize>(input: &[u8; IN], at: usize, before: usize) -> usize {
     if before < 8 {
@@ -306,7 +307,7 @@ fn same_before<const IN: usize>(input: &[u8; IN], at: usize, before: usize) -> u
     (load(input, at - 8) ^ load(input, before - 8)).leading_zeros() as usize / 8
 }
 
-/// Where the bytes that follow the two places cease to be the same; `end` at most.
+/// Returns the first position from `at` that differs from its counterpart, or `end`.
 #[inline(always)]
 fn same_until<const IN: usize>(input: &[u8; IN], at: usize, before: usize, end: usize) -> usize {
     let mut same = 0;
@@ -327,7 +328,7 @@ mod tests {
 
     use super::*;
 
-    /// Decodes a block as the most exact of decoders would: it holds the rules for the end, too.
+    /// A strict decoder, which also checks the rules for the end of a block.
     fn decode(block: &[u8]) -> Vec<u8> {
         let (mut out, mut rest, mut last_match) = (Vec::new(), block, None);
         let length = |in_token: u8, rest: &mut &[u8]| {
@@ -359,7 +360,7 @@ mod tests {
         }
     }
 
-    /// Pieces that come again, as in log lines, and the length of the block.
+    /// Text with recurring pieces, as in log lines.
     fn lines() -> impl Strategy<Value = Vec<u8>> {
         let pieces = vec(vec(b'a'..b'e', 1..40), 1..12);
         let text = (pieces, vec(any::<prop::sample::Index>(), 0..6_000));
@@ -376,7 +377,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn blocks_hold_the_rules_and_what_lies_behind_them_changes_nothing(
+        fn blocks_are_valid_and_independent_of_the_following_bytes(
             mut text in lines(),
             behind: u8,
         ) {
@@ -416,6 +417,21 @@ mod tests {
         assert!(lz4_flex::block::decompress(&block, text.len()).unwrap() == text);
         assert!(encode(!behind) == block);
         block.len()
+    }
+
+    #[test]
+    fn hints_compress_short_recurring_strings_as_well_as_the_search() {
+        let (mut text, mut hints, mut rng) = (Vec::new(), Vec::new(), fastrand::Rng::with_seed(1));
+        while text.len() < 60_000 {
+            let user = rng.choice(["ada", "grace", "edsger", "barbara"]).unwrap();
+            let number = rng.u32(..100_000).to_string();
+            for (key, piece) in [(100, ["\nlogin of user ", user]), (200, [" took ", &number])] {
+                hints.push(Hint { at: text.len() as u32, key });
+                text.extend(piece.concat().bytes());
+            }
+        }
+        let [hinted, searched] = [&hints[..], &[]].map(|it| check(Narrow::new(), &text, it, 0));
+        assert!(100 * hinted <= 102 * searched, "{hinted} against {searched}");
     }
 
     #[test]
