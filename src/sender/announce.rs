@@ -1,6 +1,6 @@
-//! What the sender tells the application: receivers that came or went, records given up.
+//! Emits the application's events for connection changes, server errors and lost records.
 //!
-//! Compares the figures of one round with those of the rounds before; nothing is counted here.
+//! Connection events are derived by comparing consecutive statistics snapshots.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::common::loss::Loss;
 use crate::links::notifier::Notifier;
 use crate::stats::ReceiverStats;
 
-/// A topic announces at most [`ERRORS_MAX`] different errors in this time, each once.
+/// Within this interval, a topic emits at most [`ERRORS_MAX`] distinct errors, each once.
 const ERROR_INTERVAL: Duration = Duration::from_secs(60);
 const ERRORS_MAX: usize = 5;
 
@@ -21,31 +21,30 @@ pub(crate) struct ServerError {
     pub(super) reason: String,
 }
 
-/// See the module's head.
+/// Remembers what it has emitted, so that only changes produce events.
 pub(crate) struct Announcer {
     notifier: Notifier,
     known: BTreeMap<String, Known>,
-    /// The errors of each topic that were announced since `errors_since`.
+    /// The errors of each topic that were emitted since `errors_since`.
     errors: BTreeMap<String, Vec<String>>,
     errors_since: Moment,
 }
 
-/// What was told of a receiver last.
+/// The last reported state of a receiver.
 #[derive(Clone, Copy, Default)]
 struct Known {
-    /// None while it was neither reached nor missed.
+    /// `None` until the first connection succeeds or fails.
     is_up: Option<bool>,
-    /// Its failures that are no news.
+    /// The failure count at the last update. A higher count means a new failure.
     failures: u64,
 }
 
 impl Announcer {
-    /// Tells `notifier`.
     pub(crate) fn new(notifier: Notifier) -> Self {
         Self { notifier, known: BTreeMap::new(), errors: BTreeMap::new(), errors_since: Moment(0) }
     }
 
-    /// A server has not accepted records of `topic`.
+    /// Reports that a server has refused records of `topic`, subject to [`ERROR_INTERVAL`].
     pub(super) fn announce_error(&mut self, now: Moment, topic: String, error: ServerError) {
         if now.since(self.errors_since) >= ERROR_INTERVAL {
             self.errors.clear();
@@ -59,12 +58,11 @@ impl Announcer {
         }
     }
 
-    /// Records were lost.
     pub(crate) fn announce_loss(&self, loss: Loss) {
         self.notifier.notify_loss(loss);
     }
 
-    /// The receivers as they are now.
+    /// Emits an event for each receiver that has gone up or down since the last call.
     pub(crate) fn announce_receivers(&mut self, receivers: &[ReceiverStats]) {
         if !self.notifier.is_heard() {
             return;

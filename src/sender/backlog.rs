@@ -27,7 +27,8 @@ use crate::stats::refusal_reports::Fate;
 const FRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a spool that cannot be indexed, for lack of descriptors, holds back newer ones.
 const INDEXING_WAIT_MAX: Duration = Duration::from_secs(5);
-/// Parked spools that are recalled together, and how long a spool stays open after its last use.
+/// How many parked spools are recalled together, and how long a spool stays open after its last
+/// use.
 const RECALLED_MAX: usize = 4;
 const PARK_AFTER: Duration = Duration::from_millis(100);
 
@@ -44,16 +45,17 @@ pub(super) const OWN: SpoolId = SpoolId { created_ms: i64::MAX, instance: Instan
 #[cfg(test)]
 pub(super) const ADOPTED: SpoolId = SpoolId { created_ms: 0, ..OWN };
 
-/// A record's place in the backlog.
+/// A record's position in the backlog: its spool and its record number.
 pub(super) type Position = (SpoolId, u64);
 
 /// A frame with records that are neither resolved nor claimed.
 #[derive(Clone, Debug)]
 pub(super) struct Offer {
     pub(super) entry: Entry,
-    /// Those records.
+    /// The frame's unresolved, unclaimed records.
     pub(super) selection: Selection,
-    /// With `fresh_first`: whether it is ahead of the backlog, and whether it is out of turn.
+    /// With `fresh_first`: whether the frame is a recent one that overtakes the backlog, and
+    /// whether it is a backlog frame that is offered only because no recent one is waiting.
     is_fresh: bool,
     pub(super) is_out_of_turn: bool,
 }
@@ -62,13 +64,14 @@ pub(super) struct Offer {
 #[derive(Clone, Copy, Default)]
 struct Cursor {
     next: u64,
-    /// With `fresh_first`, where recent records are read while `next` is behind.
+    /// With `fresh_first`, the record at which recent frames are read while `next` is behind.
     fresh: u64,
 }
 
 enum State {
     Open(Box<Source>),
-    /// Closed to stay within `adoption.slots_max`.
+    /// Closed to stay within `adoption.slots_max`. Its queues keep their place in the order, and it
+    /// is *recalled* (adopted again) when a router needs them.
     Parked {
         queues: BTreeMap<QueueKey, QueueInfo>,
         totals: Box<Totals>,
@@ -82,11 +85,11 @@ struct Spool {
     /// The end of each claimed range, by its start.
     claims: BTreeMap<u64, u64>,
     cursors: BTreeMap<QueueKey, Cursor>,
-    /// Whether the batches that its owner may have sent were taken.
+    /// Whether the batches that its previous owner may have sent were read from its send log.
     is_restored: bool,
-    /// Whether its files are the record of a loss.
+    /// Whether it has lost records, so that its files must stay until the loss report is delivered.
     has_losses: bool,
-    /// When it was last read or indexed.
+    /// When it was last read, and when indexing last made progress.
     used_at: Option<Moment>,
     indexed_at: Moment,
 }
@@ -162,12 +165,13 @@ impl Spool {
     }
 }
 
-/// The turns of fresh records and the backlog, for `spool.order=fresh_first`.
+/// Alternates between recent frames and the backlog, for `spool.order=fresh_first`.
 struct FreshFirst {
-    /// The backlog's share of the frames, in percent, and the hundredths of a frame that it is due.
+    /// The backlog's share of the frames in percent, and its credit in hundredths of a frame.
     share: i64,
     owed: i64,
-    /// The number of records in our spool at the last two intervals, and when the last one began.
+    /// Our spool's record count at the start of the last two intervals, and when the last one
+    /// began.
     marks: [u64; 2],
     marked_at: Moment,
 }
@@ -289,13 +293,14 @@ impl Backlog {
         self.reader(spool).into_iter().for_each(|reader| reader.remove_batch(id, false));
     }
 
-    /// Whether every open spool has handed over the batches that its owner may have sent.
+    /// Whether the saved batches of every open spool have been restored.
     pub(super) fn is_restored(&self) -> bool {
         self.spools.values().all(|spool| spool.is_restored || !spool.is_loading(self.now))
     }
 
-    /// Closes an idle spool if an orphan waits for its place, and recalls parked ones if there is
-    /// room. Returns false if an orphan waits and no spool can be closed now or later.
+    /// Parks an idle spool if an orphan is waiting to be adopted, and recalls parked spools if
+    /// there is room. Returns false if an orphan is waiting and no spool can be parked now or
+    /// later.
     pub(super) fn rotate(&mut self, mut compact: impl FnMut(&mut Reader)) -> bool {
         if !self.handover.parking().wants_slot {
             if self.handover.adoption_done() {
@@ -347,7 +352,7 @@ impl Backlog {
         is_coming
     }
 
-    /// Has the oldest `count` parked spools that are `wanted` adopted again.
+    /// Asks the adopter to reopen the oldest `count` parked spools that match `wanted`.
     fn recall(&mut self, count: usize, wanted: impl Fn(SpoolId, &Spool) -> bool) {
         let is_parked = |it: &Spool| matches!(it.state, State::Parked { .. });
         let parked = self.spools.iter_mut().filter(|(id, it)| is_parked(it) && wanted(**id, it));
@@ -361,7 +366,8 @@ impl Backlog {
         }
     }
 
-    /// Takes out the resolved adopted spools, except those with losses if it `keeps_losses`.
+    /// Removes and returns the fully resolved adopted spools. With `keeps_losses`, those with lost
+    /// records stay.
     pub(super) fn take_drained(&mut self, keeps_losses: bool) -> Vec<Source> {
         let is_drained = |_: &SpoolId, spool: &mut Spool| {
             let is_needed = !spool.claims.is_empty() || keeps_losses && spool.has_losses;
@@ -371,7 +377,7 @@ impl Backlog {
         drained.filter_map(|(_, spool)| spool.into_source()).collect()
     }
 
-    /// Forgets all claims, and takes the batches that may have been sent from the send logs.
+    /// Forgets all claims, and reloads the batches that may have been sent from the send logs.
     pub(super) fn restart(&mut self) {
         self.restored.clear();
         for spool in self.spools.values_mut() {
@@ -410,7 +416,7 @@ impl Backlog {
         self.spools.remove(&OWN)?.into_source()
     }
 
-    /// The account of each spool.
+    /// Returns the record counts of each spool.
     pub(super) fn totals(&self) -> impl Iterator<Item = (SpoolId, Totals)> {
         self.spools.iter().map(|(id, spool)| match &spool.state {
             State::Open(source) => (*id, source.reader.totals()),
@@ -437,7 +443,7 @@ impl Backlog {
 
 /// Pulling records.
 impl Backlog {
-    /// The next frame of a queue, if there is one that can be read now.
+    /// Returns the next frame of a queue, if one can be read now.
     pub(super) fn peek(&mut self, key: &QueueKey) -> Option<Offer> {
         let oldest = self.peek_oldest(key);
         let Some(FreshFirst { owed, marks: [stale, recent], .. }) = self.fresh_first else {
@@ -487,7 +493,8 @@ impl Backlog {
         Some(Offer { entry, selection, ..*previous })
     }
 
-    /// The first frame from `position` on that [`Backlog::advance`] has already passed.
+    /// Returns the first unclaimed frame at or after a position, but before the queue's cursor.
+    /// Partitions that have fallen behind catch up with this.
     pub(super) fn peek_passed(
         &mut self,
         key: &QueueKey,
@@ -515,7 +522,8 @@ impl Backlog {
         self.offer(id, key, entry.first_record).ok()?
     }
 
-    /// The first frame from `record` on that has unclaimed records. Recalls a parked spool.
+    /// Returns the first frame from `record` on that has unclaimed records. If the spool is parked,
+    /// recalls it and returns `Unavailable`.
     pub(super) fn offer(
         &mut self,
         id: SpoolId,
@@ -578,7 +586,8 @@ impl Backlog {
         }
     }
 
-    /// Gives up a claim. The caller must come back for the records by [`Backlog::peek_passed`].
+    /// Gives up a claim without rewinding the cursor. The caller must fetch the records again with
+    /// [`Backlog::peek_passed`].
     pub(super) fn unclaim(&mut self, selection: &Selection) {
         if let Some(spool) = self.spools.get_mut(&selection.spool) {
             selection.ranges.iter().for_each(|records| spool.unclaim(records));
@@ -593,7 +602,8 @@ impl Backlog {
         }
     }
 
-    /// The frame that holds `records`. `None` unless all of them are unresolved and readable.
+    /// Loads the frame that holds `records`. Returns `None` unless all of them are unresolved and
+    /// readable.
     pub(super) fn load(
         &mut self,
         selection: &Selection,
@@ -612,8 +622,8 @@ impl Backlog {
 
 /// Outcomes and losses.
 impl Backlog {
-    /// Stores the outcome of records and ends their claims. A drop is noted as a loss if it
-    /// `is_reported`.
+    /// Stores the outcome of records and ends their claims. If `is_reported` is set, dropped
+    /// records also get a loss report.
     pub(super) fn resolve(
         &mut self,
         selection: &Selection,

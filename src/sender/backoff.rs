@@ -6,23 +6,24 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-/// The bounds of the delays.
+/// The bounds of the delay.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
-    /// The ceiling of the first delay.
+    /// The upper bound of the first delay.
     pub(super) shortest: Duration,
-    /// The ceiling that no delay exceeds.
+    /// The upper bound of all delays.
     pub(super) longest: Duration,
 }
 
 impl Limits {
-    /// The ceiling of the delay after `failures` earlier ones in a row.
+    /// Returns the upper bound of the delay after `failures` consecutive failures.
     pub(super) fn ceiling(self, failures: u32) -> Duration {
         let factor = 1u32.checked_shl(failures).unwrap_or(u32::MAX);
         self.shortest.saturating_mul(factor).min(self.longest)
     }
 
-    /// A delay in the upper half of that ceiling, for a request whose immediate retry would fail.
+    /// Returns a delay between half the bound and the bound, for cases where an immediate retry
+    /// would fail.
     pub(super) fn half_jitter(self, failures: u32, random: &mut Rng) -> Duration {
         self.ceiling(failures).mul_f64(0.5 + random.f64() / 2.0)
     }
@@ -39,7 +40,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// The ceiling of the next delay. The one after it is twice as long.
+    /// Returns the upper bound of the next delay, and doubles it for the following one.
     pub(super) fn next_ceiling(&mut self, limits: Limits) -> Duration {
         let ceiling = limits.ceiling(self.failures);
         self.failures = self.failures.saturating_add(1);

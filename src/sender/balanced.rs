@@ -29,25 +29,25 @@ use crate::stats::blocked::BlockedQueue;
 
 /// The only partition of a receiver.
 const PARTITION: i32 = 0;
-/// Batches that may back off, and those that one paused queue may hold because of probes.
+/// The most batches that may be backing off, and the most that a paused queue pulls for probes.
 const DELAYED_MAX: usize = 1 << 14;
 const PROBED_MAX: usize = 1024;
 /// With `spool.order=strict`, how far in event time a request may be ahead of an unacknowledged
 /// one. Loki refuses records that are more than an hour behind the newest of their stream.
 const REORDER_MS_MAX: i64 = 10 * 60 * 1000;
-/// Failures of a batch, while its queue is not paused, after which newer ones may overtake it.
+/// Newer batches may overtake one that has failed this often while its queue was not paused.
 const HOLDING_FAILURES_MAX: u32 = 4;
 
-/// A batch and what is known of its attempts.
+/// A claimed batch and the history of its attempts.
 struct Pending {
     batch: Batch,
-    /// Its position when it was pulled, which orders it.
+    /// Its position when it was pulled. Batches are sent in this order.
     position: Position,
     entry: Entry,
     history: History,
     is_divisible: Option<bool>,
     sequence: Option<Sequence>,
-    /// See [`HOLDING_FAILURES_MAX`].
+    /// Failures that count towards [`HOLDING_FAILURES_MAX`].
     own_failures: u32,
 }
 
@@ -79,38 +79,40 @@ struct InFlight {
 #[derive(Default)]
 struct Queue {
     ready: BTreeMap<Position, Pending>,
-    /// Batches that are in flight or back off.
+    /// The number of its batches that are in flight or backing off.
     absent: usize,
-    /// The first timestamp and the lane of each batch that newer ones must not get far ahead of.
+    /// The first timestamp and the lane of each unacknowledged batch. Newer batches may be at most
+    /// [`REORDER_MS_MAX`] ahead of these.
     holding: BTreeMap<Position, (i64, Option<LaneId>)>,
-    /// When it began to fail, and the latest reason.
+    /// When the queue began to fail, and the latest error.
     failure: Option<(Moment, String)>,
-    /// It was paused and is older than the others, so it gets only every second turn.
+    /// Set after a pause. The queue then has the oldest records and would starve the others, so it
+    /// gets only every second turn.
     is_catching_up: bool,
 }
 
-/// The responses that one read of a connection has produced.
+/// A summary of the responses from one read of a connection.
 #[derive(Default)]
 struct Exchange {
-    /// The batches that were in flight on it, which share the status of their request.
+    /// The number of batches that were in flight, which share the status of their request.
     batches: usize,
     is_overloaded: bool,
-    /// The server itself is failing, and has paused a queue.
+    /// Whether the server as a whole is failing, and a queue is paused on it.
     is_failing: bool,
 }
 
-/// Why a batch was not sent.
+/// Which batches have to wait because no lane accepts this one.
 #[derive(PartialEq, Eq)]
 enum Refusal {
-    /// A batch of another queue may be.
+    /// Only this queue is affected.
     Queue,
-    /// The lanes are full.
+    /// Every lane is full.
     All,
 }
 
 pub(super) struct BalancedRouter {
     queues: BTreeMap<QueueKey, Queue>,
-    /// By the time of their retry.
+    /// Batches that are backing off, ordered by the time of their retry.
     delayed: BTreeMap<(Moment, Position), Pending>,
     in_flight: HashMap<u64, InFlight>,
     breakers: Breakers,
@@ -152,8 +154,8 @@ impl BalancedRouter {
             self.queues.entry(key).or_default();
         }
         self.probes = self.breakers.poll_probes(cx.now, |it| self.in_flight.contains_key(&it));
-        // Retries go first, except after a failure: a new connection carries one batch until it
-        // has succeeded, and that must not always be the batch that ends connections.
+        // Retries go first, except after a failure. A new connection carries one batch until it
+        // succeeds, and that must not always be a batch that makes the server disconnect.
         if !self.breakers.is_failing {
             self.send_delayed(cx);
             self.send_probes(cx);
@@ -161,7 +163,7 @@ impl BalancedRouter {
         self.send_ready(cx);
         self.send_delayed(cx);
         self.send_probes(cx);
-        // What is due already waits for a lane, which is an event.
+        // Overdue retries wait for a lane, and a free lane wakes the loop anyway.
         let retry = self.delayed.keys().map(|(at, _)| *at).find(|at| *at > cx.now);
         retry.into_iter().chain(self.breakers.poll_timeout(cx.now)).for_each(|at| cx.wake_by(at));
     }
@@ -171,7 +173,7 @@ impl BalancedRouter {
         self.breakers.is_blocked(key, connected.map(|connection| connection.target))
     }
 
-    /// Sends from the open queue with the oldest head, again and again.
+    /// Repeatedly sends from the unblocked queue whose next batch is the oldest.
     fn send_ready(&mut self, cx: &mut Context) {
         let mut heads = Vec::new();
         for key in Vec::from_iter(self.queues.keys().cloned()) {
@@ -215,7 +217,7 @@ impl BalancedRouter {
         }
         let mut offer = has_room.then(|| cx.backlog.peek(key)).flatten();
         if offer.is_none() && queue.absent == 0 {
-            // Any record that is still unresolved has lost its outcome.
+            // Nothing is claimed, so a record that is still unresolved must be sent again.
             cx.backlog.rewind(key);
             offer = has_room.then(|| cx.backlog.peek(key)).flatten();
         }
@@ -242,7 +244,7 @@ impl BalancedRouter {
         Some(Pending::new(Batch::new(offer.selection.clone()), offer.entry))
     }
 
-    /// Returns a batch that was not sent to its queue, or to the backlog if it `is_new`.
+    /// Returns an unsent batch to its queue, or to the backlog if it was just pulled (`is_new`).
     fn put_back(&mut self, cx: &mut Context, pending: Pending, is_new: bool) {
         match is_new {
             true => cx.backlog.unclaim(&pending.batch.selection),
@@ -302,7 +304,7 @@ impl BalancedRouter {
         }
     }
 
-    /// The batch for a probe, and whether it was pulled for that.
+    /// Chooses the batch for a probe. Also returns whether it was just pulled from the backlog.
     fn choose_probe(
         &mut self,
         cx: &mut Context,
@@ -330,7 +332,7 @@ impl BalancedRouter {
         Some((self.take(cx, &probe.queue, offer.as_ref())?, offer.is_some()))
     }
 
-    /// Sends a batch if a lane accepts it, or gives it back.
+    /// Sends a batch if a lane accepts it, and otherwise returns it.
     fn send(
         &mut self,
         cx: &mut Context,
@@ -395,8 +397,9 @@ impl BalancedRouter {
         Ok(())
     }
 
-    /// For a batch that is far ahead of an unacknowledged one: the lane whose next request has all
-    /// older ones, which it may join. `Err` if it must wait.
+    /// Enforces [`REORDER_MS_MAX`]. Returns `Ok(None)` if any lane may take the batch. A batch that
+    /// is too far ahead may only join the request that has all older batches: the result is then
+    /// that request's lane, or `Err` if there is none.
     fn request_to_join(&self, key: &QueueKey, pending: &Pending) -> Result<Option<LaneId>, ()> {
         let mut older = self.queues[key].holding.range(..pending.position).map(|(_, it)| *it);
         match older.next() {
@@ -421,8 +424,8 @@ impl BalancedRouter {
         };
     }
 
-    /// The bytes of the next attempt, and whether to flatten its records. Drops a batch that is
-    /// unreadable.
+    /// Builds the payload of the next attempt, and returns whether to flatten its records. Drops
+    /// the batch if it is unreadable.
     fn build(
         &mut self,
         cx: &mut Context,
@@ -456,8 +459,9 @@ impl BalancedRouter {
         }
     }
 
-    /// Numbers a batch. For a whole frame that is stored in its binding (I4), unless an earlier
-    /// process has done so. Readers recognize other records by their identity.
+    /// Assigns a batch its sequence number, or reuses the one that an earlier process saved. For a
+    /// whole frame, the number is saved in the frame's send state (I4). Duplicates of a partial
+    /// frame are recognized by their record identity instead.
     fn bind(&mut self, cx: &mut Context, pending: &mut Pending, payload: &Payload) {
         let frame = if let Payload::Stored(frame) = payload { Some(frame) } else { None };
         let is_numbered = cx.settings.target.scheme.is_numbered;
@@ -493,7 +497,7 @@ impl BalancedRouter {
         Some(sequence)
     }
 
-    /// Queues the rest of a batch that has left its lane, to be sent after `pause`.
+    /// Queues the unresolved records of a finished attempt, to be sent again after `pause`.
     fn requeue(&mut self, cx: &mut Context, pending: Pending, pause: Duration) {
         self.hold(&pending, None);
         if pending.batch.selection.ranges.is_empty() {
@@ -509,7 +513,7 @@ impl BalancedRouter {
 /// Whether a queue's head is out of turn, its position, and its frame if it is not pulled yet.
 type Head = (bool, Position, Option<backlog::Offer>);
 
-/// Whether a binding was made for a whole frame and a receiver, and not for a Kafka cluster.
+/// Whether a send state was saved for a whole frame and a logdrive receiver, rather than for Kafka.
 fn is_for_receivers(binding: &Binding) -> bool {
     binding.producer_id >= 0
         && binding.partition == PARTITION
@@ -592,7 +596,7 @@ impl BalancedRouter {
         self.exchange = Some(exchange);
     }
 
-    /// Decides about a connection, once all responses that were read from it are handled.
+    /// Closes, drains or throttles a connection as needed, once its responses have been handled.
     pub(super) fn finish_exchange(&mut self, cx: &mut Context, lane: LaneId) {
         let Some(Exchange { is_overloaded, is_failing, .. }) = self.exchange.take() else { return };
         if is_failing && let Some(server) = cx.lanes.connection(lane).map(|it| it.target) {
@@ -608,7 +612,7 @@ impl BalancedRouter {
         }
     }
 
-    /// Connections have ended without a response to these attempts.
+    /// Handles attempts whose connections closed without a response.
     pub(super) fn handle_lost(&mut self, cx: &mut Context, tokens: &[u64]) {
         let mut flights: Vec<InFlight> = tokens.iter().filter_map(|it| self.land(*it)).collect();
         let mut batches: BTreeMap<LaneId, usize> = BTreeMap::new();
@@ -634,7 +638,7 @@ impl BalancedRouter {
         }
         if progress.is_regrouped {
             cx.lanes.scale_out(cx.now);
-            // It is neither in doubt nor a retry.
+            // The request was only regrouped, so the next attempt does not count as a retry.
             batch.attempts -= u32::from(batch.attempts == 1 && !pending.history.is_triaged());
         }
         let selection = &mut batch.selection;
@@ -656,7 +660,8 @@ impl BalancedRouter {
         self.requeue(cx, pending, progress.pause);
     }
 
-    /// Applies the verdict on a numbered batch. The breakers' `pause` replaces its own.
+    /// Applies the verdict on a numbered batch. The circuit breakers' `pause` overrides the
+    /// verdict's.
     fn apply_verdict(
         &mut self,
         cx: &mut Context,
@@ -671,7 +676,7 @@ impl BalancedRouter {
             }
             _ => cx.lanes.handle_returned(cx.now, lane, token),
         }
-        // A number belongs to one record, so that a receiver that has the record sees a repeat.
+        // A sequence number belongs to one record, or a receiver would take others for duplicates.
         let is_renumbered = matches!(verdict, Verdict::Reject(..) | Verdict::Renumber(_));
         let sequence = pending.sequence.take_if(|_| is_renumbered);
         let batch = &mut pending.batch;
@@ -706,7 +711,7 @@ impl BalancedRouter {
                     }
                     Misnumbered::Forbidden | Misnumbered::Topic => {
                         self.producer.handle_denied(cx.now);
-                        // They were refused for the numbers, or will be refused again.
+                        // The codecs may have been refused only because the batch was numbered.
                         cx.payloads.refused_codecs.clear();
                         batch.encoding = Encoding::default();
                     }

@@ -31,12 +31,12 @@ impl Selection {
         (self.spool, self.ranges.first().map_or(0, |range| range.start))
     }
 
-    /// Other records of the same queue.
+    /// Returns a selection of other records in the same spool and queue.
     pub(super) fn with(&self, ranges: Vec<Range<u64>>) -> Self {
         Self { spool: self.spool, queue: self.queue.clone(), ranges }
     }
 
-    /// The records that are in the first `ranges` ranges.
+    /// Returns the number of records in the first `ranges` ranges.
     pub(super) fn count_in(&self, ranges: usize) -> u32 {
         self.ranges[..ranges].iter().map(|range| (range.end - range.start) as u32).sum()
     }
@@ -47,13 +47,13 @@ impl Selection {
         self.extract(|record| record >= first)
     }
 
-    /// Takes out all records.
+    /// Removes and returns all records.
     pub(super) fn take(&mut self) -> Self {
         let ranges = std::mem::take(&mut self.ranges);
         self.with(ranges)
     }
 
-    /// Takes out the records that match.
+    /// Removes and returns the records that match.
     pub(super) fn extract(&mut self, matches: impl Fn(u64) -> bool) -> Self {
         let mut parts = [Vec::new(), Vec::new()];
         for range in &self.ranges {
@@ -72,16 +72,17 @@ impl Selection {
     }
 }
 
-/// How a batch differs from its stored records, because the destination has refused those.
+/// How a batch is re-encoded after the destination has refused its stored codec or timestamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Encoding {
-    /// `None` for the codec of the frames.
+    /// `None` keeps the codec of the frames.
     pub(super) codec: Option<Codec>,
     pub(super) times: Times,
 }
 
 impl Encoding {
-    /// The stored form: 1 + the codec's number in bits 0 to 3, the kind of times above, and a time.
+    /// Returns the send log's `rewrite` and `time_ms` fields. Bits 0 to 3 of `rewrite` are 1 + the
+    /// codec's number (0 keeps the codec), and bits 4 and 5 are the [`Times`] variant.
     pub(super) fn to_stored(self) -> (u16, i64) {
         let (kind, time_ms) = match self.times {
             Times::Kept => (0, 0),
@@ -101,7 +102,7 @@ impl Encoding {
     }
 }
 
-/// The bytes of a batch's latest attempt, in summary.
+/// The size, codec and timestamps of a batch's latest attempt.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Sent {
     pub(super) bytes: usize,
@@ -124,15 +125,15 @@ pub(super) struct Batch {
     pub(super) retry: RetryState,
 }
 
-/// What the retry policy remembers of a numbered batch.
+/// The retry policy's state for a numbered batch.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RetryState {
     pub(super) backoff: Backoff,
     /// Whether the server has reported a checksum error.
     pub(super) was_corrupt: bool,
-    /// Unknown errors since each of which the server has accepted another batch.
+    /// The number of unknown errors that occurred while the server was accepting other batches.
     pub(super) suspicions: u32,
-    /// The batches that the server had accepted at the last unknown error.
+    /// How many batches the server had accepted at the time of the last unknown error.
     pub(super) accepted: Option<u64>,
 }
 

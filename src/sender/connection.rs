@@ -1,8 +1,8 @@
-//! One lane's connection: its socket, its session, and what is being written.
+//! One connection: its socket, its protocol session and its write queue.
 //!
-//! Moves bytes between the two and nothing else: what a batch's outcome means is decided elsewhere.
-//! A body that goes as it is stored travels from the spool's mapping to the kernel without a copy
-//! (with TLS, by way of a bounded buffer); its payload handle keeps the mapping.
+//! It moves bytes between socket and session, and leaves outcomes to the router. A whole frame goes
+//! from the spool's mapping to the kernel without a copy, or through a bounded buffer with TLS. Its
+//! [`Payload`] keeps the mapping alive until the write completes.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -24,51 +24,44 @@ use crate::sender::payload::Payload;
 use crate::sender::world::Stream;
 use crate::transport::tls::TlsError;
 
-/// Pieces per `sendmsg`: Linux's `UIO_MAXIOV`.
+/// The most buffers per `sendmsg` call (Linux's `UIO_MAXIOV`).
 const PIECES_MAX: usize = 1024;
 
-/// Encoded bytes that wait to be written, beyond which no further batch is encoded.
+/// No further batch is encoded while this many encoded bytes are waiting to be written.
 const ENCODED_BYTES_MAX: usize = 1 << 20;
 
-/// Why a connection is of no use any more.
+/// Why a connection failed or could not be opened.
 #[derive(Debug, Error)]
 pub(crate) enum ConnectionError {
-    /// The socket failed.
     #[error("the connection failed: {0}")]
     Socket(#[from] io::Error),
-    /// The peer closed it.
     #[error("the peer closed the connection")]
     Ended,
-    /// The peer closed it while it had nothing to do, which is no failure.
+    /// This does not count as a failure of the server.
     #[error("the peer closed the idle connection")]
     Left,
-    /// What is to be encrypted cannot be.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The address belongs to nothing that has a name any more.
     #[error("the host was removed from the list while connecting")]
     Nameless,
-    /// Its cluster is another one than that of the brokers that are connected.
     #[error("the broker's cluster ID differs from that of the other brokers")]
     OtherCluster,
-    /// The first token is not there yet.
     #[error("sasl.token_command has not returned a token yet")]
     NoToken,
-    /// The system has no random bytes.
     #[error("cannot get random bytes from the operating system")]
     NoRandom,
-    /// The peer broke the protocol, or was silent for too long.
+    /// The peer violated the protocol or timed out.
     #[error(transparent)]
     Session(#[from] Broken),
 }
 
-/// The records of a request that carries a batch.
+/// The part of a request that holds a batch's records.
 enum Body {
-    /// None: the request is all in its head.
+    /// The request has no batch, or the session has put it into the request head.
     None,
-    /// As they are stored.
+    /// The records in their stored format.
     Stored(Payload),
-    /// In the protocol's own words.
+    /// The records, re-encoded in the protocol's format.
     Encoded(Vec<u8>),
 }
 
@@ -82,31 +75,28 @@ impl Body {
     }
 }
 
-/// How far our side of a connection is.
+/// The state of the write half of a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {
-    /// Requests may follow.
     Open,
-    /// It is closed once all is written.
+    /// The write half is shut down once the queued requests are written.
     Ending,
-    /// It is closed.
     Closed,
 }
 
-/// Whether a receiver that closed the connection after us has done so in good order. One that was
-/// killed after its last read looks the same, but nobody listens there any more.
+/// Checks that a server without acknowledgements has closed the connection normally, after reading
+/// everything. A server that was killed after its last read looks the same, except that its port no
+/// longer accepts connections. The check is therefore a second connection.
 enum Proof {
-    /// It was not asked for.
     None,
-    /// The receiver is to be connected to once more.
+    /// The server has closed the connection, and the pool must start the second one.
     Wanted,
-    /// That is under way.
     Sought(Box<dyn Stream>),
-    /// It was found, or not.
+    /// The second connection has succeeded or failed.
     Decided(Box<dyn Stream>),
 }
 
-/// A request being written: four pieces, of which the middle two are a batch.
+/// A request that is being written as four buffers: head, batch header, body and tail.
 struct Outgoing {
     transmit: Transmit,
     body: Body,
@@ -127,22 +117,20 @@ impl Outgoing {
     }
 }
 
-/// See the module's head.
 pub(crate) struct Connection {
-    /// Where it goes.
     pub target: Target,
     /// The host name and port of the server, which may be behind a proxy.
     pub server: (String, u16),
-    /// Which credentials it was made with.
+    /// The generation of the credentials that it was opened with.
     pub generation: u32,
-    /// Whether its lane takes batches: the fleet was told that it is ready.
+    /// Whether it has been reported to the load balancer as ready for batches.
     pub is_open: bool,
     stream: Box<dyn Stream>,
     session: Option<Box<dyn Session>>,
-    /// The batches that the session has taken and not transmitted, by token.
+    /// The payloads of batches that the session has accepted but not yet transmitted, by token.
     payloads: HashMap<u64, Payload>,
     outgoing: VecDeque<Outgoing>,
-    /// The job that produces the body of the last of `outgoing`.
+    /// The job that is encoding the body of the last request in `outgoing`.
     encoding: Option<Pending>,
     /// Stored bytes of the batches that the kernel has not accepted yet.
     unwritten_bytes: usize,
@@ -151,7 +139,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// A connection whose stream is still connecting.
+    /// Wraps a stream that is still connecting.
     pub(crate) fn new(
         target: Target,
         server: (String, u16),
@@ -176,12 +164,12 @@ impl Connection {
         }
     }
 
-    /// Says farewell.
+    /// Starts an orderly shutdown, which sends `close_notify` on a TLS connection.
     pub(crate) fn close(&mut self) {
         self.stream.close();
     }
 
-    /// Its streams, to be dropped.
+    /// Returns its streams, so that the caller can deregister them.
     pub(crate) fn into_streams(self) -> impl Iterator<Item = Box<dyn Stream>> {
         let proof = match self.proof {
             Proof::Sought(stream) | Proof::Decided(stream) => Some(stream),
@@ -190,32 +178,30 @@ impl Connection {
         proof.into_iter().chain([self.stream])
     }
 
-    /// The session, once the connection stands.
+    /// Returns the session, which exists once the stream is connected.
     pub(crate) fn session(&mut self) -> Option<&mut (dyn Session + 'static)> {
         self.session.as_deref_mut()
     }
 
-    /// Whether the connection stands.
     pub(crate) fn has_session(&self) -> bool {
         self.session.is_some()
     }
 
-    /// Whether the session takes batches and questions.
+    /// Whether the session has completed its handshake.
     pub(crate) fn is_ready(&self) -> bool {
         self.session.as_ref().is_some_and(|session| session.is_ready())
     }
 
-    /// Whether the peer wants silence for now.
+    /// Whether the server is throttling this connection.
     pub(crate) fn is_muted(&self) -> bool {
         self.session.as_ref().is_some_and(|session| session.muted_until().is_some())
     }
 
-    /// Whether it can be told something.
     pub(crate) fn speaks(&self) -> bool {
         self.is_ready() && !self.is_muted()
     }
 
-    /// Whether it accepts this batch, given a limit on its unwritten bytes.
+    /// Returns whether it has room for this batch, given a limit on its unwritten bytes.
     pub(super) fn room(&self, offer: &Offer<'_>, unwritten_bytes_max: usize) -> Room {
         let fits =
             self.unwritten_bytes == 0 || self.unwritten_bytes + offer.bytes <= unwritten_bytes_max;
@@ -241,17 +227,17 @@ impl Connection {
         self.unwritten_bytes
     }
 
-    /// Starts `session` on the connection that now stands.
     pub(crate) fn start(&mut self, session: Box<dyn Session>) {
         self.session = Some(session);
     }
 
-    /// Whether the connect is decided and stands.
+    /// Returns `Ok(false)` while the connection attempt is still in progress.
     pub(crate) fn is_connected(&mut self) -> io::Result<bool> {
         self.stream.connected()
     }
 
-    /// No batch follows. True where that makes something to write.
+    /// Tells the session that no more batches follow. Returns true if it then has something to
+    /// write.
     pub(crate) fn finish(&mut self, now: Moment) -> bool {
         let ends = self.side == Side::Open
             && self.session.as_mut().is_some_and(|session| session.finish(now));
@@ -261,22 +247,22 @@ impl Connection {
         ends
     }
 
-    /// Whether [`Connection::prove`] is to be called.
+    /// Whether the pool must call [`Connection::prove`].
     pub(crate) fn wants_proof(&self) -> bool {
         matches!(self.proof, Proof::Wanted)
     }
 
-    /// Another stream that connects to the same receiver.
+    /// Starts the [`Proof`] with a second stream to the same server.
     pub(crate) fn prove(&mut self, stream: Box<dyn Stream>) {
         self.proof = Proof::Sought(stream);
     }
 
-    /// Whether such a stream is on its way: then every event is one for [`Connection::read`].
+    /// Whether the second stream is connecting. Every event must then go to [`Connection::read`].
     pub(crate) fn is_proving(&self) -> bool {
         matches!(self.proof, Proof::Sought(_))
     }
 
-    /// Reads all there is into the session; true where there was something.
+    /// Reads all available bytes into the session. Returns whether there were any.
     pub(crate) fn read(&mut self, now: Moment, buffer: &mut [u8]) -> Result<bool, ConnectionError> {
         let Some(session) = &mut self.session else { return Ok(false) };
         if let Proof::Sought(mut stream) = std::mem::replace(&mut self.proof, Proof::None) {
@@ -288,7 +274,7 @@ impl Connection {
         let mut progressed = false;
         loop {
             let received = match self.stream.receive(buffer) {
-                // Many servers end a connection without TLS's farewell; the proof is TCP's.
+                // Many servers close without `close_notify`, so only the TCP state is checked.
                 Err(error) if is_truncated(&error) && self.side == Side::Closed => Ok(Some(0)),
                 received => received,
             };
@@ -321,7 +307,7 @@ impl Connection {
                 return Ok(self.stream.flush()?);
             }
             if self.advance(0) {
-                // Requests without a byte: there may be others behind them.
+                // Empty requests were completed, and others may follow them.
                 continue;
             }
             if self.outgoing.is_empty() {
@@ -354,7 +340,6 @@ impl Connection {
         }
     }
 
-    /// What the session reports next.
     pub(crate) fn poll_event(&mut self) -> Option<Event> {
         let event = self.session.as_mut()?.poll_event()?;
         if let Event::Answered { token, .. } = &event {
@@ -403,7 +388,7 @@ impl Connection {
         }
     }
 
-    /// Notes that `sent` bytes more are written; true where that ends a request.
+    /// Records that `sent` more bytes were written. Returns true if that completes a request.
     fn advance(&mut self, mut sent: usize) -> bool {
         let mut has_ended = false;
         while let Some(front) = self.outgoing.front_mut() {
@@ -431,7 +416,7 @@ fn is_truncated(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::UnexpectedEof
 }
 
-/// Nothing follows: whether that is a good end is the session's word.
+/// Reports the end of the stream to the session, which decides whether it is an error.
 fn end(session: &mut dyn Session, now: Moment, took_all: bool) -> Result<bool, ConnectionError> {
     match session.handle_end(now, took_all) {
         true => Ok(true),

@@ -1,4 +1,4 @@
-//! What a router works with, and what it hands to the event loop.
+//! The state that the event loop shares with its router, and the outcomes that the router returns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +20,15 @@ use crate::sender::retry::{self, Facts, Verdict};
 use crate::spool::send_log::EntryId;
 use crate::spool::{DropReason, Resolution};
 
-/// The slowest link that a deadline is extended for.
+/// The lowest link speed for which an acknowledgement deadline is extended.
 const BYTES_PER_SECOND_MIN: usize = 2_000;
 
-/// Who splits a batch of our own spool that the destination rejects.
+/// Which process splits a rejected batch of our own spool to find its invalid records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusals {
-    /// We do, and deliver its valid records.
+    /// This process splits it and delivers the valid records.
     Divided,
-    /// The producer that gave it to this relay and waits for the outcome.
+    /// This process is a relay, and returns the rejection to the producer of the batch.
     Returned,
 }
 
@@ -42,12 +42,13 @@ pub(super) struct Settlement {
     pub(super) rejection: Option<Rejection>,
 }
 
-/// What goes into the dead letters.
+/// The details of a rejection, for its dead letters.
 pub(super) struct Rejection {
     pub(super) partition: i32,
     /// The server's reason for each record. Empty if it has not named the records.
     pub(super) reasons: Vec<String>,
-    /// If false, the records are dropped only if their dead letters can be written.
+    /// Whether the records are proven invalid. If not, they are dropped only if their dead letters
+    /// can be written.
     pub(super) is_proven: bool,
 }
 
@@ -62,13 +63,13 @@ pub(super) struct Context {
     /// Outcomes and the latest error of each topic, until the event loop takes them.
     pub(super) settlements: Vec<Settlement>,
     pub(super) errors: BTreeMap<String, ServerError>,
-    /// Set if the destination has become another cluster.
+    /// A description of the change, if the URL now leads to a different cluster.
     pub(super) cluster_change: Option<String>,
-    /// When a size limit was first learned, unless the limits were forgotten since.
+    /// When the oldest of the learned batch size limits was learned.
     pub(super) limited_at: Option<Moment>,
     /// When the router must run again without an event.
     pub(super) wake_at: Option<Moment>,
-    /// Names the attempts, so that a response can only belong to one.
+    /// The token of the latest attempt. Tokens are unique, so a response matches only one attempt.
     pub(super) last_token: u64,
     pub(super) retries: u64,
     pub(super) throttled_ms: u64,
@@ -79,7 +80,7 @@ impl Context {
         self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at)));
     }
 
-    /// Returns whether `at` has come. If not, the router runs again then.
+    /// Returns whether `at` has passed. If not, schedules a wake-up for that time.
     pub(super) fn is_due(&mut self, at: Moment) -> bool {
         if at > self.now {
             self.wake_by(at);
@@ -87,7 +88,7 @@ impl Context {
         at <= self.now
     }
 
-    /// A reservation for the next attempt, with an estimate of its size.
+    /// Allocates the token of the next attempt. `bytes` is an estimate of its size.
     pub(super) fn reservation(&mut self, bytes: usize) -> fleet::Batch {
         self.last_token += 1;
         fleet::Batch { token: self.last_token, bytes: bytes as u32, records: 0 }
@@ -107,7 +108,7 @@ impl Context {
         self.placement.batch_bytes_max(topic).min(self.settings.batch.bytes_max as usize)
     }
 
-    /// A topic has refused a batch of this size.
+    /// Lowers a topic's size limit after it has rejected a batch of `bytes` as too large.
     pub(super) fn learn_limit(&mut self, topic: &str, bytes: usize) {
         self.placement.learn_refused_bytes(topic, bytes);
         self.limited_at.get_or_insert(self.now);
@@ -161,8 +162,8 @@ impl Context {
         let records = payload.record_count();
         self.lanes.fleet.resize(lane, fleet::Batch { token, bytes: bytes as u32, records });
         if self.settings.target.scheme.is_numbered {
-            // A batch that may be stored is not split. In case the link has become too slow for it,
-            // its deadline doubles with each lost attempt after the first.
+            // A batch that the server may already have cannot be split. In case the link has become
+            // too slow for it, its deadline doubles with each lost attempt after the first.
             let factor = 2u32.saturating_pow(batch.losses.saturating_sub(1)) - 1;
             let extra = self.settings.acknowledgement_deadline().saturating_mul(factor);
             let extra = extra.min(Duration::from_secs((bytes / BYTES_PER_SECOND_MIN) as u64));
@@ -207,7 +208,7 @@ impl Context {
         verdict
     }
 
-    /// Records the reason of an error response.
+    /// Reports the reason of an error response. A routine error on a first attempt emits no event.
     pub(super) fn report_answer(&mut self, lane: LaneId, batch: &Batch, answer: &Answer) {
         let Some(reason) = answer.reason() else { return };
         let is_routine = batch.attempts == 1
@@ -215,7 +216,7 @@ impl Context {
         self.report_error(lane, &batch.selection.queue.topic, reason, !is_routine);
     }
 
-    /// Puts a server's reason into its statistics, and into an event if it `is_notable`.
+    /// Records an error in the server's statistics, and emits an event if `is_notable` is set.
     pub(super) fn report_error(
         &mut self,
         lane: LaneId,

@@ -1,12 +1,14 @@
-//! Whom we trust and who we are: read when a pipeline starts, and watched from then on.
+//! Loads the TLS roots and client credentials when a pipeline starts, and reloads them
+//! periodically.
 //!
-//! Files are compared by content. What changed is used only if it can be: a certificate and its key
-//! belong together. Else what was known goes on being used, and that is counted.
+//! Files are compared by content. A changed set is used only if it is valid as a whole, because a
+//! certificate and its key may be replaced at different times. Otherwise the previous credentials
+//! stay in use and the failure is counted.
 //!
-//! Looking happens in a short-lived thread, so a file server or a command that hangs holds up no
-//! lane. Knows nothing of connections.
+//! Each reload runs in a short-lived thread, so a hanging file server or command cannot stall
+//! delivery.
 //!
-//! Invariant: secrets are held by [`Secret`] and [`Material`], which print nothing of them.
+//! Secrets are held in [`Secret`] and [`Material`], which never print their contents.
 
 use std::panic::AssertUnwindSafe;
 use std::panic::catch_unwind;
@@ -41,45 +43,39 @@ use crate::transport::tls::Files;
 use crate::transport::tls::Material;
 use crate::transport::tls::TlsError;
 
-/// Tokens of identity providers have some kilobytes.
+/// Leaves room for OAuth tokens, which can have several kilobytes.
 const SECRET_BYTES_MAX: usize = 16 << 10;
 
-/// Why there are no credentials. Holds no byte of any secret.
+/// Why credentials could not be loaded. The message never contains a secret.
 #[derive(Debug, Error)]
 pub enum CredentialsError {
-    /// Certificates, keys or authorities.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// A file cannot be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// There is no password where it should be.
     #[error("the environment variable `{0}` of sasl.password_variable is not set, or not UTF-8")]
     NoVariable(String),
-    /// A secret is none.
     #[error("invalid secret from {0}: the first line must have 1 to 16384 bytes without NUL")]
     NoSecret(&'static str),
     /// The value of a header, or the proxy password, cannot be read.
     #[error("{0}: {1}")]
     Http(&'static str, String),
-    /// The token's command failed.
     #[error("sasl.token_command: {0}")]
     Command(#[from] CommandError),
-    /// A defect of ours, or of a library that reads keys and certificates.
     #[error("reading the credentials panicked")]
     Panicked,
-    /// The mechanism is not in this build.
+    /// This build lacks the SASL mechanism.
     #[cfg(not(feature = "tls"))]
     #[error(transparent)]
     Sasl(#[from] SaslError),
 }
 
-/// What connections are made with.
+/// The credentials for new connections.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keyring {
-    /// How connections are encrypted; none where they are not.
+    /// `None` without TLS.
     pub connector: Option<Connector>,
-    /// Who we are; none where nobody asks.
+    /// `None` without SASL.
     pub sasl: Option<Arc<Credentials>>,
     pub http: HttpSecrets,
 }
@@ -91,7 +87,7 @@ pub(crate) struct HttpSecrets {
     pub proxy: Option<Secret>,
 }
 
-/// Where the credentials come from, and what was found there last.
+/// The credential settings, and the contents that the last successful reload read.
 struct Source {
     has_tls: bool,
     tls: TlsSettings,
@@ -103,36 +99,33 @@ struct Source {
 
 #[derive(Default)]
 struct Shared {
-    /// The source, while no thread looks.
+    /// `None` while a reload thread is using it.
     source: Option<Source>,
     found: Option<Keyring>,
     failure: Option<CredentialsError>,
 }
 
-/// See the module's head.
+/// Holds the current credentials, and starts a reload at each interval.
 pub(crate) struct Watch {
     shared: Arc<Mutex<Shared>>,
     waker: Waker,
     interval: Duration,
-    /// Whether there is anything to look at.
+    /// Whether any credentials are configured.
     is_watched: bool,
-    /// When to look; none before the first poll.
+    /// When the next reload is due. The first poll schedules it.
     look_at: Option<Moment>,
-    /// What to use now; none while the first token is on its way.
+    /// `None` until `sasl.token_command` has returned its first token.
     keyring: Option<Keyring>,
-    /// Rises whenever that changes.
+    /// Incremented whenever `keyring` changes.
     pub generation: u32,
-    /// How often a look found nothing that can be used.
+    /// The number of failed reloads.
     pub failures: u64,
-    /// Why, the last time.
     pub last_failure: String,
 }
 
 impl Watch {
-    /// Reads what lies in files and the environment; a command is not run yet.
-    ///
-    /// # Errors
-    /// [`CredentialsError`]: what cannot be used.
+    /// Reads the credentials from files and the environment. A token command runs later, at the
+    /// first poll.
     pub(crate) fn start(settings: &Settings, waker: Waker) -> Result<Self, CredentialsError> {
         let mut source = Source::new(settings);
         let keyring = match &settings.sasl.token_command {
@@ -154,7 +147,7 @@ impl Watch {
             waker,
             interval,
             is_watched,
-            // A token is wanted at once; everything else has just been read.
+            // The token command must run at once. Everything else has just been read.
             look_at: keyring.is_none().then_some(Moment(0)),
             keyring,
             generation: 0,
@@ -163,13 +156,13 @@ impl Watch {
         })
     }
 
-    /// What to connect with now; none while the first token is on its way.
+    /// Returns `None` until `sasl.token_command` has returned its first token.
     pub(crate) fn keyring(&self) -> Option<&Keyring> {
         self.keyring.as_ref()
     }
 
-    /// Takes over what a look found, and begins the next one when it is time. True where
-    /// connections that stand were made with something else.
+    /// Applies the result of a finished reload, and starts the next one if it is due. Returns true
+    /// if the credentials have changed, so that open connections are outdated.
     pub(crate) fn poll(&mut self, now: Moment) -> bool {
         let (found, failure) = {
             let mut shared = self.shared.lock();
@@ -199,14 +192,14 @@ impl Watch {
 
     fn begin_look(&mut self) {
         if self.shared.lock().source.is_none() {
-            // An earlier look hangs: then there is nothing to begin.
+            // The previous reload is still running.
             return;
         }
         let (shared, waker) = (self.shared.clone(), self.waker.clone());
         let look = move || {
-            // Taken here: a thread that was refused has taken nothing along.
+            // Taken inside the thread, so that it is not lost if the thread cannot start.
             let Some(mut source) = shared.lock().source.take() else { return };
-            // Unwind safety: what was seen changes last.
+            // Unwind safety: `seen` is the only state that changes, and it changes last.
             let outcome = catch_unwind(AssertUnwindSafe(|| source.look()));
             let mut shared = shared.lock();
             match outcome.unwrap_or(Err(CredentialsError::Panicked)) {
@@ -250,7 +243,7 @@ impl Source {
         })
     }
 
-    /// Reads everything; none where it is what it was.
+    /// Reads all credentials. Returns `None` if they are unchanged.
     fn look(&mut self) -> Result<Option<Keyring>, CredentialsError> {
         let material = self.files().read()?;
         let secret = self.secret()?;
@@ -268,7 +261,7 @@ impl Source {
         Ok(Some(Keyring { connector, sasl: sasl.flatten().map(Arc::new), http }))
     }
 
-    /// Whether the files alone can be used.
+    /// Checks that the TLS files are valid.
     fn connector(&self) -> Result<(), CredentialsError> {
         if self.has_tls {
             self.connector_of(&self.files().read()?)?;

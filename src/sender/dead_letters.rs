@@ -1,21 +1,21 @@
-//! Records that a receiver refuses for good: files of Kafka record batches, for somebody's eyes.
+//! Saves permanently rejected records as files of Kafka record batches, for inspection and replay.
 //!
 //! ```text
 //! <spool root>/<name>/dead-letters/<instance>/<topic>-<partition>/<20 digits>.log
 //! ```
 //!
-//! Laid out as a receiver's directory, so `logdrive cat` and `verify` read one instance's. Owns the
-//! files of one client, and their bound. They outlive its slot.
+//! An instance's directory has the layout of a receiver's, so `logdrive cat` and `verify` can read
+//! it. The files outlive the client's slot, and all instances of an application share one quota.
 //!
 //! Invariants:
 //!
-//! * What [`DeadLetters::keep`] returned from is on the disk, and so is the file's name.
-//! * A file holds whole batches up to a torn end, which the next opening cuts off.
+//! * When [`DeadLetters::keep`] succeeds, the records and the file's name are synced.
+//! * A file holds whole batches. A torn batch at its end is truncated when the file is next opened.
 //! * A replay claims the active segment by renaming it, without a lock. An append counts only if
 //!   the file still has its name afterwards, and is otherwise repeated in a new file.
 //!
-//! A crash between that and the frame's own note of it may keep a record twice. Readers know it by
-//! its identity (I11).
+//! A crash after `keep` but before the spool stores the outcome can save a record twice. Readers
+//! detect the duplicate by its identity (I11).
 
 use std::collections::HashMap;
 use std::fs;
@@ -36,9 +36,9 @@ use crate::log_files::layout::TopicPartition;
 use crate::sender::payload::Payload;
 use crate::sys::file;
 
-/// The directory's name, beside the slots of an application.
+/// The directory is next to the slots of an application.
 pub(crate) const DEAD_LETTERS_DIR: &str = "dead-letters";
-/// Header of a record that was refused: the error's name and number, and the receiver's own words.
+/// The record header that holds the error's name and code, and the server's message.
 pub(crate) const REJECTED_HEADER: &[u8] = b"logdrive.rejected";
 /// The base offset of the segment that a client writes. Higher ones are claimed by a replay.
 /// Segment 0 is from a version that loses records if its open file is renamed.
@@ -48,26 +48,20 @@ const ATTEMPTS: usize = 3;
 /// How long a scan that found the quota exhausted stays valid.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Why a record was not kept.
+/// Why a dead letter could not be saved.
 #[derive(Debug, Error)]
 pub(crate) enum KeepError {
-    /// The files of this application are as large as they may get.
     #[error(
         "the dead letter quota is exhausted ({used} of {bytes_max} bytes); replay them or raise \
          dead_letters.bytes_max"
     )]
     Full {
-        /// What they take.
         used: u64,
-        /// What they may.
         bytes_max: u64,
     },
-    /// The system refused it.
     #[error("cannot write {}: {source}", path.display())]
     Io {
-        /// The file.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
 }
@@ -83,7 +77,8 @@ struct Letters {
 #[derive(Debug)]
 struct FullScan {
     at: Moment,
-    /// Its absence reveals a replay at once, for one system call.
+    /// If this file is gone, a replay has run. Checking that takes one system call instead of a
+    /// scan.
     largest_file: Option<PathBuf>,
 }
 
@@ -94,28 +89,28 @@ impl FullScan {
     }
 }
 
-/// See the module's head.
+/// Writes the dead letters of one client.
 #[derive(Debug)]
 pub(crate) struct DeadLetters {
     dir: PathBuf,
     bytes_max: u64,
-    /// Bytes of all files below `dir`; none before the first record.
+    /// The size of all files under `dir`; `None` until the first dead letter causes a scan.
     used: Option<u64>,
     full_scan: Option<FullScan>,
     open: HashMap<PathBuf, Letters>,
 }
 
-/// Files that are open at a time: beyond it all are closed.
+/// All open files are closed when their number reaches this limit.
 const OPEN_MAX: usize = 16;
 
 impl DeadLetters {
-    /// For the slots of `application_dir`, which is `<spool root>/<name>`. Touches nothing yet.
+    /// `application_dir` is `<spool root>/<name>`. No file is accessed until the first dead letter.
     pub(crate) fn new(application_dir: &Path, bytes_max: u64) -> Self {
         let dir = application_dir.join(DEAD_LETTERS_DIR);
         Self { dir, bytes_max, used: None, full_scan: None, open: HashMap::new() }
     }
 
-    /// Keeps a batch that was refused, or parts of one; blocks until they are on the disk.
+    /// Saves a rejected batch, or parts of one. Blocks until they are synced.
     pub(crate) fn keep(
         &mut self,
         now: Moment,
@@ -125,7 +120,7 @@ impl DeadLetters {
         mut parts: &[Payload],
     ) -> Result<(), KeepError> {
         self.reserve(now, parts.iter().map(|part| part.bytes() as u64).sum())?;
-        // Only a damaged spool has a topic that is none.
+        // Only a corrupt spool can hold an invalid topic name.
         let topic = if names::is_topic(topic) { topic } else { "unnamed" };
         let partition = partition.max(0).cast_unsigned();
         let partition = TopicPartition { topic: topic.to_owned(), partition };

@@ -1,4 +1,4 @@
-//! What a new connection needs before its first request: a proxy tunnel, TLS and credentials.
+//! Prepares new connections.
 
 use crate::common::ids::Moment;
 use crate::config::Settings;

@@ -16,7 +16,7 @@ use crate::transport::Waker;
 
 type Slot = Mutex<Option<std::thread::Result<Encoded>>>;
 
-/// The future result of a job. Dropping it cancels the job unless it has started.
+/// A handle to the result of a job. Dropping it cancels the job unless it has started.
 #[derive(Default)]
 pub(super) struct Pending(Arc<Slot>);
 
@@ -40,7 +40,7 @@ struct Shared {
     sender: Waker,
 }
 
-/// The pool of one sender.
+/// The encoder threads of one sender.
 pub(super) struct Encoders {
     shared: Arc<Shared>,
     threads: Vec<Thread<()>>,
@@ -54,7 +54,7 @@ impl Encoders {
         Self { shared: Arc::new(shared), threads: Vec::new(), threads_max }
     }
 
-    /// Queues a job, or runs it at once if the system refuses every thread.
+    /// Queues a job, or runs it on this thread if no encoder thread can be started.
     pub(super) fn submit(&mut self, job: Job) -> Pending {
         if self.threads.len() < self.threads_max {
             let (shared, _inherited) = (self.shared.clone(), signals::block_all());
@@ -88,7 +88,7 @@ impl Shared {
     fn work(&self) {
         while let Some((job, slot)) = self.next_job() {
             if let Some(slot) = slot.upgrade() {
-                // Unwind safety: a job owns all that it changes.
+                // Unwind safety: a job owns everything that it modifies.
                 let result = catch_unwind(AssertUnwindSafe(job));
                 *slot.lock() = Some(result);
                 self.sender.wake();

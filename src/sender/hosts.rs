@@ -1,7 +1,7 @@
-//! The places the URL or a discovery names, and the numbers under which the fleet knows them.
+//! The hosts from the URL or from service discovery, and their endpoint IDs in the load balancer.
 //!
-//! Invariant: a host keeps its number for as long as it is listed, so that a changed list moves no
-//! lane whose host stays.
+//! A host keeps its ID for as long as it is listed, so a changed list does not disturb the
+//! connections to unchanged hosts.
 
 use std::io;
 
@@ -18,12 +18,12 @@ use crate::transport::discovery::SrvSource;
 #[cfg(feature = "zookeeper")]
 use crate::transport::discovery::ZooKeeperSource;
 
-/// See the module's head.
+/// The primary and standby hosts.
 #[derive(Default)]
 pub(crate) struct Hosts {
-    /// Asks again and again; none where the URL's hosts are all there is, or it could not start.
+    /// `None` if the URL lists the hosts itself, or if the discovery thread could not start.
     discovery: Option<discovery::Discovery>,
-    /// By number; none where the number is free.
+    /// The primary hosts, indexed by ID. `None` is an unused ID.
     known: Vec<Option<(String, u16)>>,
     starts_failed: u64,
     /// In priority order.
@@ -33,8 +33,8 @@ pub(crate) struct Hosts {
 }
 
 impl Hosts {
-    /// The hosts of the URL where they are the receivers; otherwise nobody until the discovery has
-    /// found somebody. Starts nothing.
+    /// Starts with the URL's hosts if they are the servers. If they belong to a discovery service,
+    /// the list is empty until its first result.
     pub(crate) fn new(settings: &Settings) -> Self {
         let are_receivers =
             matches!(settings.transport.discovery, Discovery::Hosts | Discovery::File);
@@ -52,8 +52,8 @@ impl Hosts {
     /// Uses standbys up to the first one that is not failing, while all primaries are. Returns true
     /// if that changes the endpoints.
     ///
-    /// Failing hosts stay in the fleet, which retries each with one batch. So it takes an
-    /// acknowledgement to fail back, not just an open port.
+    /// Failing hosts stay in the load balancer, which probes each with one batch. Failback
+    /// therefore needs an acknowledgement, not just an open port.
     pub(crate) fn fail_over(&mut self, fleet: &fleet::Fleet) -> bool {
         if self.standby.is_empty() {
             return false;
@@ -70,8 +70,8 @@ impl Hosts {
         self.standby.iter().find(|host| host.id == id)
     }
 
-    /// Starts the discovery, if one is wanted and it does not run; where the system gives no thread
-    /// that is counted as a failure, to be tried again. `waker` is woken when a list was found.
+    /// Starts the discovery thread if one is configured and not running. A failure is counted, and
+    /// the next call tries again. `waker` is woken for each new list.
     pub(crate) fn start(&mut self, settings: &Settings, waker: Waker) {
         if self.discovery.is_some() {
             return;
@@ -86,7 +86,7 @@ impl Hosts {
         }
     }
 
-    /// Takes over a list that the discovery found; true if there was a new one.
+    /// Applies the latest discovery result. Returns whether there was one.
     pub(crate) fn update(&mut self) -> bool {
         let found = self.discovery.as_ref().and_then(discovery::Discovery::take);
         let Some(found) = found else { return false };
@@ -105,7 +105,7 @@ impl Hosts {
         true
     }
 
-    /// All of them, for the fleet.
+    /// Returns the primary hosts and the standbys that are in use.
     pub(crate) fn endpoints(&self) -> Vec<fleet::Endpoint> {
         let numbered = self.known.iter().enumerate();
         let hosts = numbered.filter_map(|(index, host)| Some((index, host.as_ref()?)));
@@ -117,20 +117,20 @@ impl Hosts {
         hosts.map(endpoint).chain(self.standby[..self.promoted].iter().cloned()).collect()
     }
 
-    /// Puts all of them in the place of the hosts among `endpoints`, whose numbers others may have
-    /// by now; brokers that a cluster named stay.
+    /// Replaces the hosts in `endpoints`, whose IDs may have been reused, by the current ones.
+    /// Brokers from cluster metadata stay.
     pub(crate) fn replace_in(&self, endpoints: &mut Vec<fleet::Endpoint>) {
         endpoints.retain(|known| !is_host(known.id));
         endpoints.extend(self.endpoints());
     }
 
-    /// How often the discovery gave no list.
+    /// Returns the number of failed discovery attempts.
     pub(crate) fn failures(&self) -> u64 {
         let failures = self.discovery.as_ref().map_or(0, discovery::Discovery::failures);
         self.starts_failed + failures
     }
 
-    /// What was wrong at the discovery's last look; empty where nothing was.
+    /// Returns the error of the latest discovery attempt, or an empty string.
     pub(crate) fn last_failure(&self) -> String {
         match &self.discovery {
             Some(discovery) => discovery.last_failure(),
@@ -143,25 +143,25 @@ impl Hosts {
 /// Above the index of any primary.
 const FIRST_STANDBY: usize = 1 << 16;
 
-/// Set in the endpoints of hosts.
+/// This bit distinguishes the endpoint IDs of hosts from those of brokers.
 const HOST: u32 = 1 << 31;
 
-/// The endpoint of a host of the URL, or of a discovery.
+/// Returns the endpoint ID of a host from the URL or from discovery.
 pub(crate) fn host_endpoint(index: usize) -> EndpointId {
     EndpointId(HOST | index as u32)
 }
 
-/// The endpoint of a broker that a cluster named, by its id there.
+/// Returns the endpoint ID of a broker from cluster metadata.
 pub(crate) fn broker_endpoint(id: i32) -> EndpointId {
     EndpointId(id.cast_unsigned() & !HOST)
 }
 
-/// Whether it is a host of the URL or of a discovery, not a broker that the cluster named.
+/// Whether the endpoint comes from the URL or discovery, rather than from cluster metadata.
 pub(crate) fn is_host(endpoint: EndpointId) -> bool {
     endpoint.0 & HOST != 0
 }
 
-/// What is to be asked; nothing where the URL lists the receivers itself.
+/// Returns the configured discovery source, or `None` if the URL lists the servers itself.
 fn source(settings: &Settings) -> io::Result<Option<Box<dyn Source>>> {
     let (transport, port) = (&settings.transport, settings.target.port());
     Ok(match (transport.discovery, &transport.discovery_file) {
@@ -176,7 +176,7 @@ fn source(settings: &Settings) -> io::Result<Option<Box<dyn Source>>> {
             let path = transport.discovery_path.clone();
             Some(Box::new(ZooKeeperSource::new(&settings.target.hosts, path, port)?))
         }
-        // The URL's hosts; what is not built or lacks its file was refused by the check before.
+        // The URL lists the servers. Validation has rejected the other cases.
         _ => None,
     })
 }

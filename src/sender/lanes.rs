@@ -1,7 +1,8 @@
-//! The lanes: the fleet's decisions carried out with real sockets, and bytes moved on all of them.
+//! The connection pool: opens, reads, writes and closes connections as the load balancer decides.
 //!
-//! Owns connections, names and credentials. Whatever happens on a connection is told to the fleet.
-//! Batches of a lane that is gone are kept until somebody takes them by [`Lanes::take_lost`].
+//! It also owns name resolution and credentials, and reports every connection event to the
+//! balancer. When a connection closes, the tokens of its unanswered attempts wait in
+//! [`Lanes::take_lost`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -43,7 +44,7 @@ use crate::transport::SocketOptions;
 use crate::transport::Waker;
 use crate::transport::host::authority;
 
-/// Bytes read from a connection at once.
+/// The size of the read buffer.
 const READ_BYTES: usize = 64 * 1024;
 
 /// Unwritten bytes of one connection, and of all. The rest stays in the queues, where it can still
@@ -51,14 +52,14 @@ const READ_BYTES: usize = 64 * 1024;
 const UNWRITTEN_BYTES_MAX: usize = 1_000_000;
 const UNWRITTEN_BYTES_TOTAL: usize = 8 << 20;
 
-/// Of a peer that took the connection and our first request, and no more.
+/// The error for a server that accepts the connection but never answers the handshake.
 const MUTE: &str = "the server accepts connections but does not respond; check that it speaks";
 
-/// Behind the reason where a peer closes the connection before it has taken anything.
+/// Appended to the error when a server disconnects before it has acknowledged any batch.
 const UNHEARD: &str =
     " before acknowledging anything; it may require authentication (sasl.mechanism)";
 
-/// See the module's head.
+/// The connections of one sender, indexed by lane.
 pub(crate) struct Lanes {
     pub(super) settings: Arc<Settings>,
     connect: Connect,
@@ -69,26 +70,28 @@ pub(crate) struct Lanes {
     resolved_at: Option<Moment>,
     pub(super) credentials: Watch,
     pub(super) hosts: Hosts,
-    /// Those to connect to.
     pub(super) endpoints: Vec<Endpoint>,
     pub(super) fleet: Fleet,
-    /// Of the random choices.
+    /// The balancer's random seed.
     seed: u64,
     fleet_options: fleet::Options,
     connections: Vec<Option<Connection>>,
-    /// Batches whose lanes are gone; none where no lane went since the last call.
+    /// The unanswered attempts of closed connections. `None` if no connection has closed since
+    /// [`Lanes::take_lost`].
     lost: Option<Vec<u64>>,
-    /// Whose turn it is to be asked, so that a hanging peer does not hold everything up.
+    /// The lane that gets the next metadata or producer ID request. It rotates, so that one hanging
+    /// server cannot block them all.
     turn: usize,
-    /// What last went wrong with a receiver, by its address; by `host:port` where it has none.
+    /// The last error of each server, by address, or by `host:port` if the name did not resolve.
     pub(super) failures: BTreeMap<String, String>,
     pub(super) rebinds: u64,
-    /// What was read from a connection last; kept, so that it is not zeroed for each read.
+    /// Reused, so that it is not zeroed for each read.
     read_buffer: Vec<u8>,
 }
 
 impl Lanes {
-    /// No lane yet; `seed` spreads the random choices of many processes.
+    /// Creates an empty pool. `seed` must differ between processes, so that they do not act in
+    /// step.
     pub(crate) fn new(
         settings: Arc<Settings>,
         world: Box<dyn World>,
@@ -122,13 +125,13 @@ impl Lanes {
         }
     }
 
-    /// Starts to look for receivers.
+    /// Starts discovery and the first connections.
     pub(crate) fn start(&mut self, now: Moment) {
         self.hosts.start(&self.settings, self.waker.clone());
         self.set_endpoints(now);
     }
 
-    /// Drops every connection and begins with a new fleet.
+    /// Drops every connection and resets the load balancer.
     pub(crate) fn start_over(&mut self, now: Moment) {
         self.connections.clear();
         self.lost = None;
@@ -136,13 +139,13 @@ impl Lanes {
         self.fleet = Fleet::new(now, self.fleet_options.clone(), self.seed);
     }
 
-    /// Ends every connection in good order.
+    /// Closes every connection gracefully.
     pub(crate) fn shut(&mut self) {
         self.connections.iter_mut().flatten().for_each(|connection| connection.close());
         self.connections.clear();
     }
 
-    /// Does what is due: timers, credentials, lists of receivers, names.
+    /// Handles due timers, credential reloads, discovery results and name lookups.
     pub(crate) fn tend(&mut self, now: Moment) {
         self.fleet.handle_timeout(now);
         self.check_sessions(now);
@@ -151,7 +154,7 @@ impl Lanes {
         self.resolve_again(now);
     }
 
-    /// When [`Lanes::tend`] is due without an event.
+    /// Returns when [`Lanes::tend`] must run next.
     pub(crate) fn poll_timeout(&mut self) -> Option<Moment> {
         let sessions = self.connections.iter_mut().flatten().filter_map(Connection::session);
         let sessions = sessions.filter_map(|session| session.poll_timeout()).min();
@@ -160,38 +163,36 @@ impl Lanes {
         all.into_iter().flatten().min()
     }
 
-    /// Wakes the sender.
     pub(super) fn waker(&self) -> Waker {
         self.waker.clone()
     }
 
-    /// The time.
     pub(crate) fn now(&self) -> Moment {
         self.world.now()
     }
 
-    /// The time of the wall clock, in milliseconds since 1970.
+    /// Returns the wall-clock time in milliseconds since 1970.
     pub(crate) fn wall_ms(&self) -> i64 {
         self.world.wall_ms()
     }
 
-    /// Waits until a socket is ready, somebody wakes us, or the time is up: which connections have
-    /// something, and whether it can be read.
+    /// Waits for a socket event, a wake-up or the timeout. Returns the lanes that have events, and
+    /// whether each is readable.
     pub(crate) fn wait(&mut self, timeout: Option<Duration>) -> io::Result<Vec<(LaneId, bool)>> {
         self.world.wait(timeout)
     }
 
-    /// The batches whose lanes are gone, which have to be sent again; none where no lane went since
-    /// the last call.
+    /// Returns the tokens of the unanswered attempts on closed connections, or `None` if no
+    /// connection has closed since the last call.
     pub(crate) fn take_lost(&mut self) -> Option<Vec<u64>> {
         self.lost.take()
     }
 }
 
-/// Batches on lanes.
+/// Sending batches.
 impl Lanes {
-    /// Reserves any lane for a batch, preferably one with a request that it can join. With `joins`,
-    /// only that lane's request will do.
+    /// Reserves a lane for a batch, preferably one with an open request that it can join. If
+    /// `joins` is set, only that lane's open request is considered.
     pub(super) fn assign(
         &mut self,
         now: Moment,
@@ -212,8 +213,8 @@ impl Lanes {
         Some((lane, target(lane)?))
     }
 
-    /// Reserves the lane of one of `leaders` that is not throttled. Each has the partition of the
-    /// same index in `partitions`. Returns the lane and that index.
+    /// Reserves a lane to one of the `leaders` that is not throttled. `partitions[i]` is the
+    /// partition that `leaders[i]` would get. Returns the lane and that index.
     pub(super) fn assign_leader(
         &mut self,
         now: Moment,
@@ -252,25 +253,27 @@ impl Lanes {
         self.drain_full(now, lane);
     }
 
-    /// Gives no more batches to a session that answers when it ends.
+    /// Drains a full session whose protocol confirms batches only when the connection closes.
     fn drain_full(&mut self, now: Moment, lane: LaneId) {
         if self.session(lane).is_some_and(|session| session.is_full()) {
             self.fleet.drain(now, lane);
         }
     }
 
-    /// The receiver has the batch, or nobody will ever say so.
+    /// Frees a batch's place on its lane after an acknowledgement, or after the write if the
+    /// protocol has none.
     pub(crate) fn handle_acknowledged(&mut self, now: Moment, lane: LaneId, token: u64) {
         self.fleet.handle_acknowledged(now, lane, token);
     }
 
-    /// The batch left its lane, which goes on.
+    /// Frees a batch's place on its lane after it was refused or not sent. The connection stays
+    /// open.
     pub(crate) fn handle_returned(&mut self, now: Moment, lane: LaneId, token: u64) {
         self.fleet.handle_returned(now, lane, token);
     }
 
-    /// Batches that receivers took so far: the one of this lane where each has batches of its own,
-    /// all of them where a batch goes from one to the next.
+    /// Returns how many batches were acknowledged by the servers that could take this lane's
+    /// batches: its own broker for Kafka, and otherwise all servers.
     pub(crate) fn taken_batches(&self, lane: LaneId) -> u64 {
         let pinned = self.settings.target.scheme.routing == Routing::Partitions;
         let target = self.connection(lane).map(|connection| connection.target);
@@ -285,7 +288,7 @@ impl Lanes {
             || self.fleet.candidates().any(|it| it.target != server)
     }
 
-    /// A request left batches behind. Adds lanes if each carries one request at a time.
+    /// Adds lanes for a backlog, if the protocol allows only one request at a time per connection.
     pub(super) fn scale_out(&mut self, now: Moment) {
         if self.settings.target.scheme.is_serial {
             self.fleet.scale_out(now);
@@ -304,27 +307,25 @@ impl Lanes {
 
 /// Connections.
 impl Lanes {
-    /// All connections.
     pub(crate) fn connections(&self) -> impl Iterator<Item = &Connection> {
         self.connections.iter().flatten()
     }
 
-    /// The lane's connection.
     pub(crate) fn connection(&self, lane: LaneId) -> Option<&Connection> {
         self.connections.get(lane.0 as usize)?.as_ref()
     }
 
-    /// The lane's session, where its connection stands.
+    /// Returns the lane's session, which exists once its stream is connected.
     pub(crate) fn session(&mut self, lane: LaneId) -> Option<&mut (dyn Session + 'static)> {
         self.connections.get_mut(lane.0 as usize)?.as_mut()?.session()
     }
 
-    /// Whom the lane's session can ask of a cluster, where it is ready.
+    /// Returns the lane's session if it is ready and supports metadata and producer ID requests.
     pub(crate) fn cluster(&mut self, lane: LaneId) -> Option<&mut dyn ClusterSession> {
         self.session(lane).filter(|session| session.is_ready())?.cluster()
     }
 
-    /// Every lane once; next time another one is the first.
+    /// Returns all lanes, starting at a different one in each call.
     pub(crate) fn in_turn(&mut self) -> impl Iterator<Item = LaneId> + use<> {
         let count = self.connections.len();
         self.turn = (self.turn + 1) % count.max(1);
@@ -332,7 +333,7 @@ impl Lanes {
         (0..count).map(move |step| LaneId(((start + step) % count) as u32))
     }
 
-    /// The lane takes batches from now on.
+    /// Marks the lane as ready for batches.
     pub(crate) fn open(&mut self, now: Moment, lane: LaneId) {
         let Some(Some(connection)) = self.connections.get_mut(lane.0 as usize) else { return };
         if !std::mem::replace(&mut connection.is_open, true) {
@@ -341,18 +342,19 @@ impl Lanes {
         }
     }
 
-    /// The session's own word that it will not last.
+    /// Schedules a reconnect, because the session has reported that it will expire.
     pub(crate) fn renew(&mut self, now: Moment, lane: LaneId) {
         self.drain_full(now, lane);
         self.fleet.renew(now, lane);
     }
 
-    /// The peer gave a sign of life.
+    /// Records that the server is alive.
     pub(crate) fn handle_progress(&mut self, now: Moment, lane: LaneId) {
         self.fleet.handle_progress(now, lane);
     }
 
-    /// Something happened to the lane's socket; false where it does not stand yet, or no more.
+    /// Handles a socket event, which may complete the connection attempt. Returns whether the lane
+    /// is connected.
     pub(crate) fn handle_ready(&mut self, now: Moment, lane: LaneId) -> bool {
         let index = lane.0 as usize;
         let Some(Some(connection)) = self.connections.get_mut(index) else { return false };
@@ -375,12 +377,13 @@ impl Lanes {
         }
     }
 
-    /// Whether every event of the lane is one for [`Lanes::read`].
+    /// Whether every event of the lane must go to [`Lanes::read`], even if it is not readable.
     pub(crate) fn is_proving(&self, lane: LaneId) -> bool {
         self.connection(lane).is_some_and(Connection::is_proving)
     }
 
-    /// Reads all there is on a lane. Its events are to be taken before [`Lanes::finish_read`].
+    /// Reads all available bytes. The caller must handle the session's events before
+    /// [`Lanes::finish_read`].
     pub(crate) fn read(&mut self, now: Moment, lane: LaneId) -> Result<bool, ConnectionError> {
         let slot = self.connections.get_mut(lane.0 as usize);
         let Some(Some(connection)) = slot else { return Ok(false) };
@@ -393,7 +396,8 @@ impl Lanes {
         outcome
     }
 
-    /// Ends a read: what was answered before a failure counts.
+    /// Applies the result of a read. This is a separate step, so that responses that arrived before
+    /// an error still count.
     pub(crate) fn finish_read(
         &mut self,
         now: Moment,
@@ -431,12 +435,11 @@ impl Lanes {
         (0..self.connections.len()).map(|index| LaneId(index as u32))
     }
 
-    /// What the lane's session reports next.
     pub(crate) fn poll_event(&mut self, lane: LaneId) -> Option<Event> {
         self.connections.get_mut(lane.0 as usize)?.as_mut()?.poll_event()
     }
 
-    /// Carries out what the fleet decided; false where that was nothing.
+    /// Executes the load balancer's pending actions. Returns whether there were any.
     pub(crate) fn act(&mut self, now: Moment) -> bool {
         let mut happened = self.take_answers(now);
         while let Some(action) = self.fleet.poll_action() {
@@ -473,11 +476,11 @@ impl Lanes {
             self.try_hosts_again(now);
             happened = true;
         }
-        // Literal addresses are answered at once.
+        // Literal IP addresses resolve immediately.
         self.take_answers(now) || happened
     }
 
-    /// Closes a lane's connection; what was on it is to be sent again.
+    /// Closes a lane's connection. Its unanswered attempts go to [`Lanes::take_lost`].
     pub(crate) fn close(&mut self, now: Moment, lane: LaneId, is_clean: bool) {
         if is_clean && let Some(Some(connection)) = self.connections.get_mut(lane.0 as usize) {
             connection.close();
@@ -487,7 +490,7 @@ impl Lanes {
         self.lost.get_or_insert_default().extend(tokens);
     }
 
-    /// A connection failed: its lane is closed; the fleet counts it and may eject the receiver.
+    /// Records the error and closes the connection. The load balancer may eject the server.
     pub(crate) fn fail(&mut self, now: Moment, lane: LaneId, reason: &ConnectionError) {
         let is_ended = matches!(reason, ConnectionError::Ended);
         let text = if is_ended && self.is_unheard(lane) { UNHEARD } else { "" };
@@ -495,7 +498,8 @@ impl Lanes {
         self.close(now, lane, false);
     }
 
-    /// Whether a peer that we did not say our name to has never taken anything.
+    /// Whether missing authentication could explain a disconnect: SASL is off, and the server has
+    /// never acknowledged a batch.
     fn is_unheard(&self, lane: LaneId) -> bool {
         let Some(connection) = self.connection(lane).filter(|it| it.is_ready()) else {
             return false;
@@ -530,7 +534,7 @@ impl Lanes {
         }
     }
 
-    /// Starts to connect.
+    /// Starts a non-blocking connection attempt.
     fn dial(&mut self, lane: LaneId, target: Target) -> Result<Connection, ConnectionError> {
         let keyring = self.credentials.keyring().ok_or(ConnectionError::NoToken)?;
         let options = SocketOptions { user_timeout: self.settings.transport.tcp_user_timeout };
@@ -596,7 +600,7 @@ impl Lanes {
         }
     }
 
-    /// Something went wrong with the receiver at `address`.
+    /// Records the last error of the server at `address`.
     pub(super) fn note_failure_of(&mut self, address: String, reason: String) {
         if self.failures.len() >= CANDIDATES_MAX && !self.failures.contains_key(&address) {
             self.failures.pop_first();
@@ -604,7 +608,8 @@ impl Lanes {
         self.failures.insert(address, reason);
     }
 
-    /// Records why ready servers give no producer ID. Returns false if one may, or none is ready.
+    /// Returns true if some servers are ready but none can issue a producer ID, and records their
+    /// reasons.
     pub(crate) fn note_lack_of_producers(&mut self) -> bool {
         let mut lacking = Vec::new();
         for lane in self.ids() {
@@ -661,7 +666,7 @@ impl Lanes {
         known.chain(self.nameless()).collect()
     }
 
-    /// Names of which no address is known, since looking them up failed.
+    /// Returns the statistics of endpoints whose names did not resolve.
     fn nameless(&self) -> impl Iterator<Item = ReceiverStats> {
         let found: BTreeSet<_> = self.fleet.candidates().map(|it| it.target.endpoint).collect();
         let names = self.endpoints.iter().filter(move |endpoint| !found.contains(&endpoint.id));
@@ -678,27 +683,26 @@ fn room(connections: &[Option<Connection>], lane: LaneId, offer: &Offer<'_>) -> 
     connection.room(offer, UNWRITTEN_BYTES_MAX.min(UNWRITTEN_BYTES_TOTAL / connections.len()))
 }
 
-/// Names, places and credentials.
+/// Endpoints, name resolution and credentials.
 impl Lanes {
-    /// Those to connect to.
     pub(crate) fn endpoints(&self) -> &[Endpoint] {
         &self.endpoints
     }
 
-    /// Connects to these, and leaves others.
+    /// Connects to `endpoints`, and drains the connections to all others.
     pub(crate) fn replace_endpoints(&mut self, now: Moment, endpoints: Vec<Endpoint>) {
         self.endpoints = endpoints;
         self.set_endpoints(now);
     }
 
-    /// Adds the hosts of the URL, or those that a discovery found last, to what a cluster named.
+    /// Adds the current hosts from the URL or discovery to the brokers from cluster metadata.
     pub(crate) fn try_hosts_again(&mut self, now: Moment) {
         self.hosts.replace_in(&mut self.endpoints);
         self.set_endpoints(now);
     }
 
-    /// Takes over the hosts that a discovery found. A cluster's own word on its brokers has
-    /// precedence: there they are only where to begin, and to begin again, which they may be doing.
+    /// Applies a new discovery result. For Kafka, hosts are only bootstrap servers, so the result
+    /// is used only while the client is bootstrapping.
     fn take_hosts(&mut self, now: Moment) {
         let uses_hosts =
             self.endpoints.is_empty() || self.endpoints.iter().any(|it| is_host(it.id));
@@ -708,15 +712,16 @@ impl Lanes {
     }
 
     fn set_endpoints(&mut self, now: Moment) {
-        // Without them there is no use in connecting; they are on their way.
+        // Connections wait until the first token has arrived.
         if self.credentials.keyring().is_none() {
             return;
         }
-        // Refused only beyond the fleet's limit of endpoints: then the known ones stay.
+        // This fails only if there are too many endpoints. The previous ones then stay in use.
         let _known_stay = self.fleet.set_endpoints(now, &self.endpoints);
     }
 
-    /// Looks all names up again when it is time: addresses come and go while lanes stand.
+    /// Resolves all names periodically, because their addresses can change while connections are
+    /// open.
     fn resolve_again(&mut self, now: Moment) {
         let interval = self.settings.transport.resolve_interval;
         let resolved_at = *self.resolved_at.get_or_insert(now);
@@ -730,13 +735,13 @@ impl Lanes {
     }
 
     fn resolve(&self, endpoint: EndpointId) {
-        // Where it is gone nobody waits for the answer.
+        // The endpoint may have been removed since the lookup was requested.
         if let Some(known) = self.fleet.endpoint(endpoint) {
             self.resolver.request(endpoint, &known.host, known.port);
         }
     }
 
-    /// Tells the fleet what the resolver found; false where it found nothing new.
+    /// Passes finished lookups to the load balancer. Returns whether there were any.
     fn take_answers(&mut self, now: Moment) -> bool {
         let answers = self.resolver.answers();
         let happened = !answers.is_empty();
@@ -754,16 +759,16 @@ impl Lanes {
         happened
     }
 
-    /// Looks after the credentials; where they changed, the lanes that stand are moved to them.
+    /// Polls for new credentials, and schedules a reconnect of every lane that uses older ones.
     fn check_credentials(&mut self, now: Moment) {
         if self.credentials.poll(now) {
-            // The first token may have been waited for: there was no use in connecting without it.
+            // Connections may have been waiting for the first token.
             self.set_endpoints(now);
             self.ids().for_each(|lane| self.renew_outdated(now, lane));
         }
     }
 
-    /// Moves a lane whose connection was made with credentials that were replaced meanwhile.
+    /// Schedules a reconnect if the lane's credentials have been replaced.
     fn renew_outdated(&mut self, now: Moment, lane: LaneId) {
         let current = self.credentials.generation;
         if self.connection(lane).is_some_and(|connection| connection.generation != current) {

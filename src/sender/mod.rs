@@ -1,15 +1,36 @@
 //! Sends records from the spools to the destination, and stores each outcome.
 //!
 //! ```text
-//! Backlog --pull--> Router --batch--> Lanes --> Session --bytes--> server
-//!    ^                | ^                          |
-//!    |     settlement | '-- verdict -- retry <-----' response
+//! Backlog --pull--> Router --batch--> ConnectionPool --> Session --bytes--> server
+//!    ^                | ^                                   |
+//!    |     settlement | '-- verdict -- retry <--------------' response
 //!    '---- Sender <---'
 //! ```
 //!
-//! One thread runs the event loop in this file. A record is either in the [`backlog`], or in a
-//! batch that one router owns. Protocol details stay behind
+//! One thread runs the event loop in this file. Protocol details stay behind
 //! [`Session`](crate::outputs::session::Session).
+//!
+//! # Where a batch waits
+//!
+//! An unresolved record stays in its spool, the only retransmission buffer, and has one owner:
+//!
+//! * The [`backlog`] owns it until a router can send it. A blocked topic therefore waits on disk.
+//! * A [`router`] then *claims* it and keeps it in a batch that is queued, in flight or backing
+//!   off. The claim ends with a *settlement* (the final outcome), or with a release to the backlog.
+//!
+//! The connection pool holds only the bytes that it is writing. A *lane* is a slot for one
+//! connection, and a *token* identifies one attempt to send a batch. When a connection fails, the
+//! pool returns the tokens of its unanswered attempts to the router.
+//!
+//! # Retries and crashes
+//!
+//! Kafka and logdrive receivers get *numbered* batches, which carry a producer ID and a sequence
+//! number. These are saved in the spool before the first attempt and reused by every retry, so the
+//! server recognizes a duplicate. [`partitioned`] has the rules for Kafka. The other network
+//! outputs have no sequence numbers, and a retry after an unknown outcome can duplicate records.
+//!
+//! After a crash, another process adopts the spool and resends the saved batches under their
+//! original numbers.
 
 mod announce;
 mod backlog;
@@ -78,38 +99,37 @@ use router::Router;
 pub(crate) use world::Outside;
 use world::World;
 
-/// The pause after the poller has failed, and between attempts on a failing disk.
+/// The pause after a poller error, and between attempts to repair a failing disk.
 const FAILURE_PAUSE: Duration = Duration::from_millis(250);
 /// The pause before an unavailable segment is read again.
 const READ_PAUSE: Duration = Duration::from_millis(100);
-/// Rounds of work between two looks at the sockets.
+/// The most dispatch-and-write passes between two polls of the sockets.
 const PASSES_MAX: u32 = 16;
-/// No further round starts after this long, so that responses are read while a backlog is encoded.
+/// No further pass starts after this long, so that responses are read while a backlog is encoded.
 const PASSES_TIME_MAX: Duration = Duration::from_millis(5);
 /// How often caches and learned limits are expired.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A queue that has been blocked for this long does not count towards the lag.
 const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 
-/// What a sender is made of.
+/// The arguments of [`Sender::new`].
 pub(crate) struct Parts {
     /// The spool of this process.
     pub own: Source,
-    /// Its rings, which outlive it. A relay has none.
+    /// The rings of this process. A relay has none.
     pub arena: Option<Arc<Arena>>,
     pub placement: Arc<Placement>,
     pub settings: Arc<Settings>,
-    /// The clock and the sockets.
     pub world: Box<dyn World>,
     /// Wakes the sender.
     pub waker: Waker,
-    /// Spreads the random choices of many processes.
+    /// Differs between processes, so that their random choices do too.
     pub seed: u64,
     /// TLS roots and client credentials.
     pub credentials: Watch,
-    /// Flush requests.
+    /// Tracks pending flush requests.
     pub gate: Arc<Gate>,
-    /// Flags and adopted spools.
+    /// Carries flags and adopted spools from the other pipeline threads.
     pub handover: Arc<Handover>,
     pub counters: Arc<Counters>,
     pub notifier: Notifier,
@@ -130,13 +150,13 @@ pub(crate) struct Sender {
     handover: Arc<Handover>,
     counters: Arc<Counters>,
     announcer: Announcer,
-    /// Whether all orphans were handed over.
+    /// Whether all orphaned spools that existed at startup have been handed to the sender.
     is_adoption_done: bool,
     /// Where order matters, nothing is sent before the spools of earlier runs are known.
     awaits_adoption: bool,
-    /// The owner of the slot's files.
+    /// The user ID that owns the slot's files.
     user: u32,
-    /// When the disk is checked next while it fails, and when caches expire next.
+    /// When a failing disk is checked next, and when caches expire next.
     repair_at: Moment,
     expire_at: Moment,
     seed: u64,
@@ -195,7 +215,7 @@ impl Sender {
         }
     }
 
-    /// Works until it is told to stop.
+    /// Runs the event loop until the pipeline stops it.
     ///
     /// Called again after a panic, it discards its connections and batches and recovers from the
     /// spools, as another process would.
@@ -221,12 +241,12 @@ impl Sender {
         self.report();
     }
 
-    /// Takes our own spool back, after the thread has ended.
+    /// Returns the spool of this process, after the thread has ended.
     pub(crate) fn into_own(self) -> Option<Source> {
         self.cx.backlog.into_own()
     }
 
-    /// Does all that can be done, then waits for the sockets and reads them.
+    /// Runs one iteration: sends what it can, then waits for the sockets and reads their responses.
     fn step(&mut self) -> io::Result<()> {
         let now = self.cx.lanes.now();
         (self.cx.now, self.cx.wake_at) = (now, None);
@@ -285,7 +305,7 @@ impl Sender {
         false
     }
 
-    /// Handles what a session reports. Returns false if that is nothing.
+    /// Passes a session's events to the router. Returns whether there were any.
     fn take_events(&mut self, lane: LaneId) -> bool {
         let mut has_events = false;
         while let Some(event) = self.cx.lanes.poll_event(lane) {
@@ -305,18 +325,18 @@ impl Sender {
         true
     }
 
-    /// When the loop must run again without an event.
+    /// Returns how long the loop may wait for socket events.
     fn timeout(&mut self) -> Option<Duration> {
         if self.cx.backlog.is_unavailable {
             self.cx.wake_by(self.cx.now.after(READ_PAUSE));
         }
         let at = self.cx.lanes.poll_timeout().into_iter().chain(self.cx.wake_at).min()?;
-        // A time that has passed means at once, but never a spin.
+        // The lower bound keeps an overdue timer from causing a busy loop.
         Some(at.since(self.cx.lanes.now()).max(Duration::from_micros(100)))
     }
 }
 
-/// Outcomes.
+/// Storing and reporting outcomes.
 impl Sender {
     fn apply_settlements(&mut self) {
         for settlement in std::mem::take(&mut self.cx.settlements) {
@@ -365,7 +385,7 @@ impl Sender {
         }
     }
 
-    /// Passes on the errors and losses since the last call.
+    /// Emits events for the errors and losses since the last call.
     fn announce(&mut self) {
         for (topic, error) in std::mem::take(&mut self.cx.errors) {
             self.announcer.announce_error(self.cx.now, topic, error);
@@ -389,7 +409,7 @@ impl Sender {
     fn report(&mut self) {
         self.announce();
         if let Some(arena) = &self.arena {
-            // Tells a recovering process which records in our memory were no loss.
+            // After a crash, this shows which records of in-memory segments were not lost.
             let Ended { before, doubtful } = self.cx.backlog.own().reader.ended_records();
             arena.current().store_ended(before, doubtful);
         }
@@ -413,7 +433,7 @@ impl Sender {
         self.gate.resolve(resolved, indexed, own.take_batch_changes().into_iter());
     }
 
-    /// Record counts are derived from the spools. Only what no spool knows is counted here.
+    /// Derives record counts from the spools, and adds the counters that no spool stores.
     fn stats(&self) -> SenderStats {
         let Context { backlog, settings, .. } = &self.cx;
         let oldest_ms = backlog.queues().map(|(_, queue)| queue.oldest.first_ms).min();
@@ -451,7 +471,7 @@ impl Sender {
     }
 }
 
-/// The spools' files.
+/// Spool maintenance.
 impl Sender {
     fn maintain_spools(&mut self) {
         let now = self.cx.now;
@@ -488,7 +508,8 @@ impl Sender {
         }
     }
 
-    /// Evicts from adopted spools what ours takes beyond the quota, unless delivery will free it.
+    /// Evicts from adopted spools the bytes by which our spool exceeds the shared quota, unless
+    /// delivery is about to free them.
     fn repay_overdraft(&mut self) {
         let bytes = self.handover.take_overdraft_bytes();
         let is_stuck = |loads: &TopicLoads| !loads.is_online || loads.has_blocked();
@@ -515,7 +536,8 @@ impl Sender {
         }
     }
 
-    /// Recreates the slot's directories, in the same place or where the present user may write.
+    /// Recreates the slot's directories. If the user ID has changed, the slot moves to a directory
+    /// that the new user can write.
     fn find_place(&mut self) {
         self.repair_at = Moment(0);
         let (own, user) = (self.cx.backlog.own(), file::effective_user());

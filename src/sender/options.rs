@@ -1,4 +1,4 @@
-//! Translates the client's settings into the options of its fleet.
+//! Translates the client's settings into the options of its load balancer.
 
 use crate::config::Settings;
 use crate::outputs::session::Routing;
@@ -11,12 +11,12 @@ const IN_FLIGHT_BATCHES_MAX: usize = 4096;
 const DEFAULT_IN_FLIGHT_BYTES: u64 = 4 << 20;
 const DEFAULT_GROWTH_MAX: u64 = 4;
 
-/// Batches per partition in which a broker detects duplicates.
+/// A broker detects duplicates only among this many recent batches of a partition.
 const PARTITION_BATCHES_MAX: usize = 5;
 
 pub(super) fn fleet_options(settings: &Settings, in_flight_bytes_total: u64) -> fleet::Options {
     let (fleet, scheme) = (&settings.fleet, settings.target.scheme);
-    // Receivers have no partitions: there a lowered limit applies to the lane.
+    // Receivers have no partitions, so a lowered limit applies to the whole lane.
     let configured = fleet.lane_batches_in_flight_max as usize;
     let limits_lane = scheme.is_numbered
         && scheme.routing == Routing::AnyLane

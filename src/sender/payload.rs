@@ -11,8 +11,9 @@ use crate::sender::backlog::{Backlog, SpoolId};
 use crate::sender::batch::{Encoding, Selection};
 use crate::spool::{Frame, MIXED_KEYS, Unavailable};
 
-/// Memory for decompressed frames whose keyed records wait for their partitions. Divided by the
-/// number of partitions, it is the size of a batch. As much again is used for retries.
+/// The *window*: memory for decompressed frames whose keyed records wait for their partitions.
+/// Divided by the number of partitions, it gives the typical batch size. Retries use a cache of
+/// about the same size.
 pub(super) const WINDOW_BYTES_MAX: usize = 8 << 20;
 
 /// The bytes of a batch, kept until they are written.
@@ -124,8 +125,8 @@ impl PayloadBuilder {
         self.window_bytes.load(Ordering::Relaxed)
     }
 
-    /// Decompresses a frame whose records will be queued in pieces of `piece_bytes` each. `None` if
-    /// it is corrupt.
+    /// Decompresses a frame and charges it to the window, together with an estimate for its queue
+    /// entries of `piece_bytes` each. Returns `None` if it is corrupt.
     pub(super) fn unpack_for_window(
         &self,
         spool: SpoolId,
@@ -147,7 +148,7 @@ impl PayloadBuilder {
         (self.recent, self.recent_bytes) = (VecDeque::new(), 0);
     }
 
-    /// `codec`, or the fallback if the destination has refused it.
+    /// Returns `codec`, or a fallback if the destination has refused it.
     pub(super) fn accepted_codec(&self, codec: Codec) -> Codec {
         let mut fallbacks = [codec, Codec::Gzip].into_iter();
         fallbacks
@@ -155,8 +156,8 @@ impl PayloadBuilder {
             .unwrap_or(Codec::None)
     }
 
-    /// Builds a batch. The same arguments give the same bytes. `unpacked` has the frame of each
-    /// range that is at hand.
+    /// Builds a batch. The same arguments always give the same bytes. `unpacked[i]` is the frame of
+    /// range `i`, if the caller has already decompressed it.
     ///
     /// A whole frame is sent as it is stored, once its checksum is verified.
     pub(super) fn build(
@@ -183,7 +184,7 @@ impl PayloadBuilder {
     }
 
     /// Builds a dead letter: an uncompressed batch whose records all have the additional header
-    /// `note`, or else the stored batch.
+    /// `note`. If that fails, returns the batch unchanged.
     pub(super) fn annotate(
         &mut self,
         backlog: &mut Backlog,
@@ -195,7 +196,7 @@ impl PayloadBuilder {
         annotated.or_else(|_| self.build(backlog, selection, Encoding::default(), &[])).ok()
     }
 
-    /// Whether the records may be sent in other combinations than their frames.
+    /// Whether the records may be regrouped, which requires that their frames have an identity.
     pub(super) fn is_divisible(&mut self, backlog: &mut Backlog, selection: &Selection) -> bool {
         (0..selection.ranges.len()).all(|index| {
             self.load(backlog, selection, index).is_ok_and(|it| it.unpacked.has_identity())
@@ -237,7 +238,8 @@ impl PayloadBuilder {
         index: usize,
     ) -> Result<Arc<UnpackedFrame>, BuildError> {
         let records = &selection.ranges[index];
-        // Also for a cached frame: the backlog knows whether the records are still unresolved.
+        // Called for cached frames too, because only the backlog knows if the records are
+        // unresolved.
         let frame = backlog.load(selection, records)?.ok_or(BuildError::Range(index))?;
         let is_same =
             |it: &&Arc<UnpackedFrame>| it.spool == selection.spool && it.records == frame.records();
@@ -245,7 +247,7 @@ impl PayloadBuilder {
             return Ok(Arc::clone(cached));
         }
         let unpacked = Arc::new(unpack(selection.spool, &frame).ok_or(BuildError::Range(index))?);
-        // Only the last of the others is kept, from which several dead letters may be cut.
+        // Only the latest frame without mixed keys is cached, as it may yield several dead letters.
         if let Some((other, _)) = self.recent.pop_back_if(|(_, is_mixed)| !*is_mixed) {
             self.recent_bytes -= other.unpacked.memory_bytes();
         }
@@ -260,8 +262,8 @@ impl PayloadBuilder {
     }
 }
 
-/// `None` if the frame is corrupt. A batch that is built from it gets a new checksum, which must
-/// not cover up damage.
+/// Returns `None` if the frame is corrupt. A rebuilt batch gets a new checksum, which must not hide
+/// corruption.
 fn unpack(spool: SpoolId, frame: &Frame) -> Option<UnpackedFrame> {
     let unpacked = frame.is_intact().then(|| Unpacked::new(&frame.header(), frame.body()))?.ok()?;
     let is_complete = unpacked.record_count() == frame.record_count();

@@ -10,7 +10,7 @@ use crate::sender::lanes::Lanes;
 
 /// The pause between requests for a producer ID.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The pause after a refusal. The permission may have been granted by then.
+/// The pause after a denial, before checking whether the permission has been granted.
 const DENIED_PAUSE: Duration = Duration::from_secs(300);
 
 /// A producer ID and epoch, and the sequence number of a record.
@@ -32,7 +32,7 @@ impl Sequence {
         Self { producer_id: producer.id, epoch: producer.epoch, next: 0 }
     }
 
-    /// The sequence after so many records; `None` if it would wrap.
+    /// Returns the sequence after `records` more records, or `None` if it would wrap.
     pub fn after(self, records: u32) -> Option<Self> {
         Some(Self { next: self.next.checked_add_unsigned(records)?, ..self })
     }
@@ -50,10 +50,10 @@ impl Sequence {
 /// Whether new batches are numbered, and under which ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Idempotence {
-    /// They wait for a producer ID.
+    /// Batches wait for a producer ID.
     Pending,
     Enabled(Producer),
-    /// It is turned off, denied, or unknown to the protocol.
+    /// Idempotence is turned off, denied, or not part of the protocol.
     Disabled,
 }
 
@@ -76,7 +76,7 @@ impl ProducerIdManager {
         Self { state, request_at: is_enabled.then_some(Moment(0)), has_written: false }
     }
 
-    /// Gets a new ID, unless the `unusable` one was already replaced.
+    /// Requests a new ID, unless the `unusable` one was already replaced.
     pub(super) fn replace(&mut self, unusable: Option<i64>) {
         if matches!(self.state, Idempotence::Enabled(it) if unusable.is_none_or(|id| id == it.id)) {
             (self.state, self.request_at) = (Idempotence::Pending, Some(Moment(0)));
@@ -93,12 +93,14 @@ impl ProducerIdManager {
         }
     }
 
-    /// The server has denied a producer ID, or a batch that has one.
+    /// Disables idempotence for a while, after the server has denied a producer ID or a numbered
+    /// batch.
     pub(super) fn handle_denied(&mut self, now: Moment) {
         (self.state, self.request_at) = (Idempotence::Disabled, Some(now.after(DENIED_PAUSE)));
     }
 
-    /// A batch was accepted. The first one after a denial usually means that permissions changed.
+    /// Asks again after the first batch that is accepted since a denial, because that usually means
+    /// that permissions have changed.
     pub(super) fn handle_written(&mut self, now: Moment) {
         if self.state == Idempotence::Disabled
             && self.request_at.is_some()
@@ -108,7 +110,8 @@ impl ProducerIdManager {
         }
     }
 
-    /// Sends a request on a connection that `may_ask`, if one is due. Returns when the next one is.
+    /// Sends a due request on a connection that matches `may_ask`. Returns when the next one is
+    /// due.
     pub(super) fn poll(
         &mut self,
         now: Moment,

@@ -1,5 +1,5 @@
-//! Keeps room in a spool that nears its quota: compacts first, and evicts only live data that is
-//! still too much.
+//! Frees space in a spool that nears its quota. It compacts first, and evicts unresolved records
+//! only if that is not enough.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,14 +23,14 @@ const URGENT_LOOKS: u64 = 16;
 #[derive(Default)]
 pub(super) struct Compactor {
     next_at: Moment,
-    /// The delivered bytes at the last look.
+    /// The delivered bytes at the last attempt.
     looked_at_bytes: u64,
 }
 
 impl Compactor {
     /// Compacts at most one range of segments. Returns when to call it again.
     ///
-    /// If space `is_urgent`, it does not wait for a segment to become idle.
+    /// If `is_urgent` is set, it does not wait for a segment to become idle.
     pub(super) fn run(
         &mut self,
         now: Moment,
@@ -50,7 +50,7 @@ impl Compactor {
     }
 }
 
-/// Compacts all that can be in one spool.
+/// Compacts a spool until nothing more can be gained.
 pub(super) fn compact_all(reader: &mut Reader) {
     while reader.compact(true, None, thin) {}
 }
@@ -60,8 +60,8 @@ fn compact_any(backlog: &mut Backlog, is_urgent: bool) -> bool {
     spools.any(|id| backlog.reader(id).is_some_and(|reader| reader.compact(is_urgent, None, thin)))
 }
 
-/// The spools whose files take room from ours, oldest first. Those of other runs do not while the
-/// disk refuses new files, or if they are on another file system.
+/// Returns the spools that compete with ours for space, oldest first. Adopted spools do not if ours
+/// is in memory mode or on another file system.
 fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
     let mut spools = backlog.open_spools();
     let is_memory_mode = backlog.own().reader.is_memory_mode();
@@ -107,8 +107,8 @@ pub(super) fn shrink_adopted(backlog: &mut Backlog, bytes: u64) {
     evict(backlog, &segments, &large, bytes);
 }
 
-/// Evicts what it can from an orphan that no sender has adopted. Its ledger keeps the loss for the
-/// process that does. What may have been sent stays.
+/// Evicts the records of an orphan that no sender has adopted, except those that may have been
+/// sent. Its ledger keeps the loss, to be reported by the process that adopts it.
 pub(crate) fn evict_orphan(reader: &mut Reader) {
     while reader.index() {}
     if reader.take_saved_batches().is_none_or(|saved| !saved.is_empty()) {
@@ -155,8 +155,8 @@ fn large_queues(backlog: &Backlog) -> Vec<QueueKey> {
     sizes.into_iter().filter(|(_, bytes)| 2 * bytes >= largest).map(|(key, _)| key).collect()
 }
 
-/// Evicts `queues` from one segment after the other, until that has freed at least one of them and
-/// `wanted_bytes`.
+/// Evicts the records of `queues` segment by segment, until at least one segment and `wanted_bytes`
+/// are freed.
 fn evict(
     backlog: &mut Backlog,
     segments: &[Segment],

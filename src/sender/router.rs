@@ -1,4 +1,4 @@
-//! The ways of assigning batches to connections, or to a local output.
+//! The routers, which assign batches to connections or to a local output.
 
 use crate::common::ids::{LaneId, Moment};
 use crate::config::Settings;
@@ -15,7 +15,7 @@ use crate::stats::blocked::BlockedQueue;
 pub(super) enum Router {
     Balanced(Box<BalancedRouter>),
     Partitioned(Box<PartitionedRouter>),
-    /// Has no lanes, and so no events.
+    /// Writes to a file or standard stream, and uses no connections.
     Local(Box<LocalRouter>),
 }
 
@@ -36,7 +36,7 @@ impl Router {
         }
     }
 
-    /// Sends the requests that must precede batches.
+    /// Sends the metadata and producer ID requests that must precede batches.
     pub(super) fn maintain(&mut self, cx: &mut Context) {
         match self {
             Self::Balanced(router) => {
@@ -56,14 +56,14 @@ impl Router {
         }
     }
 
-    /// The sender stops. The last settlements may follow.
+    /// Stops a local output, which may produce final settlements.
     pub(super) fn shut(&mut self, cx: &mut Context) {
         if let Self::Local(router) = self {
             router.shut(cx);
         }
     }
 
-    /// The statistics of a local output, which stands in for a server.
+    /// Returns the statistics of a local output, which are reported like a server's.
     pub(super) fn local_stats(&self) -> Option<&ReceiverStats> {
         if let Self::Local(router) = self { Some(&router.stats) } else { None }
     }
@@ -105,14 +105,14 @@ impl Router {
         }
     }
 
-    /// All events that were read from a lane are handled.
+    /// Called after the last event from one read of a lane.
     pub(super) fn finish_events(&mut self, cx: &mut Context, lane: LaneId) {
         if let Self::Balanced(router) = self {
             router.finish_exchange(cx, lane);
         }
     }
 
-    /// Connections have ended without a response to these attempts.
+    /// Handles attempts whose connections closed without a response.
     pub(super) fn handle_lost(&mut self, cx: &mut Context, tokens: &[u64]) {
         match self {
             Self::Balanced(router) => router.handle_lost(cx, tokens),
@@ -143,7 +143,8 @@ impl Router {
         }
     }
 
-    /// Acknowledgements at offsets that were acknowledged before.
+    /// Counts acknowledgements at offsets that were already acknowledged, a sign of broker data
+    /// loss.
     pub(super) fn regressions(&self) -> u64 {
         if let Self::Partitioned(router) = self { router.regressions } else { 0 }
     }

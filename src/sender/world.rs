@@ -1,6 +1,6 @@
-//! The world as the sending side meets it: time, sockets, and when they are ready.
+//! The sender's interface to the clock and the network.
 //!
-//! In tests it is a simulation, so that hours of outages pass in milliseconds.
+//! Tests replace it with a simulation, in which hours of outages pass in milliseconds.
 
 use std::io;
 use std::io::IoSlice;
@@ -19,15 +19,15 @@ use crate::transport::tls;
 /// How often the locks and the poller are checked, in case the host has closed their descriptors.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// See the module's head.
+/// Provides time, connections and readiness events.
 pub(crate) trait World: Send {
-    /// The time.
+    /// Returns the monotonic time.
     fn now(&self) -> Moment;
 
-    /// The time of the wall clock, in milliseconds since 1970.
+    /// Returns the wall-clock time in milliseconds since 1970.
     fn wall_ms(&self) -> i64;
 
-    /// Starts to connect. Whatever happens to the stream is an event of its `lane`.
+    /// Starts a non-blocking connection attempt. The stream's events are reported under `lane`.
     fn connect(
         &mut self,
         lane: LaneId,
@@ -35,39 +35,39 @@ pub(crate) trait World: Send {
         options: &SocketOptions,
     ) -> io::Result<Box<dyn Stream>>;
 
-    /// Drops a connection.
+    /// Deregisters and closes a stream.
     fn disconnect(&mut self, stream: Box<dyn Stream>);
 
-    /// Waits until a stream is ready, somebody wakes us, or the time is up: which lanes have
-    /// something, and whether it can be read.
+    /// Waits for a stream event, a wake-up or the timeout. Returns the lanes that have events, and
+    /// whether each is readable.
     fn wait(&mut self, timeout: Option<Duration>) -> io::Result<Vec<(LaneId, bool)>>;
 }
 
-/// One connection, as [`Socket`] has it; see there.
+/// A non-blocking connection. [`Socket`] documents the methods in detail.
 pub(crate) trait Stream: Send {
-    /// The socket that it is, if it is one.
+    /// Returns the underlying socket, or `None` for a simulated stream.
     fn socket(&mut self) -> Option<&mut Socket> {
         None
     }
-    /// Encrypts all that is sent and received from now on.
+    /// Starts TLS on the stream.
     fn encrypt(&mut self, session: tls::Session);
-    /// Whether the connection stands: `Ok(false)` while it is undecided.
+    /// Returns `Ok(false)` while the connection attempt is in progress.
     fn connected(&mut self) -> io::Result<bool>;
-    /// Writes as much as is taken now; `None` where nothing is.
+    /// Returns the number of bytes written, or `None` if the write would block.
     fn send(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<Option<usize>>;
-    /// Reads what is there; `None` where nothing is, 0 at the peer's end.
+    /// Returns the number of bytes read, 0 at the end of the stream, or `None` if it would block.
     fn receive(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>>;
-    /// Writes what encryption has to say of its own.
+    /// Writes buffered TLS records.
     fn flush(&mut self) -> io::Result<()>;
-    /// Ends our side; false while that is not taken.
+    /// Shuts down the write half. Returns false if buffered data must be written first.
     fn finish(&mut self) -> io::Result<bool>;
-    /// Whether both sides have ended in good order.
+    /// Whether both sides have closed the connection and the peer has received every byte.
     fn took_all(&self) -> bool;
-    /// Says farewell, where there is a word for it.
+    /// Sends `close_notify` on a TLS connection.
     fn close(&mut self);
 }
 
-/// The real one.
+/// The system clock and real sockets.
 pub(crate) struct Outside {
     clock: Clock,
     poller: Poller,
@@ -75,7 +75,6 @@ pub(crate) struct Outside {
 }
 
 impl Outside {
-    /// By this clock, and with this poller.
     pub(crate) fn new(clock: Clock, poller: Poller) -> Self {
         Self { clock, poller, check_at: Moment(0) }
     }
@@ -103,7 +102,7 @@ impl World for Outside {
 
     fn disconnect(&mut self, mut stream: Box<dyn Stream>) {
         if let Some(socket) = stream.socket() {
-            // Closing would do, but for a forked child's copy. A failure changes nothing.
+            // Closing does not deregister a socket while a forked child has a copy of it.
             let _closed_anyway = self.poller.deregister(socket);
         }
     }

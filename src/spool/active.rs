@@ -1,9 +1,10 @@
-//! The segment that groups are appended to, and the group before it is written.
+//! Validates groups and appends them to the active segment.
 //!
-//! Owns what may be committed at all: numbers that follow on, sizes that fit. Invariants:
-//! * Nothing below `committed` is written again.
-//! * A group counts from the one store that moves `committed`.
-//! * A segment whose sync failed takes no more groups.
+//! Invariants:
+//!
+//! * Groups below the segment's `committed` offset are never rewritten.
+//! * A single store that raises `committed` commits a group.
+//! * A segment takes no more groups after a failed write or sync.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -38,14 +39,14 @@ pub(super) struct Active {
     pub(super) number: u64,
     /// Position of its first group in the stream of committed bytes.
     pub(super) start: u64,
-    /// Offset behind the last committed group.
+    /// The offset after the last committed group.
     pub(super) end: usize,
     /// Offset up to which groups are durable.
     pub(super) synced: usize,
-    /// Whether it is memory, not a file.
+    /// Whether the segment is in anonymous memory rather than in a file.
     pub(super) is_memory: bool,
-    /// Its disk failed: nothing more goes in, and what is in gets another home. Shared with the
-    /// segment.
+    /// Set after an I/O error. The segment then takes no more groups, and the reader, which shares
+    /// this flag, copies it to a new file.
     pub(super) is_suspect: Arc<AtomicBool>,
 }
 
@@ -54,7 +55,7 @@ impl Active {
         self.start + (self.end - DATA_START) as u64
     }
 
-    /// Whether it is time to have the next one ready.
+    /// Whether the next segment should be allocated now.
     pub(super) fn is_half_full(&self) -> bool {
         self.room() < self.store.len() / 2
     }
@@ -64,20 +65,21 @@ impl Active {
     }
 
     pub(super) fn is_suspect(&self) -> bool {
-        // Relaxed: this thread stores it; or the reader, which waits for the next segment to begin.
+        // Relaxed: a store by the reader only has to be seen eventually, since the reader waits for
+        // the next segment to begin.
         self.is_suspect.load(Ordering::Relaxed)
     }
 
-    /// What the kernel says about its pages is not to be believed again.
+    /// Marks the segment as failed, because its pages may never reach the disk.
     pub(super) fn give_up(&self) {
-        // Release: partner is the load in `Segment::wants_home`.
+        // Release: pairs with the load in `Segment::wants_home`.
         self.is_suspect.store(true, Ordering::Release);
     }
 
-    /// Appends the group and lets it count. With `durable` it waits for the disk.
+    /// Appends and commits a group. With `durable`, also syncs it.
     ///
-    /// Gives what [`StoreWriter::write`] gives. After an error nothing of the group counts, and the
-    /// segment takes no more.
+    /// Returns the result of [`StoreWriter::write`]. After an error the group is not committed, and
+    /// the segment takes no more groups.
     pub(super) fn commit(
         &mut self,
         instance: InstanceId,
@@ -88,7 +90,7 @@ impl Active {
         let group_bytes = plan.header.group_bytes as usize;
         let committed = self.append(instance, group, plan).and_then(|copied| {
             crash_point(Point::GroupCopied);
-            // Memory has no disk to wait for.
+            // A segment in memory cannot be synced.
             if durable && !self.is_memory {
                 self.sync_appended(group_bytes)?;
             } else {
@@ -107,7 +109,7 @@ impl Active {
         committed
     }
 
-    /// Copies the group behind `committed`, where nobody looks.
+    /// Copies the group above `committed`, where the reader does not see it.
     pub(super) fn append(
         &mut self,
         instance: InstanceId,
@@ -140,7 +142,8 @@ impl Active {
         self.store.write(self.end, &parts)
     }
 
-    /// Data first, then `committed`: a power cut in between leaves a whole group above it.
+    /// Syncs the group before `committed`. A power loss in between leaves a complete group above
+    /// `committed`, which recovery accepts.
     fn sync_appended(&mut self, group_bytes: usize) -> io::Result<()> {
         let end = self.end + group_bytes;
         self.store.sync(self.synced..end)?;
@@ -150,18 +153,18 @@ impl Active {
         Ok(())
     }
 
-    /// Makes sure that recovery does not find the group: its records are still in the rings, and
-    /// will be committed elsewhere.
+    /// Erases a failed group, so that recovery does not find it. Its records are still in the
+    /// rings, and will be committed to another segment.
     ///
-    /// Best effort, on a disk that has just failed. Of two groups with the same record numbers
-    /// recovery takes one.
+    /// This is best effort, since the disk has just failed. If recovery finds two groups with the
+    /// same record numbers, it uses one.
     pub(super) fn withdraw(&mut self) {
         let _ = self.store_committed(self.end);
         let _ = self.store.write(self.end, &[&[0; GROUP_HEADER_BYTES]]);
         self.give_up();
     }
 
-    /// Makes durable what was committed since the last time.
+    /// Syncs the groups that were committed since the last sync.
     pub(super) fn sync_rest(&mut self) -> io::Result<()> {
         if self.is_memory || self.is_suspect() || self.synced == self.end {
             return Ok(());
@@ -184,7 +187,7 @@ impl Active {
     }
 }
 
-/// A group before it is written: what may be committed at all, laid out.
+/// The headers of a validated group that is about to be written.
 pub(super) struct Plan {
     pub(super) header: GroupHeader,
     pub(super) positions: Vec<SourcePosition>,
@@ -192,9 +195,10 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Checks a group that comes at `next`, and lays it out.
+    /// Checks that a group continues at `next` and is not too large, and computes its headers.
     ///
-    /// `unpublished` are the positions of the groups before it that a crash would leave to it.
+    /// `unpublished` has the positions of earlier groups that the sources have not stored yet. This
+    /// group repeats them, so that recovery needs only the newest group.
     pub(super) fn new(
         group: &Group<'_>,
         next: &Next,
@@ -243,7 +247,7 @@ impl Plan {
     }
 }
 
-/// The highest position per part of a source.
+/// Returns the highest position for each part of each source.
 fn merge(earlier: &[SourcePosition], later: &[SourcePosition]) -> Vec<SourcePosition> {
     if earlier.is_empty() {
         return later.to_vec();

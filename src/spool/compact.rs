@@ -25,15 +25,15 @@ use crate::spool::{BATCH_HEADER_BYTES, Batch};
 
 /// The header page and the summary of an empty copy, rounded up.
 const OVERHEAD_BYTES: u64 = 8 << 10;
-/// Segments' worth of files in one compaction, which bounds the time that it holds up the sender.
+/// One compaction reads at most this many full segments, which bounds the sender's pause.
 const SEGMENTS_MAX: u64 = 8;
 const RANGE_BYTES: usize = 16;
 
 /// The next segments to compact, as indices into `tracked`: those that are at least half resolved,
 /// and small neighbours, which keeps the number of files low.
 ///
-/// A segment that is still being delivered will soon be released instead, so it is left alone
-/// unless space `is_urgent`. The `evicted` segment is compacted however much of it is left.
+/// A segment that is still being delivered will soon be released, so it is skipped unless
+/// `is_urgent` is set. The `evicted` segment is compacted however many records it still has.
 pub(super) fn choose(
     tracked: &VecDeque<Tracked>,
     segment_bytes: u64,
@@ -62,7 +62,7 @@ pub(super) fn choose(
     })
 }
 
-/// The account of the records that a compacted segment omits.
+/// The outcomes of the records that a compacted segment omits.
 #[derive(Debug, Default)]
 pub(super) struct Summary {
     /// The first record of the replaced segments, and the position after their last one.
@@ -70,12 +70,13 @@ pub(super) struct Summary {
     pub(super) end: Mark,
     pub(super) tally: Tally,
     pub(super) lost: LostRanges,
-    /// The records of the frames that were copied, in order. One that is missing is damaged.
+    /// The record ranges of the copied frames, in order. If one of them is missing, it is damaged.
     pub(super) kept: Vec<Range<u64>>,
 }
 
 impl Summary {
-    /// A checksum, a ledger slot whose generation is the first record, and the kept ranges.
+    /// Encodes a checksum, a ledger slot with `first_record` as its generation, and the kept
+    /// ranges.
     fn encode(&self, address: &Address) -> Vec<u8> {
         let account = Ledger {
             instance: address.instance,
@@ -92,8 +93,8 @@ impl Summary {
         [&checksum::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
     }
 
-    /// The summary of a segment that is loaded whole, if it is compacted and the summary is valid.
-    /// Both the header and the committed length locate it, so one of them may be corrupt.
+    /// Returns the summary of a fully loaded segment, if it is compacted and the summary is valid.
+    /// Both the header and the committed length locate it, so it survives corruption of either.
     pub(super) fn read(bytes: &SegmentBytes) -> Option<Self> {
         let by_header = bytes.segment.compacted().map(|it| it.summary_offset as usize);
         let starts = [by_header, bytes.segment.committed().map(|it| DATA_START + it)];
@@ -123,7 +124,7 @@ impl Summary {
 
 /// A frame of mixed keys without the contents of its resolved records.
 pub(crate) struct ThinnedFrame {
-    /// From its first unresolved record to its last.
+    /// The range from its first unresolved record to its last.
     pub(crate) records: Range<u64>,
     pub(crate) header: [u8; BATCH_HEADER_BYTES],
     pub(crate) body: Vec<u8>,
@@ -138,13 +139,13 @@ pub(super) struct CompactedFile {
 }
 
 impl CompactedFile {
-    /// `first_record` is the first one of the segments that it replaces.
+    /// `first_record` is the first record of the segments that the file replaces.
     pub(super) fn new(file: Box<dyn DiskFile>, address: Address, first_record: u64) -> Self {
         let summary = Summary { first_record, ..Summary::default() };
         Self { file, address, end: DATA_START, summary }
     }
 
-    /// Appends a frame with its binding and outcomes, or `thinned` in its place.
+    /// Appends a frame with its send state and outcomes, or `thinned` in its place.
     pub(super) fn push(
         &mut self,
         frame: &Frame,

@@ -1,7 +1,4 @@
-//! How the disk does, as the writer found and everybody may know.
-//!
-//! Beside each word stands who writes it. Where both halves of a spool do, the word is an addition,
-//! or tells what either has just seen.
+//! The state of a spool's disk, shared by the writer, the reader and the statistics.
 
 use std::fmt::Display;
 use std::sync::atomic::AtomicBool;
@@ -10,33 +7,32 @@ use std::sync::atomic::Ordering;
 
 use crate::sys::mutex::Mutex;
 
-/// See the module's head. All words are for information and change at any time.
+/// Whether the spool has fallen back to memory, and related counters. Any value can change at any
+/// time.
 #[derive(Debug, Default)]
 pub struct Condition {
-    /// Both halves'.
+    /// Set by the writer or the reader, and cleared by the writer.
     is_memory_mode: AtomicBool,
-    /// Both halves'.
+    /// The number of times that memory mode was entered.
     memory_entries: AtomicU64,
-    /// The writer's: bytes of segments that were made in memory.
+    /// The total size of all segments that were created in memory.
     memory_created: AtomicU64,
-    /// Both halves': bytes of them that were delivered, moved to the disk or not needed.
+    /// The total size of those that were since released, discarded or copied to the disk.
     memory_ended: AtomicU64,
-    /// The reader's.
     segments_rehomed: AtomicU64,
-    /// The reader's, at the end.
     lost_at_close: AtomicU64,
-    /// Both halves': why memory mode began last.
+    /// The error that last caused memory mode.
     why: Mutex<String>,
 }
 
 impl Condition {
     /// Whether new segments are in memory, because the disk refuses them.
     pub fn is_memory_mode(&self) -> bool {
-        // Acquire: partner is the store in `enter_memory_mode`.
+        // Acquire: pairs with the store in `enter_memory_mode`.
         self.is_memory_mode.load(Ordering::Acquire)
     }
 
-    /// Why it began last; empty where it never did.
+    /// Returns the error that last caused memory mode, or an empty string.
     pub fn why_memory_mode(&self) -> String {
         self.why.lock().clone()
     }
@@ -47,9 +43,9 @@ impl Condition {
         self.memory_entries.load(Ordering::Relaxed)
     }
 
-    /// Bytes of the segments that are in memory alone: what a crash would lose is among them.
+    /// Returns the size of the segments that exist only in memory, which a crash would lose.
     pub fn memory_bytes(&self) -> u64 {
-        // Relaxed, here and above: statistics, and the writer's own bound, which may lag behind.
+        // Relaxed: used for statistics and for the writer's limit, which tolerates a stale value.
         let ended = self.memory_ended.load(Ordering::Relaxed);
         self.memory_created.load(Ordering::Relaxed).saturating_sub(ended)
     }
@@ -60,8 +56,8 @@ impl Condition {
         self.segments_rehomed.load(Ordering::Relaxed)
     }
 
-    /// Records that were in memory alone when the spool was left to an heir, who will not find
-    /// them.
+    /// Returns the number of unresolved records that were lost because they existed only in memory
+    /// when the spool was closed.
     pub fn lost_at_close(&self) -> u64 {
         // Relaxed: a statistic.
         self.lost_at_close.load(Ordering::Relaxed)
@@ -78,12 +74,12 @@ impl Condition {
             // Relaxed: a statistic.
             self.memory_entries.fetch_add(1, Ordering::Relaxed);
         }
-        // Release: partner is the load in `is_memory_mode`.
+        // Release: pairs with the load in `is_memory_mode`.
         self.is_memory_mode.store(true, Ordering::Release);
     }
 
     pub(super) fn leave_memory_mode(&self) {
-        // Release: partner is the load in `is_memory_mode`.
+        // Release: pairs with the load in `is_memory_mode`.
         self.is_memory_mode.store(false, Ordering::Release);
     }
 

@@ -12,14 +12,15 @@ use crate::spool::frame::Frame;
 use crate::spool::scan::{Found, Item, Sections, Trust, next_item};
 use crate::spool::segment::{Segment, SegmentBytes};
 
-/// How often a recovered file is mapped. A page that fails once stays dead in its mapping.
+/// How often a recovered file is mapped at most. A page that has failed stays zeroed in its
+/// mapping, so reading it again needs a new one.
 pub(super) const MAPPINGS_MAX: u32 = 3;
 
 /// The valid items of a part of a segment.
 pub(super) struct Scan {
     pub(super) bytes: SegmentBytes,
     pub(super) items: Vec<Found>,
-    /// Bytes between them.
+    /// The byte ranges between the valid items.
     pub(super) corrupt: Vec<Range<usize>>,
     pub(super) summary: Option<Summary>,
 }

@@ -1,7 +1,5 @@
-//! The disk of a spool: an argument, so that a test can end a process at any write.
-//!
-//! Owns what a spool asks of a file system, and what errors mean that come instead of bytes. Knows
-//! nothing of what the files hold.
+//! The file system operations of a spool. They are behind traits, so that tests can fail or stop at
+//! any write.
 
 use std::fmt::Debug;
 use std::fs;
@@ -24,52 +22,47 @@ use crate::sys::reopen::ReopeningFile;
 
 /// A file system.
 pub(crate) trait Disk: Debug + Send + std::marker::Sync {
-    /// Makes the directory `path` for us alone, or accepts the one there.
+    /// Creates a private directory, or checks that the existing one is private.
     fn make_directory(&self, path: &Path) -> io::Result<()>;
-    /// Whether `path` is a directory for us alone.
+    /// Fails unless `path` is a private directory of this user.
     fn check_directory(&self, path: &Path) -> io::Result<()>;
-    /// Makes the names in the directory `path` durable.
+    /// Syncs the entries of a directory.
     fn sync_directory(&self, path: &Path) -> io::Result<()>;
-    /// Makes the names of all directories on the way to `path` durable.
+    /// Syncs all ancestors of `path`, so that its own entry survives a power loss.
     fn sync_parents(&self, path: &Path) -> io::Result<()>;
-    /// What is in the directory `path`.
     fn list(&self, path: &Path) -> io::Result<Vec<PathBuf>>;
-    /// Bytes that may still be allocated in the directory `path`.
+    /// Returns the available space on the file system of `path`.
     fn free_bytes(&self, path: &Path) -> io::Result<u64>;
-    /// Whether there is anything at `path`.
     fn exists(&self, path: &Path) -> io::Result<bool>;
-    /// Gives what is at `from` the name `to`, in place of what was there.
+    /// Renames `from`, replacing any file at `to`.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Removes the name of a file.
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// The same where there may be none.
+    /// Removes a file if it exists.
     fn clear(&self, path: &Path) -> io::Result<()> {
         match self.remove(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _removed_or_absent => Ok(()),
         }
     }
-    /// An empty file, in place of what was there.
+    /// Creates an empty file, truncating any existing one.
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
-    /// A new file of allocated zeros; on an error there is none.
+    /// Creates a zero-filled file with all its blocks allocated. An error leaves no file.
     fn allocate(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn DiskFile>>;
-    /// A file that is there.
+    /// Opens an existing file.
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
-    /// A file that is there, as memory.
+    /// Maps an existing file.
     fn map(&self, path: &Path) -> io::Result<Mapping>;
 }
 
-/// A file that is open, whatever becomes of its name.
+/// An open file, which stays usable if it is renamed or removed.
 pub(crate) trait DiskFile: FileExt + Debug + Send + std::marker::Sync {
-    /// Its length.
     fn bytes_len(&self) -> io::Result<u64>;
-    /// Shortens it to `bytes`.
     fn truncate(&self, bytes: u64) -> io::Result<()>;
-    /// Makes what was written durable.
+    /// Syncs the file's data to the disk.
     fn sync(&self) -> io::Result<()>;
 }
 
-/// What the system has mounted.
+/// The real file system.
 #[derive(Debug)]
 pub(crate) struct SystemDisk;
 
@@ -161,18 +154,14 @@ impl DiskFile for ReopeningFile {
 /// The directory of a spool, and how the files in it are written.
 #[derive(Clone, Debug)]
 pub(crate) struct Directory {
-    /// Where it is mounted.
     pub disk: Arc<dyn Disk>,
-    /// Its name.
     pub path: PathBuf,
-    /// How segments are written.
     pub store: StoreKind,
-    /// Whether what is in it is to survive a power cut.
+    /// Whether files and names are synced, so that they survive a power loss.
     pub is_durable: bool,
 }
 
 impl Directory {
-    /// For a spool with `options`.
     pub(crate) fn new(disk: Arc<dyn Disk>, path: &Path, options: &Options) -> Self {
         Self {
             disk,
@@ -182,28 +171,28 @@ impl Directory {
         }
     }
 
-    /// Whether it has a file of this name, as far as anybody can tell.
+    /// Whether it has a file of this name. An error counts as false.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.disk.exists(&self.path.join(name)).unwrap_or(false)
     }
 
-    /// Whether it is there, as far as anybody can tell.
+    /// Whether the directory exists. An error counts as false.
     pub(crate) fn is_there(&self) -> bool {
         self.disk.exists(&self.path).unwrap_or(false)
     }
 
-    /// Makes the names in it durable, where they are to be.
+    /// Syncs the directory's entries if the spool is durable.
     pub(crate) fn sync(&self) -> io::Result<()> {
         if self.is_durable { self.disk.sync_directory(&self.path) } else { Ok(()) }
     }
 }
 
-/// A disk is believed only when it says the same thrice: what cannot be read is given up for lost.
+/// Tries a read up to three times, because data that cannot be read is counted as lost.
 pub(crate) fn insist<T>(mut read: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     read().or_else(|_| read()).or_else(|_| read())
 }
 
-/// Whether the system may well say yes the next time.
+/// Whether the error is temporary, such as a lack of memory or descriptors.
 pub(crate) fn is_shortage(error: &io::Error) -> bool {
     matches!(
         error.raw_os_error(),

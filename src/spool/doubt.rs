@@ -1,26 +1,25 @@
-//! Records that the disk does not give back to the process that wrote them.
+//! Tracks records that the process that wrote them cannot read back.
 //!
-//! A disk that fails as a whole may do well again before the next process reads the same files. So
-//! such records are named as lost only when their segment is released: nobody will look for them
-//! any more. Until then an adopter finds them, or names them.
-//!
-//! Owns which they are.
+//! A failing disk may recover before the next process reads the same files. These records are
+//! therefore reported as lost only when their segment is released. Until then, a recovering process
+//! can still deliver or report them.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// What of an instance's records has ended.
+/// Which of an instance's records are resolved. The arena stores this, so that recovery can tell
+/// which missing records were lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ended {
-    /// All below this one have, but those of `doubtful`; and none of them is a loss that only its
-    /// process knew of.
+    /// All records below this number are resolved, except in `doubtful`. None of them is a loss
+    /// that was known only to the process.
     pub before: u64,
-    /// Among them are some that may not have.
+    /// A range that includes all unreadable records, which may be unresolved.
     pub doubtful: Range<u64>,
 }
 
 impl Ended {
-    /// Divides records that are not there: those that had ended, and the rest, which is lost.
+    /// Splits missing records into the count of those that were resolved, and the lost ranges.
     pub fn split(&self, records: Range<u64>) -> (u64, Vec<Range<u64>>) {
         let clamp = |record: u64| record.clamp(records.start, records.end);
         let before = clamp(self.before);
@@ -32,25 +31,25 @@ impl Ended {
     }
 }
 
-/// What was not given back so far.
+/// The records that could not be read back and are not yet reported as lost.
 #[derive(Debug, Default)]
 pub(crate) struct Doubt {
-    /// The segment of bytes that were not given back, until the next good item tells which records
-    /// they were.
+    /// The segment of the last failed read, until the next valid item shows which records it
+    /// affected.
     unread_in: Option<u64>,
-    /// Records not named as lost yet, with the segment they are in. One entry per segment at most.
+    /// The unreported records and their segment, with at most one entry per segment.
     unnamed: VecDeque<(u64, Range<u64>)>,
-    /// From the first such record to the last one, for ever.
+    /// Spans all records that were ever unreadable. It never shrinks.
     pub envelope: Range<u64>,
 }
 
 impl Doubt {
-    /// Bytes of `segment` were not given back.
+    /// Records a failed read of `segment`.
     pub(crate) fn note_unread(&mut self, segment: u64) {
         self.unread_in = Some(segment);
     }
 
-    /// These records are missing; true where they are in bytes that were not given back.
+    /// Attributes missing `records` to the last failed read. Returns false if there is none.
     pub(crate) fn take(&mut self, records: &Range<u64>) -> bool {
         let Some(segment) = self.unread_in.take() else { return false };
         let known = std::mem::replace(&mut self.envelope, records.clone());
@@ -61,12 +60,12 @@ impl Doubt {
         true
     }
 
-    /// The next records whose segment is released: nobody will find them any more.
+    /// Removes and returns the next records whose segment is released, which are now lost for good.
     pub(crate) fn next_lost(&mut self, released_through: u64) -> Option<(u64, Range<u64>)> {
         self.unnamed.pop_front_if(|(segment, _)| *segment <= released_through)
     }
 
-    /// Whether nothing waits to be found or named.
+    /// Whether no failed read is pending.
     pub(crate) fn is_none(&self) -> bool {
         self.unread_in.is_none() && self.unnamed.is_empty()
     }

@@ -1,15 +1,15 @@
-//! Every byte of a segment file: offsets, encoding, decoding.
+//! The byte layout of a segment file.
 //!
-//! Owns the layout in `docs/file-formats.md`. A change here changes [`VERSION`], the golden
-//! test and that document together. Numbers are little-endian. Knows nothing of files or threads.
+//! A change here needs a new [`VERSION`], and updates to the golden test and
+//! `docs/file-formats.md`. Numbers are little-endian.
 //!
-//! What is decoded is hostile until its checksum was compared: every length is bounded before use.
-//! A checksum covers the *address* too: instance, segment, offset. So bytes that are left over from
-//! the segment's earlier life never pass, nor those that a broken disk moved.
+//! Decoded data is untrusted until its checksum is verified, so every length is checked before use.
+//! Each checksum also covers the [`Address`] and offset. Stale bytes in a reused segment, or bytes
+//! that a faulty disk has misplaced, are therefore invalid.
 //!
-//! The words of a frame that change check themselves. `committed` is the writer's, state and
-//! bindings are the reader's. Each is decided by one aligned store of 64 bits, so a kill leaves the
-//! old value or the new one.
+//! Only a few words change after a commit: the writer updates `committed`, and the reader a frame's
+//! state, send state and outcome table. Each has its own check bits and takes effect with one
+//! aligned 64-bit store, so a crash leaves either the old or the new value.
 
 use crate::common::checksum;
 use crate::common::ids::InstanceId;
@@ -38,45 +38,44 @@ const _: () = assert!(3 + DropReason::ALL.len() <= 16);
 /// The most records in a frame, which bounds the memory for their outcomes.
 const FRAME_RECORDS_MAX: u32 = 1 << 24;
 
-/// Everything starts at a multiple of this.
+/// Groups and frames start at multiples of this.
 pub(crate) const ALIGNMENT: usize = 64;
 
 /// Where the groups of a segment start.
 pub const DATA_START: usize = 4096;
 
-/// Length of a segment's header.
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 64;
 
 /// Length of a group's header, before its ring positions.
 pub(crate) const GROUP_HEADER_BYTES: usize = 64;
 
-/// Length of one position.
+/// Length of one source position in a group's header.
 pub(crate) const RING_POSITION_BYTES: usize = 16;
 
-/// Length of a frame's unchanging header.
+/// Length of a frame's immutable header.
 pub(crate) const FRAME_HEADER_BYTES: usize = 64;
 
-/// Where a frame's topic starts: behind the words that change.
+/// The offset of a frame's topic, which follows its mutable words.
 pub(crate) const FRAME_TOPIC: usize = FRAME_HEADER_BYTES + FRAME_WORDS_BYTES;
 
-/// Length of the words that change after a commit.
+/// Length of a frame's mutable words: its state and two send state slots.
 pub const FRAME_WORDS_BYTES: usize = 128;
 
 const SEGMENT_MAGIC: [u8; 8] = *b"LDSEG001";
 const GROUP_MAGIC: [u8; 4] = *b"LDG1";
 const FRAME_MAGIC: [u8; 4] = *b"LDF1";
 
-/// Where bytes belong: part of every checksum.
+/// Identifies a segment. It is part of every checksum in that segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// Whose segment it is.
+    /// The instance that wrote the segment.
     pub instance: InstanceId,
     /// The segment's number.
     pub segment: u64,
 }
 
 impl Address {
-    /// The checksum of the address itself, to be extended with the bytes.
+    /// Returns the checksum of the address and `offset`, which the caller extends with the data.
     fn crc(&self, offset: usize) -> u32 {
         let crc = checksum::crc32c(&self.instance.0);
         let crc = checksum::extend(crc, &self.segment.to_le_bytes());
@@ -87,7 +86,6 @@ impl Address {
 /// The first 64 bytes of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentHeader {
-    /// Whose it is, and its number.
     pub address: Address,
     /// Length of the file.
     pub segment_bytes: u64,
@@ -104,17 +102,16 @@ pub(crate) struct Compacted {
     pub summary_offset: u64,
 }
 
-/// Why the first 64 bytes of a file are no segment header.
+/// Why a segment header is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SegmentHeaderFault {
-    /// Not the magic bytes, or the checksum does not fit.
+    /// The magic bytes or the checksum are wrong.
     Damaged,
-    /// A good header of a version that we do not know.
+    /// The header is intact, but has an unknown version.
     Version(u32),
 }
 
 impl SegmentHeader {
-    /// The bytes.
     pub(crate) fn encode(&self) -> [u8; SEGMENT_HEADER_BYTES] {
         let mut bytes = [0; SEGMENT_HEADER_BYTES];
         bytes[0..8].copy_from_slice(&SEGMENT_MAGIC);
@@ -132,11 +129,6 @@ impl SegmentHeader {
         bytes
     }
 
-    /// Checks and reads the bytes.
-    ///
-    /// # Errors
-    ///
-    /// See [`SegmentHeaderFault`].
     pub(crate) fn decode(bytes: &[u8; SEGMENT_HEADER_BYTES]) -> Result<Self, SegmentHeaderFault> {
         if bytes[0..8] != SEGMENT_MAGIC || u32_at(bytes, 8) != checksum::crc32c(&bytes[12..]) {
             return Err(SegmentHeaderFault::Damaged);
@@ -155,7 +147,7 @@ impl SegmentHeader {
     }
 }
 
-/// What stands before the frames of a group.
+/// The header that precedes the frames of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupHeader {
     /// Length of the group with all its frames.
@@ -168,9 +160,9 @@ pub struct GroupHeader {
     pub number: u64,
     /// Number of the first record.
     pub first_record: u64,
-    /// Records of all its frames.
+    /// The number of records in all its frames.
     pub record_count: u64,
-    /// Batches of the instance in all earlier groups.
+    /// The number of batches in all earlier groups of the instance.
     pub batches_before: u64,
 }
 
@@ -180,7 +172,7 @@ impl GroupHeader {
         group_header_bytes(self.ring_count as usize)
     }
 
-    /// The header and the ring positions, as they stand before the first frame.
+    /// Encodes the header and the source positions that follow it.
     pub fn encode(
         &self,
         address: &Address,
@@ -207,8 +199,8 @@ impl GroupHeader {
         bytes
     }
 
-    /// Reads the first 64 bytes; `room` is what is left for header and ring positions (the frames
-    /// may have been cut off). Not yet trusted: see [`GroupHeader::is_intact`].
+    /// Decodes the fixed part of the header. `room` is the space available for the header and
+    /// positions; the frames may be truncated. [`GroupHeader::is_intact`] verifies the checksum.
     pub fn decode(bytes: &[u8; GROUP_HEADER_BYTES], room: usize) -> Option<Self> {
         let header = Self {
             group_bytes: u32_at(bytes, 8),
@@ -230,12 +222,12 @@ impl GroupHeader {
         fits.then_some(header)
     }
 
-    /// Whether header and ring positions are what was written at this address.
+    /// Verifies the checksum of the header and its positions.
     pub fn is_intact(address: &Address, offset: usize, bytes: &[u8]) -> bool {
         u32_at(bytes, 4) == checksum::extend(address.crc(offset), &bytes[8..])
     }
 
-    /// The positions in the bytes of a whole header, of all sources.
+    /// Decodes the source positions from the bytes of the complete header.
     pub fn positions<'a>(&self, bytes: &'a [u8]) -> impl Iterator<Item = SourcePosition> + 'a {
         bytes[GROUP_HEADER_BYTES..]
             .chunks_exact(RING_POSITION_BYTES)
@@ -252,7 +244,7 @@ pub fn group_header_bytes(ring_count: usize) -> usize {
     (GROUP_HEADER_BYTES + ring_count * RING_POSITION_BYTES).next_multiple_of(ALIGNMENT)
 }
 
-/// The unchanging 64 bytes at the start of a frame.
+/// The immutable first 64 bytes of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameHeader {
     /// Length of the frame.
@@ -278,7 +270,7 @@ pub struct FrameHeader {
 }
 
 impl FrameHeader {
-    /// The header for a batch, where its lengths fit.
+    /// Returns the header for a batch, or `None` if a length exceeds its field.
     pub fn of(batch: &Batch<'_>) -> Option<Self> {
         Some(Self {
             frame_bytes: u32::try_from(frame_bytes(batch)).ok()?,
@@ -294,8 +286,8 @@ impl FrameHeader {
         })
     }
 
-    /// The bytes. The body is not read: its checksum of the seal is combined into the frame's, so
-    /// damage between seal and commit cannot be signed as good.
+    /// Encodes the header. The frame's checksum is derived from the body's checksum at sealing,
+    /// without reading the body, so corruption since then cannot get a valid checksum.
     pub fn encode(
         &self,
         address: &Address,
@@ -322,8 +314,8 @@ impl FrameHeader {
         bytes
     }
 
-    /// Reads the bytes; `room` is what is left for the frame. Not yet trusted: see
-    /// [`FrameHeader::is_intact`].
+    /// Decodes the header. `room` is the space available for the frame. [`FrameHeader::is_intact`]
+    /// verifies the checksum.
     pub fn decode(bytes: &[u8; FRAME_HEADER_BYTES], room: usize) -> Option<Self> {
         let header = Self {
             frame_bytes: u32_at(bytes, 8),
@@ -347,8 +339,7 @@ impl FrameHeader {
         fits.then_some(header)
     }
 
-    /// Whether the frame is what was written at this address; `rest` is topic, batch header and
-    /// body.
+    /// Verifies the frame's checksum. `rest` is the topic, the batch header and the body.
     pub fn is_intact(
         address: &Address,
         offset: usize,
@@ -359,17 +350,17 @@ impl FrameHeader {
         u32_at(header, 4) == checksum::extend(crc, rest)
     }
 
-    /// Where the batch header starts, from the frame's start.
+    /// Returns the offset of the batch header within the frame.
     pub fn batch_header_start(&self) -> usize {
         FRAME_TOPIC + usize::from(self.topic_bytes)
     }
 
-    /// Where the body starts, from the frame's start.
+    /// Returns the offset of the body within the frame.
     pub fn body_start(&self) -> usize {
         self.batch_header_start() + BATCH_HEADER_BYTES
     }
 
-    /// Where the body ends, from the frame's start.
+    /// Returns the offset after the body within the frame.
     pub fn body_end(&self) -> usize {
         self.body_start() + self.body_bytes as usize
     }
@@ -387,8 +378,8 @@ pub(crate) fn table_bytes(partition: i32, record_count: u32) -> usize {
     if partition == MIXED_KEYS { (8 * words).next_multiple_of(ALIGNMENT) } else { 0 }
 }
 
-/// A word of an outcome table: four bits for each of the `states` of the records from
-/// `first_record` on, below a 16-bit checksum. A corrupt or stale word therefore reads as stored.
+/// Encodes a word of an outcome table: four bits for each of the `states` of the records from
+/// `first_record` on, and a 16-bit checksum. A corrupt or stale word therefore reads as unresolved.
 pub(crate) fn outcome_word(first_record: u64, states: &[u8]) -> u64 {
     let code = |state: u8| state.checked_sub(STATE_DROPPED).map_or(state, |reason| 3 + reason);
     let codes = states.iter().rev().fold(0, |codes, state| codes << 4 | u64::from(code(*state)));
@@ -412,45 +403,44 @@ fn outcome_checksum(first_record: u64, codes: u64) -> u64 {
     u64::from(checksum::crc32c(bytes.as_flattened()) >> 16)
 }
 
-/// No instance counts further, so sums of what was read never overflow: 10 million records a second
-/// for 14,000 years.
+/// The limit on decoded counts, so that their sums cannot overflow. It allows 10 million records
+/// per second for 14,000 years.
 pub(crate) const COUNT_MAX: u64 = 1 << 62;
 
 fn is_countable(first: u64, count: u64) -> bool {
     first.checked_add(count).is_some_and(|end| end <= COUNT_MAX)
 }
 
-/// Where a segment's word `committed` lies, see [`committed_word`].
+/// The offset of a segment's `committed` word; see [`committed_word`].
 pub(crate) const COMMITTED: usize = 64;
 
-/// Where a frame's state word lies, from the frame's start.
+/// The offset of the state word within a frame.
 pub(crate) const FRAME_STATE: usize = FRAME_HEADER_BYTES;
 
-/// Where a frame's two binding slots lie, from the frame's start.
+/// The offsets of the two send state slots within a frame.
 pub(crate) const FRAME_BINDINGS: [usize; 2] = [FRAME_STATE + 16, FRAME_STATE + 16 + BINDING_BYTES];
 
-/// How many words a binding slot has.
+/// Words in a send state slot.
 pub(crate) const BINDING_WORDS: usize = 7;
 
-/// Length of a binding slot.
 pub(crate) const BINDING_BYTES: usize = 8 * BINDING_WORDS;
 
-/// The value of a segment's word `committed` for `bytes` of whole groups, counted from
-/// `DATA_START`: their number of [`ALIGNMENT`] units in the low half, its complement in the high
-/// half. So it is stored at once, and a flipped bit shows.
+/// Encodes the `committed` word for `bytes` of groups after `DATA_START`. The low half is their
+/// length in [`ALIGNMENT`] units and the high half its complement, so one store updates it and a
+/// flipped bit is detected.
 pub(crate) fn committed_word(bytes: usize) -> u64 {
     let units = u32::try_from(bytes / ALIGNMENT).expect("a segment is at most 1 GiB");
     u64::from(units) | u64::from(!units) << 32
 }
 
-/// The bytes of whole groups in a word `committed`; `None` for a value that we never write.
+/// Decodes a `committed` word into the length of the groups, or `None` if it is corrupt.
 #[allow(clippy::cast_possible_truncation)]
 pub fn committed_bytes(word: u64) -> Option<usize> {
     let units = word as u32;
     ((word >> 32) as u32 == !units).then_some(units as usize * ALIGNMENT)
 }
 
-/// The words of a binding slot; the first one, with generation and checksum, is stored last.
+/// Encodes a send state slot. The first word has the generation and checksum, and is stored last.
 pub(crate) fn encode_binding(
     address: &Address,
     offset: usize,
@@ -474,7 +464,7 @@ pub(crate) fn encode_binding(
     words
 }
 
-/// The generation and the binding of a slot, unless it is empty or was torn.
+/// Decodes a slot's generation and send state, or returns `None` if it is empty or torn.
 #[allow(clippy::cast_possible_truncation)]
 pub(crate) fn decode_binding(
     address: &Address,
@@ -508,40 +498,38 @@ fn binding_crc(address: &Address, offset: usize, generation: u32, words: &[u64])
     words[1..].iter().fold(crc, |crc, word| checksum::extend(crc, &word.to_le_bytes()))
 }
 
-/// The value of a frame's state word: the state's number in each of its eight bytes, so that a
-/// flipped bit reads as *stored*: sent twice rather than lost.
+/// Encodes a frame's state word, which repeats the state in all eight bytes. A corrupt word reads
+/// as [`STATE_STORED`], so the frame is sent twice rather than lost.
 pub(crate) fn state_word(number: u8) -> u64 {
     u64::from(number) * 0x0101_0101_0101_0101
 }
 
-/// The state's number in a state word; 0, *stored*, for anything that we would not have written.
+/// Decodes a state word. An invalid word gives [`STATE_STORED`].
 pub(crate) fn state_number(word: u64) -> u8 {
     let number = word.to_le_bytes()[0];
     let known = matches!(number, STATE_DELIVERED | STATE_UNCONFIRMED | STATE_DROPPED..=STATE_MAX);
     if known && word == state_word(number) { number } else { STATE_STORED }
 }
 
-/// The frame waits for a resolution.
+/// The frame is unresolved.
 pub(crate) const STATE_STORED: u8 = 0;
-/// Acknowledged.
 pub(crate) const STATE_DELIVERED: u8 = 1;
-/// Sent, fate unknown for ever.
+/// The frame was sent, and its outcome cannot be known.
 pub(crate) const STATE_UNCONFIRMED: u8 = 2;
-/// Dropped; the reason's number is added.
+/// A dropped frame has this state plus the number of its [`DropReason`].
 pub(crate) const STATE_DROPPED: u8 = 16;
 const STATE_MAX: u8 = STATE_DROPPED + 15;
 
-/// The little-endian number at `at`.
+/// Reads a little-endian number at offset `at`.
 pub(crate) fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(array_at(bytes, at))
 }
 
-/// The little-endian number at `at`.
+/// Reads a little-endian number at offset `at`.
 pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(array_at(bytes, at))
 }
 
-/// The `N` bytes at `at`.
 pub(crate) fn array_at<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     bytes[at..at + N].try_into().expect("a range of N bytes has N bytes")
 }

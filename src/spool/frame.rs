@@ -87,7 +87,7 @@ impl Frame {
         checksum::crc32c(self.body()) == self.header.body_crc
     }
 
-    /// The newest binding.
+    /// Returns the send state that was saved last, if any.
     pub fn binding(&self) -> Option<Binding> {
         self.bytes.segment.progress(self.offset).binding()
     }

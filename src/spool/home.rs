@@ -1,9 +1,9 @@
-//! A segment that is in memory alone, or whose disk failed, gets a new file.
+//! Copies a segment to a new file, if it exists only in memory or its file has failed.
 //!
-//! Owns the copy and the order of its steps. Address and offsets stay, so every checksum does. A
-//! crash in between leaves `copy.new`, which recovery removes, and the segment as it was.
+//! The address and offsets do not change, so all checksums stay valid. A crash leaves the original
+//! segment and `copy.new`, which recovery removes.
 //!
-//! A failed sync is never tried again in place, because the kernel then calls lost pages clean.
+//! A failed sync is never retried in place, because the kernel may have marked the pages clean.
 
 use std::io;
 use std::path::Path;
@@ -14,21 +14,17 @@ use crate::spool::segment::segment_name;
 use crate::sys::faults::Point;
 use crate::sys::faults::crash_point;
 
-/// The copy, until it is whole.
+/// The name of a copy until it is complete.
 pub(crate) const COPY_FILE: &str = "copy.new";
 
 const PIECE_BYTES: usize = 256 << 10;
 
-/// The segment in a new file of `directory`. The caller has the only handle and there is no writer
-/// any more.
-///
-/// # Errors
-///
-/// What the system says; the segment is then where it was.
+/// Copies a segment to a new file in `directory`, and opens the copy. The writer must have finished
+/// with the segment. After an error, the original is still usable.
 pub(crate) fn move_home(segment: &Segment, directory: &Directory) -> io::Result<Segment> {
     let copy = directory.path.join(COPY_FILE);
     if let Err(error) = write_copy(segment, directory, &copy) {
-        // Best effort: recovery removes it, and so does the next try.
+        // Best effort: recovery or the next attempt removes it.
         let _ = directory.disk.remove(&copy);
         return Err(error);
     }
@@ -42,9 +38,9 @@ pub(crate) fn move_home(segment: &Segment, directory: &Directory) -> io::Result<
 
 fn write_copy(segment: &Segment, directory: &Directory, copy: &Path) -> io::Result<()> {
     let bytes = segment.view.len();
-    // Left over by a try that was cut short.
+    // An interrupted attempt may have left the file.
     directory.disk.clear(copy)?;
-    // By `pwrite` on every file system: an error code, and no mapping for one pass.
+    // `pwrite` reports failures as errors, and a single pass gains nothing from a mapping.
     let file = directory.disk.allocate(copy, bytes as u64)?;
     let mut piece = vec![0; PIECE_BYTES];
     for at in (0..bytes).step_by(PIECE_BYTES) {

@@ -13,13 +13,13 @@ use crate::spool::frame::Frame;
 use crate::spool::track::Amount;
 
 const RUN_FRAMES_MAX: u64 = 256;
-/// Entries in memory, of about 56 bytes each, beyond which runs are unloaded.
+/// Runs are unloaded when this many entries, of about 56 bytes each, are in memory.
 const LOADED_MAX: usize = 1 << 14;
 const MILLIS_PER_DAY: i64 = 86_400_000;
 /// Where a Kafka batch header has the timestamp of its first record.
 const BASE_TIMESTAMP: usize = 27;
 
-/// How frames are assigned to queues. Each queue is something that a destination can block.
+/// How frames are assigned to queues. A destination can block each queue independently.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::enum_variant_names, reason = "they are read with the type's name")]
 pub(crate) enum Queueing {
@@ -34,14 +34,14 @@ pub(crate) enum Queueing {
 /// Which of a topic's frames a queue holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum QueueClass {
-    /// Those that no other class applies to.
+    /// Frames without keys, or all frames if the topic has only one queue.
     Plain,
     Keyed,
     /// Days since 1970.
     Day(i64),
 }
 
-/// The name of a queue.
+/// Identifies a queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct QueueKey {
     pub(crate) topic: Arc<str>,
@@ -64,7 +64,7 @@ impl Queueing {
 pub(crate) struct Entry {
     pub(crate) first_record: u64,
     pub(crate) record_count: u32,
-    /// Bytes in the spool, and bytes of the compressed records among them.
+    /// The size of the frame, and of the compressed records in it.
     pub(crate) bytes: u32,
     pub(crate) body_bytes: u32,
     pub(crate) batch_number: u64,
@@ -115,8 +115,8 @@ pub(super) struct Run {
     pub(super) first: Entry,
     pub(super) last: Entry,
     pub(super) amount: Amount,
-    /// The first records of the queue's resolved frames after `first`. State words cannot replace
-    /// this list: an unreadable one would put its frame in the place of an unresolved one.
+    /// The first record numbers of the queue's resolved frames after `first`. Reloading cannot rely
+    /// on state words instead, because a corrupt one would make a resolved frame look unresolved.
     pub(super) resolved: Vec<u64>,
     /// Empty while the run is unloaded.
     entries: VecDeque<Entry>,
@@ -124,7 +124,7 @@ pub(super) struct Run {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// By a record number between the previous run's records and its own first one.
+    /// Each key is at most the run's first record number, and above the previous run's records.
     runs: BTreeMap<u64, Run>,
     bytes: u64,
 }
@@ -170,7 +170,7 @@ impl Index {
         self.loaded += 1;
     }
 
-    /// Notes a frame that is already resolved, in the place of [`Index::insert`].
+    /// Called instead of [`Index::insert`] for a frame that is already resolved.
     pub(super) fn skip(&mut self, key: &QueueKey, entry: &Entry) {
         let queue = self.queues.get_mut(key);
         if let Some((_, run)) =
@@ -198,7 +198,7 @@ impl Index {
         Ok(run.entries.get_mut(index))
     }
 
-    /// Replaces an unloaded run by the frames that were found in its place.
+    /// Fills an unloaded run with the entries that were read from its segment.
     pub(super) fn load(&mut self, key: &QueueKey, run: &Run, entries: Vec<Entry>) {
         if self.loaded >= 2 * LOADED_MAX {
             let runs = self.queues.values_mut().flat_map(|queue| queue.runs.values_mut());

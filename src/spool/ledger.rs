@@ -1,10 +1,12 @@
-//! What is known for ever about released segments: a file of two checksummed slots.
+//! The ledger: the permanent record counts of released segments, in a file with two checksummed
+//! slots.
 //!
-//! Owns the bytes and the file `ledger`. Invariants:
-//! * The slots are written in turn, each by one `pwrite`. So one of them is always good, and the
-//!   higher generation holds.
-//! * The ledger is stored before a segment is used again. So a segment at or below
-//!   `released_through` holds nothing that is still needed.
+//! Invariants:
+//!
+//! * The slots are written alternately, each with one `pwrite`, so one of them is always valid. The
+//!   higher generation wins.
+//! * The ledger is stored before a segment is reused, so a segment at or below `released_through`
+//!   holds nothing that is still needed.
 
 use std::io;
 
@@ -27,50 +29,45 @@ use crate::spool::types::DROP_REASONS_MAX;
 /// The file's name in the spool's directory.
 pub(crate) const LEDGER_FILE: &str = "ledger";
 
-/// The account of all released segments of an instance.
+/// The record counts of all released segments of an instance.
 ///
-/// Invariant: `records = delivered + unconfirmed + dropped + damaged`, unless it is unknown.
+/// `records` equals `tally.records()`, unless `account_unknown` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ledger {
-    /// Whose spool this is.
     pub instance: InstanceId,
     /// Segments up to this number are released.
     pub released_through: u64,
-    /// Number of the group behind the last released one.
+    /// The number of the first group after the released segments.
     pub next_group: u64,
-    /// Records in released segments, also the number of the record behind them.
+    /// The count of records in released segments, which is also the next record's number.
     pub records: u64,
     /// Batches in released segments.
     pub batches: u64,
-    /// How those records ended.
+    /// The outcomes of those records.
     pub tally: Tally,
-    /// Which of them were lost, as far as it is remembered.
+    /// The most recent ranges of lost records among them.
     pub lost: LostRanges,
     /// An earlier ledger was unreadable, and no segment was released since: `records` is unknown.
     pub account_unknown: bool,
 }
 
-/// Records by how they ended.
+/// Record counts by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
-    /// Acknowledged.
     pub delivered: u64,
-    /// Fate unknown for ever.
     pub unconfirmed: u64,
-    /// Given up, by reason.
+    /// Indexed by the number of the drop reason.
     pub dropped: [u64; DROP_REASONS_MAX],
-    /// Unreadable.
     pub damaged: u64,
 }
 
 impl Tally {
-    /// All of them.
     pub(crate) fn records(&self) -> u64 {
         let dropped: u64 = self.dropped.iter().sum();
         self.delivered + self.unconfirmed + dropped + self.damaged
     }
 
-    /// Counts `records` that have a frame state other than stored.
+    /// Adds `records` to the count for a resolved frame `state`.
     pub(crate) fn count(&mut self, state: u8, records: u64) {
         match state {
             STATE_DELIVERED => self.delivered += records,
@@ -88,7 +85,6 @@ impl Tally {
         }
     }
 
-    /// Adds another one.
     pub(crate) fn add(&mut self, other: &Tally) {
         self.delivered += other.delivered;
         self.unconfirmed += other.unconfirmed;
@@ -117,7 +113,7 @@ impl LedgerFile {
         Ok(ledger_file)
     }
 
-    /// Opens the file; the ledger is `None` when neither slot is good, or there is no file.
+    /// Opens the file. Returns `None` if it is missing or neither slot is valid.
     pub(crate) fn open(directory: &Directory) -> io::Result<Option<(LedgerFile, Ledger)>> {
         let file = match directory.disk.open(&directory.path.join(LEDGER_FILE)) {
             Ok(file) => file,
@@ -145,7 +141,7 @@ impl LedgerFile {
         Ok(bytes.iter().all(|byte| *byte == 0))
     }
 
-    /// Stores a newer state, leaving the one before in the other slot.
+    /// Writes the ledger over the older of the two slots.
     pub(crate) fn store(&mut self, ledger: &Ledger) -> io::Result<()> {
         let offset = SLOT_OFFSETS[usize::from(self.generation.is_multiple_of(2))];
         self.file.write_all_at(&encode(self.generation, ledger), offset)?;
@@ -164,7 +160,7 @@ pub(crate) fn read(file: &dyn DiskFile) -> io::Result<Option<(u64, Ledger)>> {
         let mut slot = [0; SLOT_BYTES];
         match insist(|| file.read_exact_at(&mut slot, offset)) {
             Ok(()) => found.extend(decode(&slot)),
-            // The older one is not the truth as long as the newer may be read another time.
+            // The older slot must not win only because the newer one is temporarily unreadable.
             Err(error) if is_shortage(&error) => return Err(error),
             Err(_unreadable) => {}
         }
@@ -201,8 +197,8 @@ pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; SLOT_BYTES] {
     bytes
 }
 
-/// Generation and ledger of a good slot. A good checksum is not enough to trust sums: they are
-/// bounded so that no later addition overflows.
+/// Decodes the generation and ledger of a valid slot. Counts are checked even if the checksum
+/// matches, so that later additions cannot overflow.
 pub(super) fn decode(bytes: &[u8; SLOT_BYTES]) -> Option<(u64, Ledger)> {
     let good = bytes[0..8] == MAGIC
         && u32_at(bytes, 8) == checksum::crc32c(&bytes[12..])
@@ -218,7 +214,7 @@ pub(super) fn decode(bytes: &[u8; SLOT_BYTES]) -> Option<(u64, Ledger)> {
         if matches!(cause, Cause::Unknown(_)) {
             return None;
         }
-        // What is not used is empty, and so not added.
+        // Unused entries are empty ranges, which `add` ignores.
         lost.add(Loss { instance, records: word(index)..word(index + 1), cause });
     }
     let ledger = Ledger {
@@ -245,7 +241,7 @@ pub(super) const LEDGER_BYTES: usize = 4096;
 const SLOT_OFFSETS: [u64; 2] = [0, 2048];
 const WORDS: usize = 32;
 const COUNT_WORDS: usize = 9 + DROP_REASONS_MAX;
-/// First record, the one behind the last, cause.
+/// A lost range is stored as its start, its end and its cause.
 const LOST_WORDS: usize = 3;
 const WORD_COUNT: usize = COUNT_WORDS + LOST_WORDS * RANGES_MAX;
 pub(super) const SLOT_BYTES: usize = WORDS + 8 * WORD_COUNT;

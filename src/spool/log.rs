@@ -1,4 +1,5 @@
-//! The segments of a spool as the reader holds them: their files, their bytes and the ledger.
+//! The reader's list of segments: opens, reads, releases and relocates their files, and updates the
+//! ledger.
 //!
 //! Invariants:
 //!
@@ -28,7 +29,7 @@ use crate::spool::track::{Content, Mark, Tracked};
 use crate::spool::{Damage, Options, SpoolError, StoreKind};
 use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
-/// Damage reports that wait to be taken. Further damage is only counted.
+/// The limit on queued damage reports. Further damage is only counted.
 const DAMAGES_MAX: usize = 1024;
 /// Consecutive failed reads of a segment after which its frames count as damaged.
 const READS_MAX: u32 = 20;
@@ -37,7 +38,7 @@ const READS_MAX: u32 = 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Unavailable;
 
-/// The files of a spool, and what has gone wrong with them.
+/// The files of a spool, and the errors and damage found in them.
 #[derive(Debug)]
 pub(super) struct Log {
     pub(super) directory: Directory,
@@ -45,7 +46,7 @@ pub(super) struct Log {
     pub(super) shared: Arc<Shared>,
     /// `None` until the disk accepts the file.
     ledger_file: Option<LedgerFile>,
-    /// The ledger of a previous directory, until nothing there is needed.
+    /// After a move, the ledger in the old directory, until its segments are copied.
     left_ledger: Option<LedgerFile>,
     pub(super) ledger: Ledger,
     pub(super) send_log: SendLog,
@@ -54,17 +55,17 @@ pub(super) struct Log {
     pub(super) tracked: VecDeque<Tracked>,
     /// The bytes that were last read from a file that is not mapped.
     loaded: Option<SegmentBytes>,
-    /// The first lost record whose loss is in no file.
+    /// The first lost record whose loss is recorded only in memory.
     pub(super) first_lost: Option<u64>,
     pub(super) doubt: Doubt,
     pub(super) damages: VecDeque<Damage>,
     pub(super) error: Option<SpoolError>,
-    /// The number of disk failures after which every segment is in a file again.
+    /// The value of `memory_entries` when every segment was last known to be in a working file.
     troubles_settled: u64,
 }
 
 impl Log {
-    /// `tracked` are the segments that a dead owner left.
+    /// `tracked` has the segments that recovery found.
     pub(super) fn new(
         directory: Directory,
         options: &Options,
@@ -133,7 +134,7 @@ impl Log {
         record(segments.start)..record(segments.end)
     }
 
-    /// Notes damaged records. `is_deferred` leaves their report to the release of the segment.
+    /// Records a range as damaged. With `is_deferred`, it is reported when the segment is released.
     pub(super) fn lose(&mut self, at: usize, records: Range<u64>, is_deferred: bool) {
         let (instance, cause) = (self.ledger.instance, Cause::Damaged);
         self.tracked[at].lost.add(Loss { instance, records: records.clone(), cause });
@@ -142,7 +143,7 @@ impl Log {
         }
     }
 
-    /// Notes indexed records that have become corrupt, or that the disk did not return.
+    /// Records indexed ranges as damaged. `is_unread` means a read error rather than corruption.
     pub(super) fn lose_all(
         &mut self,
         at: usize,
@@ -161,10 +162,10 @@ impl Log {
 
 /// Reading.
 impl Log {
-    /// Takes over the segments that the writer has started. Returns how much of the stream of
-    /// committed bytes is published.
+    /// Tracks the segments that the writer has started. Returns the published position in the
+    /// stream of committed bytes.
     pub(super) fn receive(&mut self) -> u64 {
-        // Loaded first: every segment up to this position has arrived.
+        // Loaded first, so that every segment up to this position is already in the queue.
         let published = self.shared.published();
         while let Some(segment) = self.shared.next_arrival() {
             let tracked = Tracked::new(segment.address.segment, Content::Open(segment));
@@ -173,7 +174,7 @@ impl Log {
         published
     }
 
-    /// The segment, which is opened if necessary. Fails if its file was cut off before `end`.
+    /// Returns a segment, opening it if necessary. Fails if its file ends before `end`.
     pub(super) fn open(&mut self, at: usize, end: usize) -> io::Result<Arc<Segment>> {
         if let Content::Closed { path, .. } = &self.tracked[at].content {
             let segment =
@@ -187,7 +188,8 @@ impl Log {
         segment.cloned().ok_or_else(|| UnexpectedEof.into())
     }
 
-    /// Verifies a recovered file, which stays closed. `None` if it is unreadable and was set aside.
+    /// Verifies a recovered file without keeping it open. Returns `None` if it is unreadable and
+    /// was quarantined.
     pub(super) fn scan_file(&mut self, at: usize) -> Result<Option<Scan>, Unavailable> {
         let Content::Closed { path, file_bytes, .. } = &self.tracked[at].content else {
             return Ok(None);
@@ -208,7 +210,8 @@ impl Log {
         Ok(None)
     }
 
-    /// Lists a part of a segment. `trust` applies only to intact segments that this process wrote.
+    /// Lists the items in a byte range. Checksums are always verified, whatever `trust` says,
+    /// unless this process wrote the segment and its mapping is intact.
     pub(super) fn scan(
         &mut self,
         at: usize,
@@ -233,7 +236,8 @@ impl Log {
         self.scan(at, range, Trust::Nothing)
     }
 
-    /// [`Log::scan`] for bytes that are already indexed. `None` if they are lost for good.
+    /// Like [`Log::scan`], for bytes that are already indexed. Returns `None` if they are lost for
+    /// good.
     pub(super) fn rescan(
         &mut self,
         at: usize,
@@ -272,7 +276,7 @@ impl Log {
         }
     }
 
-    /// At least the bytes of `range`.
+    /// Returns bytes that include `range`, from a cached copy if possible.
     fn read(&mut self, segment: &Arc<Segment>, range: &Range<usize>) -> io::Result<SegmentBytes> {
         let shows = |it: &&SegmentBytes| Arc::ptr_eq(&it.segment, segment) && it.shows(range);
         if let Some(bytes) = self.loaded.as_ref().filter(shows) {
@@ -347,8 +351,8 @@ impl Log {
         Ok(())
     }
 
-    /// Whether a segment is freed once it and all before it are resolved. That is not so if the
-    /// disk refuses the ledger, unless the segment is in memory.
+    /// Whether a segment will be freed once it and all earlier ones are resolved. A file is not
+    /// freed while the ledger cannot be written.
     pub(super) fn would_release(&mut self, segment: u64) -> bool {
         self.release();
         let is_memory =
@@ -421,8 +425,8 @@ impl Log {
         ledger
     }
 
-    /// Frees resolved segments in memory out of order, since a disk that refuses the ledger must
-    /// not stop them. Their accounts wait, and adjacent ones are merged.
+    /// Frees resolved in-memory segments in any order, even if the ledger cannot be written. Their
+    /// counts wait for the ledger, and adjacent entries are merged.
     fn free_memory(&mut self) {
         let mut at = 0;
         while at < self.tracked.len() && self.tracked[at].end.is_some() {
@@ -443,8 +447,8 @@ impl Log {
         }
     }
 
-    /// Puts the compacted file `copy` in the place of `segments`, and frees their files. Returns
-    /// its contents, which are not indexed yet.
+    /// Replaces `segments` with the compacted file `copy`, and frees their files. Returns the
+    /// copy's contents, which are not indexed yet.
     pub(super) fn replace(&mut self, segments: Range<usize>, copy: &Path) -> io::Result<Scan> {
         let (at, address) = (segments.start, self.address(segments.start));
         // The copy is read as recovery would read it, before it replaces anything.
@@ -464,7 +468,7 @@ impl Log {
             if index == 0 {
                 self.shared.count_removed(old.file_bytes());
             } else if synced.is_ok() || !self.directory.is_durable {
-                // Kept for reuse, it would exceed the quota together with the copy.
+                // If it were kept for reuse, it and the copy together would exceed the quota.
                 self.recycle(old.content, false);
             }
         }
@@ -516,7 +520,7 @@ impl Log {
         !condition.is_memory_mode() && condition.memory_entries() == self.troubles_settled
     }
 
-    /// The spool's files were removed or moved away. Their contents are written to new ones.
+    /// Handles the removal of the spool's files by scheduling their segments for relocation.
     pub(super) fn find_lost_names(&mut self) {
         self.receive();
         let Directory { disk, path, .. } = &self.directory;
@@ -546,7 +550,7 @@ impl Log {
             return;
         }
         if !self.directory.has(LEDGER_FILE) {
-            // The writer takes its absence as a sign that the files were removed.
+            // The writer takes a missing ledger as a sign that the files were removed.
             let stored = self.store_ledger(&self.ledger.clone());
             self.note("store the ledger in", stored);
         }

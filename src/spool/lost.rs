@@ -1,7 +1,7 @@
-//! Which records of an instance were lost, and why: ranges that outlive the process in its ledger.
+//! The ranges of an instance's lost records and their causes, as the ledger stores them.
 //!
-//! Knows nothing of files. Invariant: there are at most [`RANGES_MAX`] ranges, neighbours of one
-//! cause merged. Beyond it the oldest one is forgotten, and its records are only counted.
+//! Adjacent ranges with the same cause are merged. Beyond [`RANGES_MAX`] ranges the oldest is
+//! forgotten, and its records are only counted.
 
 use std::ops::Range;
 
@@ -9,15 +9,14 @@ use crate::common::loss::Cause;
 use crate::common::loss::DropReason;
 use crate::common::loss::Loss;
 
-/// Ranges that are remembered.
 pub(crate) const RANGES_MAX: usize = 64;
 
-/// See the module's head. The one that grew last is the newest.
+/// Lost ranges, ordered by when they last grew.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LostRanges(Vec<Loss>);
 
 impl LostRanges {
-    /// Adds one, together with those that it touches.
+    /// Adds a range, and merges it with adjacent ones that have the same cause.
     pub(crate) fn add(&mut self, mut loss: Loss) {
         if loss.records.is_empty() {
             return;
@@ -29,17 +28,16 @@ impl LostRanges {
         self.0.push(loss);
     }
 
-    /// Forgets what is told elsewhere.
+    /// Removes a range that will be reported in another way.
     pub(crate) fn forget(&mut self, told: &Loss) {
         self.0.retain(|known| known != told);
     }
 
-    /// Adds all of another one.
     pub(crate) fn extend(&mut self, others: &LostRanges) {
         others.iter().cloned().for_each(|loss| self.add(loss));
     }
 
-    /// The lowest part of `records` that was dropped, and the reason.
+    /// Returns the first dropped range within `records`, and its reason.
     pub(super) fn first_dropped_in(&self, records: Range<u64>) -> Option<(Range<u64>, DropReason)> {
         let parts = self.iter().filter_map(|loss| {
             let Cause::Dropped(reason) = loss.cause else { return None };
@@ -49,7 +47,7 @@ impl LostRanges {
         parts.min_by_key(|(part, _)| part.start)
     }
 
-    /// The oldest first.
+    /// Iterates from the oldest range to the newest.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Loss> {
         self.0.iter()
     }

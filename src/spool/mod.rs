@@ -1,6 +1,11 @@
 //! A persistent queue of sealed batches, in segment files. [`Writer`] appends and [`Reader`]
 //! consumes.
 //!
+//! A *frame* is one stored batch. A *group* is a set of frames that is committed atomically,
+//! together with the ring positions that it consumed. A record is *resolved* once its outcome is
+//! stored. A segment whose records are all resolved is *released*: its counts move to the *ledger*,
+//! and its file can be reused.
+//!
 //! ```text
 //!  batcher                                              sender
 //!  Writer::commit -> group copied behind `committed`
@@ -18,20 +23,21 @@
 //!
 //! # Crash recovery
 //!
-//! | killed | what recovery finds |
+//! | Killed | What recovery does |
 //! |---|---|
-//! | while a group is copied | no whole group above `committed`: the rings still have its records |
-//! | after the copy, before `committed` | a whole group: committed, with its ring positions |
-//! | before the rings store their positions | the group's positions: nothing is sealed twice |
-//! | between two bindings | the newest whole binding: one slot is always good |
-//! | after a batch is marked in the send log | its entry: the rest of its records are resolved |
-//! | after a resolution | the frame's state word: it is not handed out again |
-//! | after the ledger, before recycling | segments up to `released_through`: removed |
-//! | before a compacted copy is renamed | `copy.new`: removed |
-//! | after that | segments that the copy covers: removed |
-//! | while a segment is recycled | a released name or header, or an empty file: removed |
-//! | while a new one is allocated | `next.new`, which never held anything: removed |
-//! | in recovery | the same again: it removes what is released, moves what is not understood |
+//! | While a group is copied | Ignores the partial group. Its records are still in the rings. |
+//! | Before `committed` is raised | Finds the complete group and treats it as committed. |
+//! | Before the rings store their positions | Takes the positions from the group. |
+//! | While a send state is written | Uses the other of the frame's two slots. |
+//! | After a send log entry is saved | Resends the batch with the same sequence numbers. |
+//! | After that entry is marked delivered | Resolves the rest of the batch's records. |
+//! | After a frame is resolved | Skips the frame because of its state word. |
+//! | After the ledger is written | Removes the segments up to `released_through`. |
+//! | Before a compacted copy is renamed | Removes `copy.new`. |
+//! | After that rename | Removes the segments that the copy replaces. |
+//! | While a segment is recycled | Removes the file, which is released or empty. |
+//! | While a segment is allocated | Removes `next.new`. |
+//! | During recovery | Starts again; every step is idempotent. |
 //!
 //! After power loss or corruption, checksums decide which data is valid (`recovery`, `scan`).
 //! `tests/every_write.rs` simulates a crash and a power loss at every write.
@@ -135,7 +141,7 @@ impl Options {
             let allowed = "a multiple of 4096 from 65536 to 1073741824";
             return refuse("segment_bytes", segment_bytes, allowed);
         }
-        // One is written while the one before is read.
+        // One segment is written while the previous one is read.
         if self.bytes_max / segment_bytes < 2 {
             return refuse("bytes_max", self.bytes_max, "at least two segments");
         }
@@ -143,32 +149,32 @@ impl Options {
     }
 }
 
-/// What [`recover`] gives: a spool that goes on, and what the dead process had reached.
+/// A recovered spool, and the position that its previous owner had reached.
 #[derive(Debug)]
 pub struct Recovered {
-    /// Commits more under the same instance; see [`Report::tail_unknown`].
+    /// Commits further groups under the same instance, unless [`Report::tail_unknown`] is set.
     pub writer: Writer,
-    /// Hands out what is unresolved, oldest first.
+    /// Provides the unresolved frames.
     pub reader: Reader,
-    /// Whose spool it is.
+    /// The instance that wrote the spool.
     pub instance: InstanceId,
-    /// How far each source was read, from the newest segment. Every position that its source had
-    /// not heard of before the crash is among them. To be stored there before the reader is used:
-    /// releasing the segment loses them.
+    /// The source positions in the newest segment, which include all that the sources had not
+    /// stored before the crash. Store them in the sources before using the reader, because
+    /// releasing the segment discards them.
     pub positions: Vec<SourcePosition>,
     /// Number of the next group.
     pub next_group: u64,
     /// Number of the next record.
     pub next_record: u64,
-    /// What was met.
+    /// What recovery found and quarantined.
     pub report: Report,
 }
 
-/// Starts an empty spool for a new instance in `dir`, a private directory that the caller has made.
+/// Creates an empty spool for a new instance in `dir`, which must be a private directory.
 ///
-/// The caller holds the slot's lock. Blocks on the disk. Segments are allocated later, by
-/// [`Writer::prepare`] or the first commit. Where the directory cannot be written, or the caller
-/// could not even make it, the spool starts in memory and finds the disk later.
+/// The caller must hold the slot's lock. Blocks on the disk. Segments are allocated later, by
+/// [`Writer::prepare`] or the first commit. If the directory is missing or unwritable, the spool
+/// starts in memory and moves to the disk when it can.
 ///
 /// # Errors
 ///
@@ -217,14 +223,14 @@ fn create_files(directory: &Directory, ledger: &Ledger) -> Result<LedgerFile, Sp
 
 /// Adopts the spool of a dead process, whose slot's lock the caller holds.
 ///
-/// Reads headers and the newest segment, whatever the backlog. Blocks on the disk. The segments
-/// found may be of another size than `options` say, and more than `bytes_max`: then commits find it
-/// full until enough are released.
+/// Reads only the headers and the newest segment, however large the backlog. Blocks on the disk.
+/// Existing segments may differ in size from `options`. If they exceed `bytes_max`, commits fail
+/// until enough are released.
 ///
 /// # Errors
 ///
-/// `NotASpool` when nothing tells whose it is, `Options`, or `Io`. Never because of what the files
-/// hold: what is not understood is set aside and reported.
+/// `NotASpool` if the instance cannot be identified, `Options`, or `Io`. Corrupt or unrecognized
+/// files are not errors: they are quarantined and reported.
 pub fn recover(dir: &Path, options: &Options) -> Result<Recovered, SpoolError> {
     recover_on(Arc::new(SystemDisk), dir, options)
 }
@@ -281,10 +287,10 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
     })
 }
 
-/// Removes the files of a spool whose records have all ended; `false` when some have not.
+/// Removes the files of a fully resolved spool. Returns false if records are still unresolved.
 ///
-/// The quarantine, the lock and the directory stay: they are their owner's to judge. A crash in
-/// between leaves a spool that recovers as drained.
+/// The quarantine, the lock and the directory are left to the slot. A crash during removal leaves a
+/// spool that recovers as drained.
 ///
 /// # Errors
 ///
@@ -292,7 +298,7 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
 pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<bool, SpoolError> {
     while reader.index() {}
     if !writer.is_published() || !reader.is_drained() {
-        // What cannot be synced is written to another file below.
+        // If the sync fails, the segment is copied to a new file below.
         let _ = writer.sync_rest();
         drop(writer);
         reader.take_home();
@@ -300,7 +306,7 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
     }
     let directory = writer.directory();
     if !directory.is_there() {
-        // The disk never took it, or somebody removed it.
+        // The directory was never created, or has been removed.
         return Ok(true);
     }
     reader.release_all()?;
@@ -308,7 +314,7 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
     Ok(true)
 }
 
-/// The two halves of a spool that continues at `end`, in the segment of this number.
+/// Returns the writer and reader of a spool whose next group goes at `end`, in a new `segment`.
 fn start(log: Log, options: &Options, segment: u64, end: Mark) -> (Writer, Reader) {
     let next = Next { segment, group: end.group, record: end.record, batches: end.batches };
     let (directory, shared) = (log.directory.clone(), Arc::clone(&log.shared));
@@ -316,14 +322,14 @@ fn start(log: Log, options: &Options, segment: u64, end: Mark) -> (Writer, Reade
     (writer, Reader::new(log, end))
 }
 
-/// A ledger that tells nothing, in place of an unreadable one, which is kept.
+/// Quarantines an unreadable ledger and creates one whose counts are marked as unknown.
 fn replace_ledger(
     directory: &Directory,
     instance: InstanceId,
     quarantine: &mut Quarantine,
     report: &mut Report,
 ) -> Result<(LedgerFile, Ledger), SpoolError> {
-    // A blank one was being made when its process died: nothing to keep.
+    // A blank ledger was being created when its process died, and is not worth keeping.
     if directory.has(LEDGER_FILE) && !LedgerFile::is_blank(directory).unwrap_or(false) {
         let path = directory.path.join(LEDGER_FILE);
         let path = quarantine.take(&path).map_err(SpoolError::io("quarantine", &path))?;

@@ -1,20 +1,17 @@
-//! The cluster and the topic that a binding was made for.
+//! Identifies the cluster and topic for which a batch was numbered, in 32 stored bits.
 //!
-//! Kafka counts producer ids from 0 in every cluster, so the same numbers mean somebody else in
-//! another one. Many clusters are made anew under the name that they had: by the default of an
-//! image, or a line in a compose file. Then only the topic's id tells.
-//!
-//! Owns the 32 bits that are stored.
+//! Every Kafka cluster issues producer IDs from 0, so the same ID belongs to a different producer
+//! in another cluster. Clusters are often recreated with the same cluster ID, for example from a
+//! container image's default. Only the topic ID reveals that.
 
 use crate::common::checksum;
 
-/// Set in what this version stores. Versions before it stored the index of a partition there.
+/// Marks a word as an origin. Earlier releases stored a partition index in this field.
 const KNOWN: u32 = 1 << 31;
 const CLUSTER_MASK: u32 = 0x7fff;
 const TOPIC_MASK: u32 = 0xffff;
 
-/// A topic of a cluster, by hashes of the names that the cluster gives to both; either may be
-/// unknown. The default knows neither.
+/// Hashes of a cluster ID and a topic ID. Either may be unknown, and by default both are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Origin {
     /// 0 for unknown.
@@ -24,7 +21,7 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Of the cluster's name and the topic's id, as far as the cluster has told them.
+    /// Hashes the IDs that the cluster has reported.
     pub fn new(cluster: Option<&str>, topic: Option<&[u8; 16]>) -> Self {
         Self {
             cluster: cluster.map_or(0, |name| hash(name.as_bytes(), CLUSTER_MASK)),
@@ -32,23 +29,23 @@ impl Origin {
         }
     }
 
-    /// Whether it is certain that both are not the same topic of the same cluster.
+    /// Whether the clusters or the topics are known to differ.
     pub fn differs_from(self, other: Self) -> bool {
         let differ = |one: u16, other: u16| one != 0 && other != 0 && one != other;
         differ(self.cluster, other.cluster) || differ(self.topic, other.topic)
     }
 
-    /// Whether it names a cluster.
+    /// Whether the cluster ID is known.
     pub fn has_cluster(self) -> bool {
         self.cluster != 0
     }
 
-    /// As it is stored.
+    /// Returns the stored form.
     pub(super) fn word(self) -> u32 {
         KNOWN | u32::from(self.cluster) << 16 | u32::from(self.topic)
     }
 
-    /// What was stored; nothing is known of what an older version stored.
+    /// Decodes the stored form. A word from an earlier release gives an unknown origin.
     pub(super) fn from_word(word: u32) -> Self {
         if word & KNOWN == 0 {
             return Self::default();
@@ -57,7 +54,7 @@ impl Origin {
     }
 }
 
-/// Never 0, which is for unknown.
+/// Never returns 0, which means unknown.
 fn hash(name: &[u8], mask: u32) -> u16 {
     (checksum::crc32c(name) & mask).max(1) as u16
 }

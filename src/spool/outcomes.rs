@@ -1,7 +1,7 @@
 //! The outcome of each record of a frame that is resolved in parts.
 //!
-//! A frame of mixed keys stores all of them in its outcome table. Other frames store an
-//! approximation in their binding, which errs towards sending a record again.
+//! A frame of mixed keys stores every outcome in its outcome table. Other frames store an
+//! approximation in their send state, which errs towards sending a record again.
 
 use std::ops::Range;
 
@@ -12,10 +12,11 @@ use crate::spool::format::{
 use crate::spool::ledger::Tally;
 use crate::spool::{DropReason, Part};
 
-/// In [`Part::rewrite`]: the records after the part are delivered, and [`Part::time_ms`] has one
-/// bit for each 64th of the part, set unless all its records are delivered.
+/// A flag in [`Part::rewrite`]. If set, the records after the part are delivered, and
+/// [`Part::time_ms`] is a bitmap with one bit per 64th of the part. A clear bit means delivered.
 const SPARSE: u16 = 1 << 7;
-/// A rejected record that a binding counts without naming it. Never stored.
+/// The state of a rejected record that a send state counts but does not identify. It is never
+/// stored.
 const REJECTED_UNNAMED: u8 = u8::MAX;
 
 /// A frame state for each record.
@@ -47,7 +48,7 @@ impl Outcomes {
         Self::of(records.start, states)
     }
 
-    /// Decodes the progress in a binding.
+    /// Decodes the progress in a send state.
     pub(crate) fn from_part(records: Range<u64>, part: Part) -> Self {
         let count = (records.end - records.start) as u32;
         let first = part.first.min(count.saturating_sub(1));
@@ -64,7 +65,7 @@ impl Outcomes {
         Self::of(records.start, states.collect())
     }
 
-    /// The index of the first table word that covers `records`, and the words that do.
+    /// Encodes the table words that cover `records`. Also returns the index of the first one.
     pub(super) fn table_words(&self, records: &Range<u64>) -> (usize, Vec<u64>) {
         let Range { start, end } = self.indices(records);
         let words = start / OUTCOMES_PER_WORD..end.div_ceil(OUTCOMES_PER_WORD);
@@ -76,7 +77,8 @@ impl Outcomes {
         (words.start, words.map(encode).collect())
     }
 
-    /// The progress to store in a binding, and the frame state for the records that follow it.
+    /// Returns the progress to store in a send state, and the frame state for the remaining
+    /// records.
     pub(super) fn to_part(&self) -> (Part, u8) {
         // A part can only count delivered and rejected records, and needs a record to start at.
         let last = self.states.last();

@@ -1,7 +1,8 @@
-//! Where everything goes that was not understood: moved or copied, never deleted.
+//! Keeps corrupt and unrecognized data in the spool's `quarantine/` directory instead of deleting
+//! it.
 //!
-//! Owns `quarantine/` in the spool's directory. Whole files are moved, which takes no space.
-//! Damaged ranges are copied before their segment is used again, up to a bound.
+//! Whole files are moved, which takes no space. Corrupt byte ranges are copied before their segment
+//! is reused, up to a limit.
 
 use std::io;
 use std::path::Path;
@@ -11,13 +12,12 @@ use std::sync::Arc;
 use crate::spool::disk::Directory;
 use crate::spool::disk::Disk;
 
-/// Name of the directory.
 pub(crate) const QUARANTINE_DIR: &str = "quarantine";
 
-/// The most bytes of damaged ranges that are kept: enough for several whole segments.
+/// The limit on copied byte ranges, which is enough for several whole segments.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// How many files of one name are kept beside each other.
+/// The most files with the same base name.
 const NAMESAKES_MAX: u32 = 1000;
 
 /// The quarantine of one spool; the directory is created when it is first needed.
@@ -29,7 +29,7 @@ pub(crate) struct Quarantine {
 }
 
 impl Quarantine {
-    /// Of the spool in `spool`, which may grow to `spool_bytes_max`; what is there counts.
+    /// Allows copies up to a quarter of `spool_bytes_max`, including the files that already exist.
     pub(crate) fn of(spool: &Directory, spool_bytes_max: u64) -> Self {
         let (disk, dir) = (Arc::clone(&spool.disk), spool.path.join(QUARANTINE_DIR));
         let files = disk.list(&dir).unwrap_or_default();
@@ -38,16 +38,12 @@ impl Quarantine {
         Self { disk, dir, bytes_left: BYTES_MAX.min(spool_bytes_max / 4).saturating_sub(used) }
     }
 
-    /// Goes on below another spool's directory.
+    /// Uses the quarantine of another spool directory from now on.
     pub(crate) fn move_to(&mut self, spool_dir: &Path) {
         self.dir = spool_dir.join(QUARANTINE_DIR);
     }
 
-    /// Moves a file in and says where it is.
-    ///
-    /// # Errors
-    ///
-    /// What the system says; the file is then where it was.
+    /// Moves a file into the quarantine, and returns its new path.
     pub(crate) fn take(&mut self, path: &Path) -> io::Result<PathBuf> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let target = self.free_path(&name)?;
@@ -55,11 +51,8 @@ impl Quarantine {
         Ok(target)
     }
 
-    /// Keeps a copy of the bytes at `offset` of segment `number`, while the bound allows.
-    ///
-    /// # Errors
-    ///
-    /// What the system says.
+    /// Saves a copy of the bytes at `offset` of segment `number`, unless that would exceed the
+    /// limit.
     pub(crate) fn keep(&mut self, number: u64, offset: usize, bytes: &[u8]) -> io::Result<()> {
         let Some(bytes_left) = self.bytes_left.checked_sub(bytes.len() as u64) else {
             return Ok(());

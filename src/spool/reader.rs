@@ -1,8 +1,9 @@
 //! The sender's half of a spool: indexes frames by queue and stores their outcomes.
 //!
-//! The sender names records by their numbers and holds no positions, so frames can move at any
-//! time. Every record number below the cursor is in the ledger, in a segment's tally or in the
-//! index. A number that is in no frame counts as damaged, so the totals always add up (I2).
+//! The sender identifies records by number and holds no file offsets, so frames can move at any
+//! time. Every record below the indexing position is in the ledger, in a segment's outcome counts
+//! or in the index. A record that is in no frame counts as damaged, so the totals always add up
+//! (I2).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,14 +31,14 @@ use crate::spool::track::{Amount, Content, Mark, Tracked};
 use crate::spool::{Binding, Damage, Resolution, SpoolError, Totals};
 use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
-/// Records whose outcome tables are cached, at one byte each.
+/// The limit on records with cached outcome tables, which take one byte each.
 const CACHED_OUTCOMES_MAX: u64 = 1 << 20;
 
 /// The reading half of a spool. `Send`, used by one thread at a time.
 #[derive(Debug)]
 pub struct Reader {
     log: Log,
-    /// Where indexing continues: an offset in the first segment without an end, and its position.
+    /// Where indexing continues: the offset in the first unfinished segment, and the log position.
     offset: usize,
     mark: Mark,
     /// How much of the stream of committed bytes is indexed.
@@ -46,22 +47,23 @@ pub struct Reader {
     last_batch: Option<u64>,
     queueing: Queueing,
     index: Index,
-    /// Frames that are resolved in part, by first record. For those with a table this is a cache.
+    /// The outcomes of partly resolved frames by first record, and whether the frame has an outcome
+    /// table. If it has, the entry is only a cache.
     outcomes: BTreeMap<u64, (Outcomes, bool)>,
     cached_outcomes: u64,
     /// The record at which [`Reader::next`] continues.
     next_record: u64,
     /// Batches that an earlier process may have sent, until they are taken.
     saved: Vec<(EntryId, SavedBatch)>,
-    /// The same in the bindings of a spool without a send log.
+    /// The send states that hold such batches in a spool from a release without a send log.
     bound_frames: Vec<(Range<u64>, Binding)>,
     /// If enabled, batches that were indexed (true) or resolved (false) since the last call.
     batch_changes: Option<Vec<(u64, bool)>>,
-    /// The ledger was unreadable, so the first valid item defines where the account starts.
+    /// The ledger was unreadable, so the first valid item shows how many records were released.
     account_unknown: bool,
-    /// What the dead process had numbered, until its last segment is indexed.
+    /// The end of the recovered log, until its last segment is indexed.
     recovered_end: Option<Mark>,
-    /// What was resolved when the owner died, whether or not the files say how.
+    /// The records that were resolved when the previous owner died, according to its arena.
     ended_before: Ended,
     /// Losses that the dead owner may not have reported.
     adopted_losses: LostRanges,
@@ -70,7 +72,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// `end` is what a dead owner had numbered.
+    /// `end` is the end of the recovered log.
     pub(super) fn new(mut log: Log, end: Mark) -> Self {
         let Ledger { next_group: group, records: record, batches, .. } = log.ledger;
         Self {
@@ -95,14 +97,14 @@ impl Reader {
         }
     }
 
-    /// Defines the queues, and whether to record [`Reader::take_batch_changes`]. Call it before
-    /// anything is indexed.
+    /// Sets how frames are queued, and whether to collect [`Reader::take_batch_changes`]. Call it
+    /// before anything is indexed.
     pub(crate) fn configure(&mut self, queueing: Queueing, tracks_batches: bool) {
         self.queueing = queueing;
         self.batch_changes = tracks_batches.then(Vec::new);
     }
 
-    /// The account at this moment.
+    /// Returns the current record counts.
     pub fn totals(&self) -> Totals {
         let mut tally = self.log.ledger.tally;
         let mut unresolved = Amount::default();
@@ -139,20 +141,22 @@ impl Reader {
 
     /// True while bytes that this process wrote cannot be read back.
     ///
-    /// Their records count as damaged. The next process may still read them, so they are named as
-    /// lost only when their segment is released.
+    /// Their records count as damaged. The next process may still be able to read them, so they are
+    /// reported as lost only when their segment is released.
     pub fn is_doubtful(&self) -> bool {
         !self.log.doubt.is_none()
     }
 
-    /// The records that a recovering process must not report as lost if they were only in memory.
+    /// Returns the resolved records, which recovery must not report as lost if their segments were
+    /// only in memory.
     pub fn ended_records(&self) -> Ended {
         let unresolved = self.index.queues().map(|(_, queue)| queue.oldest.first_record);
         let before = unresolved.chain(self.log.first_lost).fold(self.mark.record, u64::min);
         Ended { before, doubtful: self.log.doubt.envelope.clone() }
     }
 
-    /// The batch up to which all are resolved, and the one up to which all are indexed.
+    /// Returns the batch numbers up to which all batches are resolved, and up to which all are
+    /// indexed.
     pub(crate) fn batch_watermarks(&self) -> (Option<u64>, Option<u64>) {
         let oldest = self.index.queues().map(|(_, queue)| queue.oldest.batch_number).min();
         (oldest.map_or(self.last_batch, |oldest| oldest.checked_sub(1)), self.last_batch)
@@ -184,8 +188,9 @@ impl Reader {
         self.log.error.take()
     }
 
-    /// The dead owner had numbered the records below `record`. Missing ones count as damaged, and
-    /// then nothing more may be committed. The ledger keeps that for the next process.
+    /// Declares that the previous owner had numbered all records below `record`. Missing ones count
+    /// as damaged, and nothing more may then be committed. The ledger stores the loss for the next
+    /// process.
     pub fn expect_records_through(&mut self, record: u64) {
         let end = self.recovered_end.unwrap_or(self.mark);
         if record <= end.record {
@@ -211,8 +216,8 @@ impl Reader {
         }
     }
 
-    /// These records were resolved when the owner died. Missing ones among them are no loss, and
-    /// count as unconfirmed.
+    /// Declares which records were resolved when the previous owner died. Missing ones among them
+    /// count as unconfirmed rather than lost.
     pub fn expect_ended(&mut self, ended: Ended) {
         self.ended_before = ended;
     }
@@ -234,8 +239,8 @@ impl Reader {
     /// Indexes one recovered segment, or else everything published, and releases what is resolved.
     /// Returns true if more can be indexed at once. Blocks on the disk.
     ///
-    /// Corrupt data is skipped, counted and reported by [`Reader::take_damage`]. For lack of memory
-    /// or descriptors it stops, and continues at the next call.
+    /// Corrupt data is skipped, counted and reported by [`Reader::take_damage`]. If memory or
+    /// descriptors run out, it stops and continues at the next call.
     pub fn index(&mut self) -> bool {
         let is_closed = self.log.shared.is_closed();
         let published = self.log.receive();
@@ -309,7 +314,7 @@ impl Reader {
         true
     }
 
-    /// Closes the account of a segment, and moves the cursor to the next one.
+    /// Finishes indexing a segment, and moves on to the next one.
     fn seal(&mut self, at: usize) {
         let mut mark = self.mark;
         let is_last_recovered = self.log.tracked.get(at + 1).is_none_or(|next| next.is_own);
@@ -328,7 +333,7 @@ impl Reader {
         (self.offset, self.mark) = (DATA_START, mark);
     }
 
-    /// Adds what a scan found from `mark` on to a segment's account. Returns the position after it.
+    /// Indexes and counts the items of a scan, starting at `mark`. Returns the position after them.
     fn account(&mut self, at: usize, scan: Scan, mut mark: Mark) -> Mark {
         let Scan { bytes, items, corrupt, summary } = scan;
         self.log.keep_corrupt(&bytes, corrupt);
@@ -407,8 +412,8 @@ impl Reader {
         self.index.insert(key, entry);
     }
 
-    /// Accounts for the records up to `next`, which are in no frame. In a compacted segment only
-    /// those are missing that it has `kept`.
+    /// Accounts for the records up to `next`, which are in no frame. In a compacted segment, only
+    /// those in `kept` count as missing.
     fn skip_to(&mut self, at: usize, mark: &mut Mark, next: u64, kept: Option<&[Range<u64>]>) {
         let Some(kept) = kept else { return self.account_gap(at, mark, next) };
         let first = kept.partition_point(|records| records.start < mark.record);
@@ -465,7 +470,7 @@ impl Reader {
         self.index.queue(key)
     }
 
-    /// The first unresolved frame of a queue that ends after `record`.
+    /// Returns the first unresolved frame of a queue that ends after `record`.
     pub(crate) fn find(
         &mut self,
         key: &QueueKey,
@@ -489,8 +494,8 @@ impl Reader {
         }
     }
 
-    /// Loads a frame that [`Reader::find`] has returned. `None` if it has left the queue, or leaves
-    /// it now because it is damaged: its records are then counted.
+    /// Loads a frame that [`Reader::find`] has returned. Returns `None` if it is no longer in the
+    /// queue. A corrupt frame is removed from the queue, and its records count as damaged.
     pub(crate) fn load(
         &mut self,
         key: &QueueKey,
@@ -533,7 +538,7 @@ impl Reader {
         }
     }
 
-    /// The oldest unresolved frame after the last one that this has returned, from any queue.
+    /// Returns the next unresolved frame in log order, from any queue.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Option<Frame> {
         loop {
@@ -559,7 +564,7 @@ impl Reader {
     fn load_run(&mut self, key: &QueueKey, run: &Run) -> Result<(), Unavailable> {
         let at = self.log.locate(run.first.segment);
         let extent = run.first.extent().start..run.last.extent().end;
-        // A corrupt header must not pass for another frame of the run.
+        // Checksums are verified, so that a corrupt header is not mistaken for a frame of the run.
         let scan = self.log.rescan(at, &extent, Trust::Nothing)?;
         let (mut entries, mut gaps, mut missing) = (Vec::new(), Vec::new(), run.amount);
         let mut rest = run.first.first_record..run.last.records().end;
@@ -592,7 +597,7 @@ impl Reader {
     }
 }
 
-/// Bindings and outcomes.
+/// Send states and outcomes.
 impl Reader {
     /// Stores the sequence under which a whole frame is about to be sent to logdrive receivers
     /// (I4). It survives a crash when this returns, unless the disk refuses it or the frame is in
@@ -677,7 +682,7 @@ impl Reader {
             if outcomes.are_all(state) {
                 segment.set_state(offset, state)
             } else if entry.has_table {
-                // The state word stays unset: it would cover for a table word that gets lost.
+                // The state word stays unset, or it would override a table word that is later lost.
                 let (first, words) = outcomes.table_words(records);
                 segment.store_words(table_offset(entry) + 8 * first, &words)
             } else {
@@ -700,7 +705,8 @@ impl Reader {
         resolved
     }
 
-    /// Takes a frame out of the index. Its records must be in the segment's tally.
+    /// Removes a frame from the index. The segment's outcome counts must already include its
+    /// records.
     fn remove(&mut self, key: &QueueKey, entry: &Entry) {
         let at = self.log.locate(entry.segment);
         self.log.tracked[at].remove(&entry.amount());
@@ -748,7 +754,7 @@ impl Reader {
 
 /// The send log.
 impl Reader {
-    /// When the spool was created, in milliseconds since 1970, if it says so.
+    /// Returns when the spool was created, in milliseconds since 1970, if it has a send log.
     pub(crate) fn created_ms(&self) -> Option<i64> {
         self.log.send_log.created_ms
     }
@@ -764,7 +770,7 @@ impl Reader {
         self.log.save_batch(id, batch)
     }
 
-    /// Removes a saved batch. If it `is_delivered`, resolve its records next.
+    /// Removes a saved batch. If `is_delivered` is set, the caller must resolve its records next.
     pub(crate) fn remove_batch(&mut self, id: EntryId, is_delivered: bool) {
         self.log.remove_batch(id, is_delivered);
     }
@@ -774,8 +780,8 @@ impl Reader {
         self.saved = self.log.send_log.batches();
     }
 
-    /// The batches that an earlier process may have sent, or `None` until their frames are indexed
-    /// and available. No record is in two of those that have no outcome.
+    /// Returns the batches that an earlier process may have sent, or `None` until their frames are
+    /// indexed and available. Batches without an outcome never share a record.
     pub(crate) fn take_saved_batches(&mut self) -> Option<Vec<(QueueKey, EntryId, SavedBatch)>> {
         let mut records = self.saved.iter().flat_map(|(_, batch)| &batch.records);
         let may_have_bindings = self.queueing == Queueing::ByKey && self.created_ms().is_none();
@@ -784,7 +790,7 @@ impl Reader {
         {
             return None;
         }
-        // A split batch is erased only after its parts are saved, and goes before them.
+        // A crash during a split can leave both the batch and its parts. The larger one wins.
         self.saved.sort_by_key(|(_, batch)| (batch.outcome.is_none(), !batch.record_count()));
         let saved = self.saved.iter().map(|(id, batch)| (Some(*id), batch.clone()));
         let converted = SavedBatch::from_bindings(&self.bound_frames).into_iter();
@@ -800,7 +806,8 @@ impl Reader {
             match key.filter(|_| batch.outcome.is_some() || !batch.records.iter().any(is_taken)) {
                 Some(key) => {
                     taken.extend(batch.records.iter().map(|it| (it.start, it.end)));
-                    // Bindings no longer describe their batch once one of its frames is resolved.
+                    // A converted batch is saved now, because its send states become incomplete as
+                    // soon as one of its frames is resolved.
                     batches.push((key, id.unwrap_or_else(|| self.save_batch(None, &batch)), batch));
                 }
                 None => id.into_iter().for_each(|id| self.remove_batch(id, false)),
@@ -835,7 +842,7 @@ impl Reader {
         self.log.segment_bytes
     }
 
-    /// The bytes of its segments.
+    /// Returns the total size of its segments.
     pub(crate) fn used_bytes(&self) -> u64 {
         self.log.shared.used_bytes()
     }
@@ -876,7 +883,7 @@ impl Reader {
         };
         self.index.remove_segments(&records);
         self.forget_tables();
-        // Indexing the copy finds nothing that this process does not know.
+        // The copy has no new losses or batches, so those that indexing finds are discarded.
         let (losses, changes) = (self.adopted_losses.clone(), self.batch_changes.take());
         let bound_frames = self.bound_frames.len();
         let end = self.account(at, scan, Mark { record: records.start, ..Mark::default() });
@@ -922,7 +929,7 @@ impl Reader {
             let thinned = has_outcomes.then(|| thin(&frame, &self.unresolved(&entry))).flatten();
             file.push(&frame, outcomes, thinned)?;
         }
-        // Loading can find damage, so the accounts are taken after it.
+        // Loading can find damage, so the counts are read afterwards.
         file.finish(self.log.tracked.range(segments.clone()))
     }
 }
@@ -954,7 +961,7 @@ impl Reader {
         self.log.is_settled()
     }
 
-    /// The spool's files were removed or moved away. Their contents are written to new ones.
+    /// Handles the removal of the spool's files by scheduling their segments for relocation.
     pub fn find_lost_names(&mut self) {
         self.log.find_lost_names();
     }
@@ -964,8 +971,8 @@ impl Reader {
         self.log.move_to(dir, why);
     }
 
-    /// Writes everything to files that is not in one, as far as the disk allows. Called last, once
-    /// the writer is gone.
+    /// Copies every segment that needs a new file, as far as the disk allows, and counts the
+    /// records that remain only in memory. Call it last, after dropping the writer.
     pub fn take_home(&mut self) {
         self.log.relocate_all();
         if self.log.shared.condition().memory_bytes() > 0 {

@@ -1,17 +1,18 @@
-//! From what a dead process left to a spool that goes on.
+//! Turns the files of a dead process into a usable spool.
 //!
-//! Two durable facts are joined:
-//! * The *ledger* says which segments are released. It can be behind, never ahead.
-//! * The *segments* say by checksummed header who they are. Name and header differ for an instant
-//!   when one is used again.
+//! Recovery combines two sources:
 //!
-//! The plan is pure; few file operations carry it out. The header is believed over the name, unless
-//! only the name fits what the file holds: then a broken disk put the header there. A file that
-//! neither explains is moved to the quarantine. Nothing that was not understood is deleted, and
-//! nothing is refused because of one bad file.
+//! * The *ledger* says which segments are released. It can lag behind, but is never ahead.
+//! * Each *segment header* has the instance and segment number. While a segment is being reused,
+//!   its header and file name briefly disagree.
 //!
-//! Only headers and the newest segment with content are read, whatever the backlog. Nothing is
-//! appended to an old one.
+//! A pure function, [`plan`], decides what to do with each file. The header takes precedence over
+//! the name, unless the contents match only the name, which means that the disk has misplaced the
+//! header. A file that matches neither is quarantined. Unrecognized data is never deleted, and one
+//! bad file never makes recovery fail.
+//!
+//! Only the headers and the newest non-empty segment are read, however large the backlog. New
+//! groups always go to a new segment.
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
@@ -58,29 +59,28 @@ use crate::sys::faults::crash_point;
 /// The largest segment that is read; [`Options`](super::Options) allow no larger one.
 pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
-/// The directory of a dead process's spool, read but not changed.
+/// The files in an orphaned spool's directory, before recovery has changed anything.
 #[derive(Debug)]
 pub(crate) struct Unrecovered {
     directory: Directory,
     files: Vec<(PathBuf, FileFacts)>,
-    /// Named as segments, but no readable files.
+    /// Paths with a segment's name that cannot be read.
     unreadable: Vec<PathBuf>,
 }
 
-/// What is left after the files were put in order.
+/// The segments that remain after recovery has cleaned up the directory.
 #[derive(Debug)]
 pub(crate) struct Ordered {
     /// Segments that may hold unresolved frames.
     pub tracked: VecDeque<Tracked>,
-    /// Where the dead process stood.
+    /// The end of the log and its source positions.
     pub survey: Survey,
     /// Number of the next segment.
     pub next_segment: u64,
-    /// Bytes of the files kept.
+    /// The total size of the remaining files.
     pub segment_bytes: u64,
-    /// What was met.
     pub report: Report,
-    /// The length that the newest segment needs, if it was read without any damage.
+    /// The length to which the newest segment can be truncated, if it is undamaged.
     newest_bytes: Option<u64>,
 }
 
@@ -99,11 +99,7 @@ impl Ordered {
 }
 
 impl Unrecovered {
-    /// Reads names, lengths and headers.
-    ///
-    /// # Errors
-    ///
-    /// What the system says about the directory or a file in it.
+    /// Reads the name, length and header of each segment file.
     pub(crate) fn read(directory: &Directory) -> Result<Unrecovered, SpoolError> {
         let mut files = Vec::new();
         let mut unreadable = Vec::new();
@@ -121,7 +117,7 @@ impl Unrecovered {
         Ok(Unrecovered { directory: directory.clone(), files, unreadable })
     }
 
-    /// Whose spool it is where no ledger says it: the newest good header, or the directory's name.
+    /// Infers the instance without a ledger, from the newest valid header or the directory's name.
     pub(crate) fn instance(&self) -> Option<InstanceId> {
         let headers = self.files.iter().filter_map(|(_, facts)| facts.header.as_ref().ok());
         let newest = headers.max_by_key(|header| header.address.segment);
@@ -129,12 +125,8 @@ impl Unrecovered {
         newest.map(|header| header.address.instance).or_else(name)
     }
 
-    /// Carries the plan out and finds where the instance stood. A crash in the middle changes
-    /// nothing about what the next attempt finds.
-    ///
-    /// # Errors
-    ///
-    /// What the system says about moving or removing a file, or mapping the newest segments.
+    /// Executes the plan and finds the end of the log. A crash during this does not change the
+    /// result of the next attempt.
     pub(crate) fn finish(
         mut self,
         instance: InstanceId,
@@ -188,10 +180,10 @@ impl Unrecovered {
         Ok(Ordered { tracked, survey, next_segment, segment_bytes, report, newest_bytes })
     }
 
-    /// Takes a good header for damaged that contradicts the file's name, where groups or frames fit
-    /// the name alone: it came from elsewhere.
+    /// Treats a valid header as damaged if the file's groups and frames match only its name,
+    /// because the header then belongs to another file.
     ///
-    /// A segment that is used again has none yet. There the header is right.
+    /// A segment that is being reused has no groups yet, so its header is trusted.
     fn doubt_headers(&mut self, instance: InstanceId) -> Result<(), SpoolError> {
         for (path, facts) in &mut self.files {
             let (Ok(header), Some(segment)) = (&facts.header, facts.number) else { continue };
@@ -209,7 +201,7 @@ impl Unrecovered {
         Ok(())
     }
 
-    /// Gives every kept file the name of its number, in two steps where names were swapped.
+    /// Renames each kept file after its segment number, in two steps in case names were swapped.
     fn rename_kept(&self, plan: &Plan) -> Result<Vec<(u64, PathBuf, FileFacts)>, SpoolError> {
         let mut kept = Vec::new();
         let mut misnamed = Vec::new();
@@ -217,7 +209,7 @@ impl Unrecovered {
             let (path, facts) = &self.files[*index];
             let right = self.directory.path.join(segment_name(*number));
             if *path != right {
-                // Ends in .seg, so that a crash between the steps hides nothing.
+                // The temporary name ends in .seg, so recovery finds the file after a crash.
                 let between = format!("moving-{}", segment_name(*number));
                 let between = self.directory.path.join(between);
                 rename(&self.directory, path, &between)?;
@@ -232,8 +224,8 @@ impl Unrecovered {
     }
 }
 
-/// Reads segments from the newest down until one holds something; removes those that never did.
-/// Also returns [`Ordered::newest_bytes`].
+/// Scans from the newest segment backwards until one has content, and removes those that never had
+/// any. Also returns [`Ordered::newest_bytes`].
 fn survey_newest(
     directory: &Directory,
     instance: InstanceId,
@@ -257,7 +249,7 @@ fn survey_newest(
             return Ok((Survey { tail_unknown, ..survey }, bytes));
         }
         if sections.ranges.is_empty() {
-            // Its header is good: made active, and the process died before its first group.
+            // The segment was activated, but the process died before its first group.
             remove(directory, path)?;
             *segment_bytes -= file_bytes;
             tracked.remove(index);
@@ -266,7 +258,7 @@ fn survey_newest(
     Ok((Survey { tail_unknown, ..Survey::default() }, None))
 }
 
-/// Reads a whole segment. The flag says that nothing of value can lie after its sections.
+/// Scans a whole segment. The flag says whether it can be truncated after its last section.
 fn survey(
     directory: &Directory,
     path: &Path,
@@ -301,11 +293,11 @@ fn set_aside(
     Ok(())
 }
 
-/// A spool's files beside its segments, the ledger last.
+/// The files of a spool other than its segments. The ledger must be last.
 const OTHER_FILES: [&str; 3] = [NEW_SEGMENT_FILE, COPY_FILE, LEDGER_FILE];
 
-/// Removes every file of a spool but the quarantine and the lock; the ledger last, so that a crash
-/// in between leaves an account that is true.
+/// Removes every file of a spool except the quarantine and the lock. The ledger goes last, so that
+/// the counts stay correct after a crash in between.
 pub(crate) fn remove_files(directory: &Directory) -> Result<(), SpoolError> {
     let others = OTHER_FILES.map(|name| directory.path.join(name));
     for path in segments(directory)?.iter().chain(&others) {
@@ -315,7 +307,8 @@ pub(crate) fn remove_files(directory: &Directory) -> Result<(), SpoolError> {
     Ok(())
 }
 
-/// Whether a file's name is one that a spool gives; the quarantine is nobody's to deliver.
+/// Whether the path names a segment, ledger or temporary file of a spool. The quarantine is not
+/// one.
 pub(crate) fn is_own_file(path: &Path) -> bool {
     is_segment(path) || OTHER_FILES.iter().any(|name| path.file_name().is_some_and(|n| n == *name))
 }
@@ -355,20 +348,18 @@ fn remove(directory: &Directory, path: &Path) -> Result<(), SpoolError> {
     directory.disk.clear(path).map_err(SpoolError::io("remove", path))
 }
 
-/// A segment's header and its word `committed`.
+/// Length of a segment's header and its `committed` word.
 const HEAD_BYTES: usize = COMMITTED + 8;
 const _: () = assert!(SEGMENT_HEADER_BYTES <= COMMITTED);
 
-/// What the name, the length and the first bytes of a `.seg` file say.
+/// The name, length and header of a `.seg` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct FileFacts {
-    /// The number in its name, if it has the form that we give.
+    /// The segment number in its name, if the name is well-formed.
     number: Option<u64>,
-    /// Its length in bytes.
     bytes: u64,
-    /// Its header.
     header: Result<SegmentHeader, SegmentHeaderFault>,
-    /// The bytes of whole groups that it says it holds, if that is a possible number.
+    /// The length of its groups according to the `committed` word, if that is valid.
     committed: Option<usize>,
 }
 
@@ -379,20 +370,20 @@ impl FileFacts {
     }
 }
 
-/// What to do with each file, by its index in the list of facts.
+/// What to do with each file, identified by its index in the list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Plan {
-    /// Segments that may hold something, by number.
+    /// Files that may hold records, by segment number.
     keep: BTreeMap<u64, usize>,
-    /// Files that are known to hold nothing any more.
+    /// Files that are released or replaced, and can be removed.
     free: Vec<usize>,
-    /// Files to move away.
+    /// Files to quarantine.
     set_aside: Vec<(usize, SetAsideReason)>,
-    /// The number that the next segment gets: higher than any seen.
+    /// A segment number above all that were found.
     next_segment: u64,
 }
 
-/// Decides, from facts only, what each file is.
+/// Classifies the files, without any I/O.
 fn plan(files: &[FileFacts], instance: InstanceId, released_through: u64) -> Plan {
     let mut plan = Plan { next_segment: released_through + 1, ..Plan::default() };
     for (index, file) in files.iter().enumerate() {
@@ -409,7 +400,7 @@ fn plan(files: &[FileFacts], instance: InstanceId, released_through: u64) -> Pla
             continue;
         }
         let duplicate = match plan.keep.get(&number) {
-            // A copy under another name: the one whose name fits is the original.
+            // Of two files with the same header, the one with the matching name is the original.
             Some(other) if file.number == Some(number) => {
                 let other = *other;
                 plan.keep.insert(number, index);
@@ -438,7 +429,7 @@ fn plan(files: &[FileFacts], instance: InstanceId, released_through: u64) -> Pla
     plan
 }
 
-/// The number of the segment that the file is.
+/// Returns the file's segment number, or the reason to quarantine it.
 fn identify(
     file: &FileFacts,
     instance: InstanceId,
@@ -451,12 +442,12 @@ fn identify(
         Err(SegmentHeaderFault::Version(version)) => {
             return Err(SetAsideReason::OtherVersion(version));
         }
-        // A kill while a recycled segment gets its new header: it still has its released name.
+        // The process died while rewriting the header of a released segment for reuse.
         Err(SegmentHeaderFault::Damaged) if named.is_some_and(|n| n <= released_through) => {
             return named.ok_or(SetAsideReason::Name);
         }
         Err(SegmentHeaderFault::Damaged) => {
-            // The frames' checksums cover instance and number, so the name can be tried safely.
+            // Frame checksums cover the instance and segment number, so trying the name is safe.
             return match named {
                 Some(number) if is_segment_length(file.bytes) => Ok(number),
                 Some(_) => Err(SetAsideReason::Length(file.bytes)),
@@ -473,7 +464,6 @@ fn identify(
     Some(header.address.segment).filter(countable).ok_or(SetAsideReason::Name)
 }
 
-/// Whether a segment may be so long.
 fn is_segment_length(bytes: u64) -> bool {
     (DATA_START as u64..=SEGMENT_BYTES_MAX).contains(&bytes)
 }

@@ -1,10 +1,10 @@
-//! Finds the good groups and frames among the bytes of a segment, whatever happened to the rest.
+//! Finds the valid groups and frames in a segment that may be torn or corrupt.
 //!
-//! Pure: bytes in, positions out. So it is fuzzed and tested without files.
+//! It does no I/O, so it can be fuzzed and tested without files.
 //!
-//! `committed` is a hint and the checksums are the truth, in both directions. Below it every good
-//! frame counts, even in a damaged group. Above it only whole groups do, because the records of
-//! half a group are still in the rings.
+//! The `committed` word is a hint, and checksums decide. Below it, every valid frame counts, even
+//! in a damaged group. Above it, only complete groups count, because the records of a partial group
+//! are still in the rings.
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
@@ -27,13 +27,12 @@ use crate::spool::types::Binding;
 use crate::sys::faults::Canary;
 use crate::sys::faults::is_broken;
 
-/// The bytes of a segment file. The words of a frame that change are never asked for, as long as
-/// the frame is good.
+/// The bytes of a segment file. A scan never requests the mutable words of a valid frame.
 pub trait Source {
     /// Length of the file.
     fn bytes_len(&self) -> usize;
 
-    /// The bytes of `range`, which lies inside.
+    /// Returns the bytes of `range`, which must be within the file.
     fn bytes(&self, range: Range<usize>) -> &[u8];
 }
 
@@ -50,22 +49,22 @@ impl Source for [u8] {
 /// How far to trust the bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// This process wrote them: lengths are checked, contents are not read.
+    /// This process wrote them, so only lengths are checked.
     Own,
-    /// A crash, a disk or a stranger may have touched them: checksums are compared.
+    /// They may be torn or corrupt, so checksums are verified too.
     Nothing,
 }
 
-/// One good thing in a segment.
+/// A valid item and its offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// Where it starts.
+    /// The offset in the segment.
     pub offset: usize,
-    /// What it is.
+    /// The decoded header.
     pub item: Item,
 }
 
-/// What a segment consists of.
+/// A group header or a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Item {
     /// The header and ring positions of a group.
@@ -75,7 +74,7 @@ pub enum Item {
 }
 
 impl Found {
-    /// Where the next one starts.
+    /// Returns the offset after the item.
     pub fn end(&self) -> usize {
         match self.item {
             Item::Group(header) => self.offset + header.header_bytes(),
@@ -84,7 +83,7 @@ impl Found {
     }
 }
 
-/// The first good group header or frame in `range`; what lies before it is damaged.
+/// Returns the first valid group header or frame in `range`. Any bytes before it are corrupt.
 pub fn next_item<S: Source + ?Sized>(
     source: &S,
     address: &Address,
@@ -104,20 +103,19 @@ pub fn next_item<S: Source + ?Sized>(
     None
 }
 
-/// The parts of a segment that count as committed: everything below the word `committed`, where
-/// that can be true, then every whole group above it.
+/// The byte ranges of a segment that count as committed: everything below a plausible `committed`
+/// word, and every complete group above it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sections {
-    /// The parts, in order.
+    /// The ranges, in order.
     pub ranges: VecDeque<Range<usize>>,
-    /// Whether `committed` fits the file. Where it does not, the whole file is one section.
+    /// Whether `committed` is plausible. If not, the whole file is one range.
     pub committed_fits: bool,
 }
 
 impl Sections {
-    /// Reads what is above `committed` (a multiple of [`ALIGNMENT`], as
-    /// [`committed_bytes`](crate::spool::format::committed_bytes) gives it), which is little: at
-    /// most one group, or old bytes.
+    /// Searches for complete groups above `committed`, which must be a multiple of [`ALIGNMENT`].
+    /// That area normally holds at most one group, and otherwise stale bytes.
     pub fn of<S: Source + ?Sized>(
         source: &S,
         address: &Address,
@@ -149,20 +147,20 @@ impl Sections {
     }
 }
 
-/// What the newest segment tells about where its instance stood.
+/// The end of an instance's log, as found in its newest segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
-    /// Good groups and frames.
+    /// The number of valid groups and frames.
     pub items: usize,
-    /// The highest position per part of a source.
+    /// The highest position for each part of each source.
     pub positions: Vec<SourcePosition>,
     /// Number of the group that comes next.
     pub next_group: u64,
     /// Number of the record that comes next.
     pub next_record: u64,
-    /// Batches of the instance so far.
+    /// The number of batches that the instance has committed.
     pub batches: u64,
-    /// Something unreadable lies behind the last good item: more may have been numbered.
+    /// Corrupt bytes follow the last valid item, so higher record numbers may have been used.
     pub tail_unknown: bool,
 }
 
@@ -214,7 +212,7 @@ impl Survey {
     }
 }
 
-/// Slot, generation and binding of the newest whole slot of the frame at `offset`.
+/// Returns the slot index, generation and contents of a frame's newest valid send state.
 pub(crate) fn newest_binding(
     address: &Address,
     offset: usize,
@@ -234,7 +232,7 @@ pub(crate) fn newest_binding(
     }
 }
 
-/// Whether no checksum is compared.
+/// Whether checksums are skipped.
 fn is_believed(trust: Trust) -> bool {
     trust == Trust::Own || is_broken(Canary::Checksum)
 }
@@ -270,8 +268,8 @@ fn frame_at<S: Source + ?Sized>(
     (good && std::str::from_utf8(topic).is_ok()).then_some(header)
 }
 
-/// Where the whole group ends that `committed_end` lies within: then that is another segment's
-/// length.
+/// Returns the end of a complete group that straddles `committed_end`. In that case the `committed`
+/// word is stale, from an earlier use of the file.
 fn cut_group_end<S: Source + ?Sized>(
     source: &S,
     address: &Address,

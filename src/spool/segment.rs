@@ -1,10 +1,10 @@
-//! One segment, from an empty file over its groups to an empty file again.
+//! The life cycle of a segment: free, active, read and released for reuse.
 //!
-//! Owns the file's name and the words in it that change. Where the bytes are is `store`'s.
-//! Invariants:
-//! * Bytes that do not change are seen only where they are frozen, or through a copy.
+//! This module manages the file's name and its mutable words, and `store` its bytes. Invariants:
+//!
+//! * Immutable bytes are read only below the frozen offset, or through a copy.
 //! * A released segment keeps its name and header until [`FreeSegment::activate`] gives it the next
-//!   number. Every step of that can be the last one before a crash.
+//!   number. A crash after any step of that is safe.
 
 use std::fs;
 use std::io;
@@ -41,7 +41,7 @@ use crate::sys::faults::crash_point;
 /// Extension of a segment file.
 pub(crate) const SEGMENT_EXTENSION: &str = "seg";
 
-/// A segment file that was never used: allocated ahead, never held a group.
+/// The name of a preallocated segment file until its first use.
 pub(crate) const NEW_SEGMENT_FILE: &str = "next.new";
 
 /// The unit of `st_blocks`, whatever the file system (stat(2)).
@@ -52,43 +52,39 @@ pub(crate) fn segment_name(number: u64) -> String {
     format!("{number:020}.{SEGMENT_EXTENSION}")
 }
 
-/// A segment that holds, or held, groups: what the reader and all frames share.
+/// A segment with groups, shared by the reader and its frame handles.
 #[derive(Debug)]
 pub(crate) struct Segment {
-    /// Whose it is, and its number.
     pub address: Address,
     /// Position of its first group in the stream of bytes that this process committed.
     pub start: u64,
     pub(super) view: StoreReader,
-    /// None of one in memory.
+    /// `None` for a segment in memory.
     path: Option<PathBuf>,
-    /// Its disk failed: shared with the writer, who finds out.
+    /// Set after an I/O error. Shared with the writer.
     is_suspect: Arc<AtomicBool>,
-    /// A copy of it in a file, while batches of it are on their way from here; it may need one
-    /// itself.
+    /// The segment's replacement file, if it was relocated while frames were being sent from it.
+    /// The replacement can be relocated in turn.
     copy: OnceLock<Box<Segment>>,
 }
 
-/// The bytes of a segment to look at: the segment's own where they are mapped, else a copy of a
-/// part.
+/// A readable view of a segment: the mapping itself, or else a copy of a byte range.
 #[derive(Clone, Debug)]
 pub(crate) struct SegmentBytes {
-    /// The segment.
     pub segment: Arc<Segment>,
     copy: Option<Arc<Copied>>,
 }
 
-/// How far a frame has come: the words of it that change.
+/// The mutable state of a frame.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Progress {
-    /// The number of its state.
+    /// One of the `STATE_*` values.
     pub state: u8,
-    /// Slot, generation and content of its newest whole binding.
+    /// The slot index, generation and contents of its newest valid send state.
     newest: Option<(usize, u32, Binding)>,
 }
 
 impl Progress {
-    /// What it was bound to last.
     pub(crate) fn binding(&self) -> Option<Binding> {
         self.newest.map(|(_, _, binding)| binding)
     }
@@ -108,33 +104,33 @@ impl Source for SegmentBytes {
 }
 
 impl SegmentBytes {
-    /// Of a part of `segment` that is at hand.
+    /// Wraps a byte range of `segment` that is already in memory.
     pub(crate) fn copied(segment: Arc<Segment>, copy: Copied) -> Self {
         Self { segment, copy: Some(Arc::new(copy)) }
     }
 
-    /// The file of a segment without other handles was renamed to `path`.
+    /// Updates the path after a rename. The segment must have no other handles.
     pub(super) fn rename(&mut self, path: PathBuf) {
         Arc::get_mut(&mut self.segment).expect("this is the only handle").path = Some(path);
     }
 
-    /// Whether it is a copy, which is worth keeping.
+    /// Whether the bytes were copied from a file, and so are worth caching.
     pub(crate) fn is_copy(&self) -> bool {
         self.copy.is_some()
     }
 
-    /// Whether it shows all of `range`.
+    /// Whether it includes all of `range`.
     pub(crate) fn shows(&self, range: &Range<usize>) -> bool {
         self.copy.as_ref().is_none_or(|copy| copy.shows(range))
     }
 }
 
 impl Segment {
-    /// Opens a file that a dead process left; nothing in it is trusted, and nothing is appended.
+    /// Opens an existing segment file, which is never appended to. Its contents are not verified.
     ///
     /// # Errors
     ///
-    /// What the system says; `InvalidData` when it is too short to hold a group.
+    /// `InvalidData` if the file is too short to hold a group, or any I/O error.
     pub(crate) fn open(
         directory: &Directory,
         path: PathBuf,
@@ -147,21 +143,17 @@ impl Segment {
         Ok(Segment { address, start: 0, view, path, is_suspect, copy: OnceLock::new() })
     }
 
-    /// The same in its place of the stream that this process committed.
+    /// Sets the segment's position in the stream of committed bytes.
     pub(super) fn at(self, start: u64) -> Segment {
         Segment { start, ..self }
     }
 
-    /// The file, unless the segment is in memory alone.
+    /// Returns the path of its file, or `None` if it exists only in memory.
     pub(super) fn path(&self) -> Option<&PathBuf> {
         self.newest_copy().path.as_ref()
     }
 
-    /// The bytes of `range`, copied where they are not mapped.
-    ///
-    /// # Errors
-    ///
-    /// What `pread` says, or that there is no memory for the copy.
+    /// Returns a view of `range`, which is read into memory unless the segment is mapped.
     pub(crate) fn load(self: &Arc<Self>, range: Range<usize>) -> io::Result<SegmentBytes> {
         let segment = Arc::clone(self);
         if !matches!(self.view, StoreReader::File(_)) {
@@ -172,44 +164,43 @@ impl Segment {
             .try_reserve_exact(range.len())
             .map_err(|_| io::Error::from_raw_os_error(libc::ENOMEM))?;
         bytes.resize(range.len(), 0);
-        // Where there is a copy, this one's disk had failed: the kernel may have forgotten what it
-        // could not write.
+        // A relocated segment is read from its replacement, because the kernel may have discarded
+        // the pages that it failed to write.
         self.newest_copy().view.read_into(range.start, &mut bytes)?;
         Ok(SegmentBytes::copied(segment, Copied { start: range.start, bytes }))
     }
 
-    /// The bytes of whole groups, if the file says a possible number.
+    /// Returns the length of its groups according to the `committed` word, if that is valid.
     pub(crate) fn committed(&self) -> Option<usize> {
         let [word] = self.view.words(COMMITTED);
         format::committed_bytes(word)
     }
 
-    /// What its header says, if that is valid and the segment is compacted.
+    /// Returns the compaction fields of its header, if that is valid and has them.
     pub(super) fn compacted(&self) -> Option<format::Compacted> {
         let mut header = [0; format::SEGMENT_HEADER_BYTES];
         self.view.read_into(0, &mut header).ok()?;
         SegmentHeader::decode(&header).ok()?.compacted
     }
 
-    /// Length in bytes.
     pub(crate) fn bytes_len(&self) -> u64 {
         self.view.len() as u64
     }
 
-    /// Whether it is in memory alone.
+    /// Whether it was created in anonymous memory, even if it has since been copied to a file.
     pub(crate) fn is_memory(&self) -> bool {
         self.view.is_memory()
     }
 
-    /// Whether pages of it were lost: then nothing in it is to be believed without its checksum.
+    /// Whether its mapping has lost pages, so that checksums must be verified.
     pub(crate) fn is_dead(&self) -> bool {
         self.view.is_dead()
     }
 
-    /// Whether it should be written to another file: it is in memory alone, or its disk failed.
+    /// Whether it needs a new file, because it exists only in memory or its file has failed.
     pub(crate) fn wants_home(&self) -> bool {
         let newest = self.newest_copy();
-        // Acquire: partner is the store in `Active::give_up`.
+        // Acquire: pairs with the store in `Active::give_up`.
         newest.is_memory() || newest.is_suspect.load(Ordering::Acquire)
     }
 
@@ -217,7 +208,7 @@ impl Segment {
         self.copy.get().map_or(self, |copy| copy.newest_copy())
     }
 
-    /// Looks whether its file still has its name; one that nobody would find needs another file.
+    /// Marks the segment for relocation if its file was removed, since recovery could not find it.
     pub(crate) fn find_lost_name(&self, disk: &dyn Disk) {
         let newest = self.newest_copy();
         if newest.path.as_ref().is_some_and(|path| matches!(disk.exists(path), Ok(false))) {
@@ -225,26 +216,26 @@ impl Segment {
         }
     }
 
-    /// Its file is out of reach from now on, though still mapped: it needs another one.
+    /// Marks the segment for relocation. Its mapping stays readable.
     pub(crate) fn lose_file(&self) {
-        // Release: partner is the load in `wants_home`.
+        // Release: pairs with the load in `wants_home`.
         self.newest_copy().is_suspect.store(true, Ordering::Release);
     }
 
-    /// From now on what changes here changes in `copy`, too: a crash finds it there.
+    /// Mirrors all later state changes to `copy`, where recovery will find them.
     pub(super) fn set_copy(&self, copy: Segment) {
         let first = self.newest_copy().copy.set(Box::new(copy));
         debug_assert!(first.is_ok(), "a segment with a copy wants no other one");
     }
 
-    /// Whether a crash would take it with the process.
+    /// Whether it has no file, so that a crash would lose it.
     pub(crate) fn is_memory_alone(&self) -> bool {
         self.is_memory() && self.copy.get().is_none()
     }
 
-    /// What is stored about the end of the frame at `offset`.
+    /// Reads the state and send state of the frame at `offset`.
     pub(crate) fn progress(&self, offset: usize) -> Progress {
-        // All of it at one look: behind `pread` each costs a call.
+        // All words are read together, because an unmapped file needs a system call per read.
         let words: [u64; FRAME_WORDS_BYTES / 8] = self.view.words(offset + FRAME_STATE);
         let slots = FRAME_BINDINGS.map(|slot| {
             let first = (slot - FRAME_STATE) / 8;
@@ -258,16 +249,16 @@ impl Segment {
     ///
     /// # Errors
     ///
-    /// As [`StoreReader::store_words`]: it holds in this process all the same.
+    /// As for [`StoreReader::store_words`]. This process still sees the new value.
     pub(crate) fn set_state(&self, offset: usize, number: u8) -> io::Result<()> {
         self.store_words(offset + FRAME_STATE, &[format::state_word(number)])
     }
 
-    /// Stores a binding beside the newest one: at every instant one of the two is whole.
+    /// Writes a send state to the older of the frame's two slots, so that one is always valid.
     ///
     /// # Errors
     ///
-    /// As [`StoreReader::store_words`]: it holds in this process all the same.
+    /// As for [`StoreReader::store_words`]. This process still sees the new value.
     pub(crate) fn set_binding(&self, offset: usize, binding: &Binding) -> io::Result<()> {
         let (slot, generation) = match self.progress(offset).newest {
             Some((slot, generation, _)) => (1 - slot, generation.wrapping_add(1)),
@@ -288,11 +279,7 @@ impl Segment {
         self.copy.get().map_or(Ok(()), |copy| copy.store_words(at, words)).and(stored)
     }
 
-    /// The file, for another use; `self` back while the writer still appends to it.
-    ///
-    /// # Errors
-    ///
-    /// The segment itself.
+    /// Frees the segment for reuse. Returns it as the error if the writer still appends to it.
     pub(crate) fn into_free(self) -> Result<FreeSegment, Segment> {
         let Segment { address, start, view, path, is_suspect, copy } = self;
         match view.into_store() {
@@ -311,7 +298,7 @@ impl Segment {
     }
 }
 
-/// Bytes that the segment files in `dir` occupy; a directory or file that is gone occupies none.
+/// Returns the allocated size of the segment files in `dir`. Missing files count as zero.
 pub(crate) fn occupied_bytes(dir: &Path) -> u64 {
     let is_segment = |entry: &fs::DirEntry| {
         let path = entry.path();
@@ -322,7 +309,7 @@ pub(crate) fn occupied_bytes(dir: &Path) -> u64 {
     files.filter_map(|file| file.metadata().ok()).map(|file| file.blocks() * BLOCK_BYTES).sum()
 }
 
-/// A segment file that holds nothing: new, or released.
+/// A new or released segment without groups.
 #[derive(Debug)]
 pub(crate) struct FreeSegment {
     store: Store,
@@ -330,25 +317,21 @@ pub(crate) struct FreeSegment {
     is_suspect: bool,
 }
 
-/// A free segment that became the active one.
+/// A segment that has just been activated.
 pub(crate) struct Activated {
     /// The appending half.
     pub writer: StoreWriter,
     /// The reading half.
     pub segment: Segment,
-    /// To be set when its disk fails.
+    /// The flag that the writer sets after an I/O error.
     pub is_suspect: Arc<AtomicBool>,
 }
 
 impl FreeSegment {
-    /// Allocates a new file and all of its blocks.
-    ///
-    /// # Errors
-    ///
-    /// What the system says; then nothing stays allocated.
+    /// Creates a file and allocates all its blocks. After an error, nothing stays allocated.
     pub(crate) fn create(directory: &Directory, segment_bytes: u64) -> io::Result<FreeSegment> {
         let path = directory.path.join(NEW_SEGMENT_FILE);
-        // Left by a try whose file could not be removed.
+        // An earlier attempt may have failed to remove the file.
         let store = match Store::create(directory, &path, segment_bytes) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 directory.disk.remove(&path)?;
@@ -360,43 +343,33 @@ impl FreeSegment {
         Ok(FreeSegment { store, path: Some(path), is_suspect: false })
     }
 
-    /// Memory in place of a file.
-    ///
-    /// # Errors
-    ///
-    /// What the system says.
+    /// Creates a segment in anonymous memory.
     pub(crate) fn in_memory(segment_bytes: u64) -> io::Result<FreeSegment> {
         Ok(FreeSegment { store: Store::in_memory(segment_bytes)?, path: None, is_suspect: false })
     }
 
-    /// Length of the file.
     pub(crate) fn segment_bytes(&self) -> u64 {
         self.store.len() as u64
     }
 
-    /// Whether it is memory, not a file.
     pub(crate) fn is_memory(&self) -> bool {
         self.store.is_memory()
     }
 
-    /// Whether its file still has its name; memory needs none.
+    /// Whether its file still exists. Always true for a segment in memory.
     pub(crate) fn has_its_name(&self, disk: &dyn Disk) -> bool {
         self.path.as_ref().is_none_or(|path| disk.exists(path).unwrap_or(false))
     }
 
-    /// Whether it can be used again.
+    /// Whether it is an intact file that can be reused.
     pub(crate) fn is_usable(&self) -> bool {
         !(self.is_memory() || self.is_suspect || self.store.is_dead())
     }
 
-    /// Removes the file.
+    /// Removes the file. After an error, the next recovery removes it.
     ///
-    /// One that somebody else removed is no error. Nor is one of the user that we were: whoever
-    /// finds that removes it.
-    ///
-    /// # Errors
-    ///
-    /// What the system says; the file is then left to the next recovery.
+    /// A missing file is not an error. Nor is a lack of permission after a change of user ID, since
+    /// a process of the previous user will remove the file.
     pub(crate) fn remove(self, disk: &dyn Disk) -> io::Result<()> {
         let Some(path) = &self.path else { return Ok(()) };
         match disk.clear(path) {
@@ -408,16 +381,18 @@ impl FreeSegment {
         }
     }
 
-    /// Makes it the segment `address`, empty, with its groups starting at `start` of the stream.
+    /// Turns it into the empty segment `address`, at position `start` in the stream of committed
+    /// bytes.
     ///
-    /// A crash after any step leaves a file that recovery knows to be empty:
-    /// 1. `committed` is zero, under the old name and header.
-    /// 2. The header is new. Old bytes no longer fit their address.
-    /// 3. The name is new.
+    /// A crash after any step leaves a file that recovery treats as empty:
+    ///
+    /// 1. Reset `committed`, while the name and header are still the old ones.
+    /// 2. Write the new header, which invalidates the checksums of all old frames.
+    /// 3. Rename the file.
     ///
     /// # Errors
     ///
-    /// The segment, still free, and what the system said.
+    /// Returns the segment, which is still free, with the I/O error.
     pub(crate) fn activate(
         mut self,
         directory: &Directory,

@@ -1,9 +1,10 @@
 //! The send log: the records and sequence numbers of every unacknowledged Kafka batch (I4).
 //!
-//! A Kafka batch takes records from many frames, and a frame of mixed keys feeds many batches, so
-//! neither fits a frame's binding. The log is a table of checksummed entries after the ledger, in
-//! the same file. A batch is saved with one write before it is sent, and marked with another before
-//! its records are resolved. Recovery repeats that resolution, so a crash cannot divide a batch.
+//! A Kafka batch takes records from many frames, and a frame of mixed keys feeds many batches, so a
+//! frame's own send state cannot describe it. The log is a table of checksummed entries after the
+//! ledger, in the same file. A batch is saved with one write before it is sent, and marked as
+//! delivered with another before its records are resolved. Recovery completes an interrupted
+//! resolution, so a crash cannot leave a batch partly resolved.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +20,7 @@ use crate::spool::{Binding, DropReason, Origin, Resolution};
 
 const HEADER_MAGIC: [u8; 4] = *b"LDS1";
 const ENTRY_MAGIC: [u8; 4] = *b"LDB1";
-/// The state word of an entry, which its checksum does not cover.
+/// The offset of an entry's state word, which its checksum does not cover.
 const STATE: usize = 8;
 /// Length of the header, and of an entry before its ranges.
 const HEAD_BYTES: usize = 64;
@@ -29,20 +30,22 @@ const FIRST_ENTRY: usize = LEDGER_BYTES + HEAD_BYTES;
 const FILE_BYTES_MAX: usize = 32 << 20;
 /// The outcomes that an entry can hold.
 const OUTCOMES: [Resolution; 2] = [Resolution::Delivered, Resolution::Dropped(DropReason::InDoubt)];
-/// In the `rewrite` field of an earlier release's binding: see [`Evidence::Passed`].
+/// A flag in the `rewrite` field of an earlier release's send state; see [`Evidence::Passed`].
 const PASSED: u16 = 1 << 6;
 
 /// What OUT_OF_ORDER_SEQUENCE proves about a batch that may have been appended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Evidence {
-    /// Nothing by itself. The broker would recognize the batch if it were its producer's last.
+    /// The error alone proves nothing. The broker would recognize the batch only if it were its
+    /// producer's last.
     #[default]
     Whole = 0,
-    /// That it is stored: it is part of a batch that the broker recognizes only as a whole.
+    /// The batch is stored: it was split off a batch that the broker recognizes only as a whole.
     Part = 1,
-    /// That it is stored: a later batch was appended after it.
+    /// The batch is stored: a later batch was appended after it.
     Passed = 2,
-    /// Nothing: a later batch was appended, possibly by a broker that had forgotten the producer.
+    /// The error proves nothing: a later batch was appended, but possibly by a broker that had
+    /// forgotten the producer.
     Overtaken = 3,
 }
 
@@ -116,11 +119,12 @@ impl SavedBatch {
         self.records.iter().map(|records| records.end - records.start).sum()
     }
 
-    /// Converts the bindings in which releases without a send log kept their batches. `frames` are
-    /// the unresolved bound frames of a spool, in order.
+    /// Converts the send states in which releases without a send log kept their batches. `frames`
+    /// has the unresolved frames with a send state, in order.
     ///
-    /// A merged batch was bound from its last frame to its head, so one that is incomplete was
-    /// never sent. Its outcome was stored in the head before any frame was resolved.
+    /// The send states of a merged batch were written from its last frame to its first (the head),
+    /// so an incomplete batch was never sent. Its outcome was stored in the head before any frame
+    /// was resolved.
     pub(super) fn from_bindings(frames: &[(Range<u64>, Binding)]) -> Vec<Self> {
         let mut batches: BTreeMap<u64, (Self, u32)> = BTreeMap::new();
         for (records, binding) in frames {
@@ -176,7 +180,7 @@ impl SavedBatch {
     }
 }
 
-/// The place of an entry in the file.
+/// The offset of an entry in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryId(usize);
 
@@ -186,9 +190,9 @@ pub(crate) struct SendLog {
     /// When the spool was created, in milliseconds since 1970; unknown for earlier releases.
     pub(super) created_ms: Option<i64>,
     entries: BTreeMap<EntryId, Vec<u8>>,
-    /// Unused places, by their size. A place keeps its size, which is a power of two.
+    /// Unused entry slots, by size. A slot keeps its size, which is a power of two.
     free: BTreeMap<usize, Vec<EntryId>>,
-    /// Bytes that places take.
+    /// The total size of all slots.
     used_bytes: usize,
 }
 
@@ -229,7 +233,7 @@ impl SendLog {
         self.entries.iter().try_for_each(|(id, entry)| file.write_all_at(entry, id.0 as u64))
     }
 
-    /// Takes a place for a new batch.
+    /// Allocates a slot for a new batch.
     pub(super) fn allocate(&mut self, batch: &SavedBatch) -> EntryId {
         let bytes = (HEAD_BYTES + batch.records.len() * RANGE_BYTES).next_power_of_two();
         self.free.get_mut(&bytes).and_then(Vec::pop).unwrap_or_else(|| {
@@ -253,8 +257,8 @@ impl SendLog {
         file.map_or(Ok(()), |file| file.write_all_at(entry, id.0 as u64))
     }
 
-    /// Marks a batch as delivered, or erases it. Its place is reused from the next allocation on,
-    /// so the records of a delivered batch must be resolved before that.
+    /// Marks a batch as delivered, or erases it. The next allocation may reuse its slot, so the
+    /// records of a delivered batch must be resolved before that.
     pub(super) fn remove(
         &mut self,
         file: Option<&dyn DiskFile>,

@@ -1,6 +1,6 @@
-//! What the writer and the reader of one spool share.
+//! The state that the writer and the reader of a spool share.
 //!
-//! Invariant: each word here has one writer, named beside it, but for the sizes of the files.
+//! Only the writer stores to the atomics, except for the two counters of file sizes.
 
 use std::ops::Range;
 use std::path::Path;
@@ -19,43 +19,40 @@ use crate::spool::segment::Segment;
 use crate::spool::store::Copied;
 use crate::sys::mutex::Mutex;
 
-/// Released segments kept for another use; more are removed, so that a spool shrinks after an
-/// outage.
+/// The most released segments that are kept for reuse. The rest are removed, so that a spool
+/// shrinks after an outage.
 const FREE_SEGMENTS_MAX: usize = 4;
 
-/// The meeting place of [`Writer`](super::Writer) and [`Reader`](super::Reader).
+/// The channel between [`Writer`](super::Writer) and [`Reader`](super::Reader).
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// The writer's: how much of the stream of committed bytes is published.
+    /// How much of the stream of committed bytes is published.
     published: AtomicU64,
-    /// The writer's: records published.
+    /// The number of published records.
     records: AtomicU64,
-    /// The writer's: batches published.
+    /// The number of published batches.
     batches: AtomicU64,
-    /// The writer's: what is left of half the quota after the other spools of the same name.
+    /// Half the quota, minus the size of the other spools with the same name.
     ample_bytes: AtomicU64,
-    /// The writer's: it commits nothing more.
+    /// Set when the writer will commit nothing more.
     is_closed: AtomicBool,
-    /// Either's: bytes of segment files created, those found by recovery included.
+    /// The total size of all segments that were created or recovered.
     created_bytes: AtomicU64,
-    /// Either's: bytes of segment files removed.
+    /// The total size of all segments that were removed.
     removed_bytes: AtomicU64,
-    /// From the writer to the reader: segments in the order of their numbers. The quota bounds it:
-    /// each entry is a file.
+    /// New segments for the reader, in order. Each is allocated, so the quota bounds this queue.
     arrivals: SegQueue<Arc<Segment>>,
-    /// From the reader to the writer: released segments.
+    /// Released segments for the writer to reuse.
     free: ArrayQueue<FreeSegment>,
-    /// How the disk does.
     condition: Arc<Condition>,
-    /// From the reader to the writer: the directory to go on in.
+    /// A new directory for the writer, after the reader has moved the spool.
     home: Mutex<Option<PathBuf>>,
-    /// From the writer to the reader: the newest group, with its segment's number, where it is
-    /// behind `pread`.
+    /// A copy of the newest group and its segment number, if segments are not mapped.
     newest: Mutex<Option<(u64, Copied)>>,
 }
 
 impl Shared {
-    /// For a spool that holds `records` in `batches` already, in `segment_bytes` of files.
+    /// The arguments are the record count, batch count and file size of a recovered spool.
     pub(crate) fn new(records: u64, batches: u64, segment_bytes: u64) -> Self {
         Self {
             published: AtomicU64::new(0),
@@ -73,24 +70,24 @@ impl Shared {
         }
     }
 
-    /// The writer is to go on in `dir`.
+    /// Reader: tells the writer to create its next segments in `dir`.
     pub(crate) fn set_home(&self, dir: &Path) {
         *self.home.lock() = Some(dir.to_owned());
     }
 
-    /// The directory to go on in, where that is another one.
+    /// Writer: returns the new directory, if the spool has moved.
     pub(crate) fn take_home(&self) -> Option<PathBuf> {
         self.home.lock().take()
     }
 
-    /// Writer: what it wrote last to `segment`, so that a reader who keeps up need not read it.
+    /// Writer: caches the group that it has just written, which saves the reader a `pread`.
     pub(crate) fn set_newest(&self, segment: u64, copied: Option<Copied>) {
         if let Some(copied) = copied {
             *self.newest.lock() = Some((segment, copied));
         }
     }
 
-    /// Reader: what was written last, where that is `range` of `segment`.
+    /// Reader: takes the cached group if it includes `range` of `segment`.
     pub(crate) fn take_newest(&self, segment: u64, range: &Range<usize>) -> Option<Copied> {
         let mut newest = self.newest.lock();
         let is_wanted =
@@ -98,59 +95,59 @@ impl Shared {
         newest.take_if(is_wanted).map(|(_, copied)| copied)
     }
 
-    /// How the disk does.
     pub(crate) fn condition(&self) -> &Arc<Condition> {
         &self.condition
     }
 
-    /// Writer: everything committed up to `position` may be read.
+    /// Writer: makes everything up to `position` visible to the reader.
     pub(crate) fn publish(&self, position: u64, records: u64, batches: u64) {
         self.records.store(records, Ordering::Relaxed);
         self.batches.store(batches, Ordering::Relaxed);
-        // Release: shows the counts above, the arrivals pushed and the bytes frozen before to the
-        // load in `published`.
+        // Release: pairs with `published`, which then sees these counts, the new segments and their
+        // bytes.
         self.published.store(position, Ordering::Release);
     }
 
-    /// Reader: how far it may read. All segments up to there have arrived.
+    /// Reader: returns how far it may read. All segments up to that position are in the queue.
     pub(crate) fn published(&self) -> u64 {
-        // Acquire: with the store in `publish`.
+        // Acquire: pairs with the store in `publish`.
         self.published.load(Ordering::Acquire)
     }
 
-    /// Records and batches published, at least up to the last [`Shared::published`].
+    /// Returns the published records and batches, at least as of the last [`Shared::published`].
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.records.load(Ordering::Relaxed), self.batches.load(Ordering::Relaxed))
     }
 
-    /// Writer: hands a new segment over.
+    /// Writer: passes a new segment to the reader.
     pub(crate) fn arrive(&self, segment: Arc<Segment>) {
         self.arrivals.push(segment);
     }
 
-    /// Reader: the next segment.
+    /// Reader: takes the next new segment.
     pub(crate) fn next_arrival(&self) -> Option<Arc<Segment>> {
         self.arrivals.pop()
     }
 
-    /// Reader: offers a released segment; back where enough are free.
+    /// Reader: offers a released segment for reuse. Returns it as the error if enough are free.
     pub(crate) fn offer_free(&self, segment: FreeSegment) -> Result<(), FreeSegment> {
         self.free.push(segment)
     }
 
-    /// Writer: a released segment.
+    /// Writer: takes a released segment.
     pub(crate) fn take_free(&self) -> Option<FreeSegment> {
         self.free.pop()
     }
 
-    /// How many released segments wait for another use; the other side may change it at once.
+    /// Returns the number of segments that wait for reuse. The other thread may change it at any
+    /// time.
     pub(crate) fn free_count(&self) -> usize {
         self.free.len()
     }
 
     /// Bytes of all segment files.
     pub(crate) fn used_bytes(&self) -> u64 {
-        // Relaxed: the file is gone before the reader counts it; the kernel orders that.
+        // Relaxed: a file is removed before it is counted as removed, and the kernel orders that.
         let removed = self.removed_bytes.load(Ordering::Relaxed);
         self.created_bytes.load(Ordering::Relaxed).saturating_sub(removed)
     }
@@ -179,13 +176,11 @@ impl Shared {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// A file was created.
     pub(crate) fn count_created(&self, bytes: u64) {
         // Relaxed: as in `used_bytes`.
         self.created_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// A file was removed.
     pub(crate) fn count_removed(&self, bytes: u64) {
         // Relaxed: as in `used_bytes`.
         self.removed_bytes.fetch_add(bytes, Ordering::Relaxed);

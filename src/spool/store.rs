@@ -1,15 +1,16 @@
-//! Where the bytes of a segment are: in a mapped file, in a file behind `pwrite`, or in memory.
+//! The storage of a segment: a mapped file, a file accessed with `pread` and `pwrite`, or memory.
 //!
-//! A store through a mapping reports failure by a signal. So files are mapped only where their
-//! blocks, once allocated, stay ours: tmpfs, ext4, XFS. Everywhere else they are written by
-//! `pwrite` and read by `pread`, and a failure is an error code. A batch of 256 KiB takes 2.3 times
-//! as long there (`benches/spool.rs`).
+//! A failed store through a mapping raises a signal. Files are therefore mapped only where
+//! overwriting an allocated block needs no new space: tmpfs, ext4 and XFS. Other file systems use
+//! `pwrite` and `pread`, which return errors, but take 2.3 times as long for a batch of 256 KiB
+//! (`benches/spool.rs`).
 //!
-//! Owns which of the three it is. Writer, reader and recovery see one set of operations.
 //! Invariants:
-//! * Bytes below the frozen mark never change.
-//! * Words that the disk refused are kept here. They hold in this process, until a later store gets
-//!   them through.
+//!
+//! * The writer raises the *frozen offset* after each commit. Below it, only the mutable words of
+//!   frames change.
+//! * Words that could not be written are kept in memory. This process sees them, and the next store
+//!   tries to write them again.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -40,9 +41,9 @@ pub enum StoreKind {
 }
 
 impl StoreKind {
-    /// The kind that is safe on the file system of `dir`; by `pwrite` where that cannot be told.
+    /// Returns the kind that is safe on the file system of `dir`, or `File` if that is unknown.
     pub fn suited_to(dir: &Path) -> StoreKind {
-        // The directory itself may not exist yet; then its nearest ancestor tells.
+        // The directory may not exist yet, so use its nearest existing ancestor.
         let system = dir.ancestors().find_map(|dir| FileSystem::of(dir).ok());
         match system.map(|system| system.kind) {
             Some(FileSystemKind::Tmpfs | FileSystemKind::Ext | FileSystemKind::Xfs) => {
@@ -53,7 +54,7 @@ impl StoreKind {
         }
     }
 
-    /// Its word in the configuration and the statistics.
+    /// Returns its name in the configuration and the statistics.
     pub const fn name(self) -> &'static str {
         match self {
             StoreKind::Mapped => "mmap",
@@ -62,68 +63,56 @@ impl StoreKind {
     }
 }
 
-/// The bytes of a segment that nobody appends to and nobody reads.
+/// The storage of a segment that has neither a writer nor a reader.
 #[derive(Debug)]
 pub(crate) enum Store {
-    /// A mapped file.
     Mapped(Mapping),
-    /// A file behind `pwrite`.
     File(FileBytes),
-    /// Memory without a file: dies with the process.
+    /// Anonymous memory, which is lost when the process ends.
     Memory(Mapping),
 }
 
 /// The appending half.
 #[derive(Debug)]
 pub(crate) enum StoreWriter {
-    /// Of a mapping, of a file or not.
+    /// A mapped file or anonymous memory.
     Mapped(AppendWriter),
-    /// Of a file.
     File(Arc<FileBytes>),
 }
 
-/// The reading half, shared by everybody who holds the segment.
+/// The reading half, shared by all handles to the segment.
 #[derive(Debug)]
 pub(crate) enum StoreReader {
-    /// Of a mapped file.
     Mapped(AppendReader),
-    /// Of a file.
     File(Arc<FileBytes>),
-    /// Of memory without a file.
     Memory(AppendReader),
 }
 
-/// A part of a segment, copied out of its file or on the way into it. The words that change are not
-/// to be believed.
+/// An in-memory copy of a byte range of a segment. Its mutable words may be outdated.
 #[derive(Debug)]
 pub(crate) struct Copied {
-    /// Its offset.
+    /// Its offset in the segment.
     pub start: usize,
-    /// Its bytes.
     pub bytes: Vec<u8>,
 }
 
 impl Copied {
-    /// Whether all of `range` is in it.
+    /// Whether it includes all of `range`.
     pub(crate) fn shows(&self, range: &Range<usize>) -> bool {
         self.start <= range.start && range.end <= self.start + self.bytes.len()
     }
 
-    /// The bytes of `range`, which is in it.
+    /// Returns the bytes of `range`, which it must include. The offsets are those of the segment.
     pub(crate) fn slice(&self, range: Range<usize>) -> &[u8] {
         &self.bytes[range.start - self.start..range.end - self.start]
     }
 }
 
-/// Why bytes cannot be had.
+/// The error for a mapping that has lost pages.
 const DEAD: &str = "the mapped file was truncated, or its disk failed";
 
 impl Store {
-    /// Creates the file `path` with `bytes` allocated zeros.
-    ///
-    /// # Errors
-    ///
-    /// What the system says; then no file and no block is left.
+    /// Creates a zero-filled file and allocates its blocks. An error leaves no file.
     pub(crate) fn create(directory: &Directory, path: &Path, bytes: u64) -> io::Result<Store> {
         let disk = &directory.disk;
         let file = disk.allocate(path, bytes)?;
@@ -140,11 +129,11 @@ impl Store {
         store
     }
 
-    /// Opens a file that a dead process left, or this one has just written.
+    /// Opens an existing segment file.
     ///
     /// # Errors
     ///
-    /// What the system says; `InvalidData` where it is too short to hold a group.
+    /// `InvalidData` if the file is too short to hold a group, or any I/O error.
     pub(crate) fn open(directory: &Directory, path: &Path) -> io::Result<Store> {
         let store = match directory.store {
             StoreKind::Mapped => Store::Mapped(directory.disk.map(path)?),
@@ -157,16 +146,11 @@ impl Store {
         Ok(store)
     }
 
-    /// Memory, zeroed.
-    ///
-    /// # Errors
-    ///
-    /// What the system says.
+    /// Allocates zero-filled anonymous memory.
     pub(crate) fn in_memory(bytes: u64) -> io::Result<Store> {
         Ok(Store::Memory(Mapping::anonymous(bytes)?))
     }
 
-    /// Length in bytes.
     #[allow(clippy::len_without_is_empty)]
     pub(crate) fn len(&self) -> usize {
         match self {
@@ -175,12 +159,11 @@ impl Store {
         }
     }
 
-    /// Whether it is memory without a file.
     pub(crate) fn is_memory(&self) -> bool {
         matches!(self, Store::Memory(_))
     }
 
-    /// Whether its pages are lost, so that it is of no further use.
+    /// Whether its mapping has lost pages, so that it cannot be reused.
     pub(crate) fn is_dead(&self) -> bool {
         match self {
             Store::Mapped(mapping) | Store::Memory(mapping) => mapping.is_dead(),
@@ -188,15 +171,10 @@ impl Store {
         }
     }
 
-    /// Stores the word `committed`.
-    ///
-    /// # Errors
-    ///
-    /// What `pwrite` says.
     pub(crate) fn store_committed(&mut self, word: u64) -> io::Result<()> {
         match self {
             Store::Mapped(mapping) | Store::Memory(mapping) => {
-                // Release: as everywhere for this word, though nobody else looks here.
+                // Release: as for every store to this word, although there is no reader yet.
                 mapping.atomic_u64(COMMITTED).store(word, Ordering::Release);
                 Ok(())
             }
@@ -204,11 +182,6 @@ impl Store {
         }
     }
 
-    /// Writes `bytes` at `offset`.
-    ///
-    /// # Errors
-    ///
-    /// What `pwrite` says.
     pub(crate) fn write(&mut self, offset: usize, bytes: &[u8]) -> io::Result<()> {
         match self {
             Store::Mapped(mapping) | Store::Memory(mapping) => {
@@ -219,7 +192,7 @@ impl Store {
         }
     }
 
-    /// Splits it: everything below `frozen` can be read, everything above be appended to.
+    /// Splits it into a reader for the bytes below `frozen` and a writer for the rest.
     pub(crate) fn split(self, frozen: usize) -> (StoreWriter, StoreReader) {
         match self {
             Store::Mapped(mapping) => {
@@ -239,7 +212,6 @@ impl Store {
 }
 
 impl StoreWriter {
-    /// Length in bytes.
     #[allow(clippy::len_without_is_empty)]
     pub(crate) fn len(&self) -> usize {
         match self {
@@ -248,14 +220,13 @@ impl StoreWriter {
         }
     }
 
-    /// Writes `parts` one behind the other to `offset`, above the frozen mark.
+    /// Writes `parts` consecutively at `offset`, which must not be below the frozen offset.
     ///
-    /// Gives them back as they were written, where whoever wants to see them would have to read
-    /// them.
+    /// For an unmapped file, returns the written bytes, so that the reader need not read them back.
     ///
     /// # Errors
     ///
-    /// What `pwrite` says; or that the mapping is dead.
+    /// Fails if `pwrite` fails or the mapping has lost pages.
     pub(crate) fn write(&mut self, offset: usize, parts: &[&[u8]]) -> io::Result<Option<Copied>> {
         match self {
             StoreWriter::Mapped(writer) => {
@@ -270,16 +241,16 @@ impl StoreWriter {
         }
     }
 
-    /// Raises the frozen mark: what is below is never written again.
+    /// Raises the frozen offset, which makes the bytes below it readable.
     pub(crate) fn freeze(&mut self, through: usize) {
         match self {
             StoreWriter::Mapped(writer) => writer.freeze(through),
-            // Nobody can slice a file.
+            // An unmapped file is only read through copies.
             StoreWriter::File(_) => {}
         }
     }
 
-    /// Stores the word `committed`: the one store that makes groups count.
+    /// Stores the `committed` word, which commits the groups below it.
     ///
     /// # Errors
     ///
@@ -287,7 +258,8 @@ impl StoreWriter {
     pub(crate) fn store_committed(&self, word: u64) -> io::Result<()> {
         match self {
             StoreWriter::Mapped(writer) => {
-                // Release: the group's bytes are in the mapping before; recovery is the partner.
+                // Release: the group's bytes must be in the mapping first, for recovery after a
+                // crash.
                 writer.mapping().atomic_u64(COMMITTED).store(word, Ordering::Release);
                 self.check()
             }
@@ -301,8 +273,7 @@ impl StoreWriter {
     ///
     /// # Errors
     ///
-    /// After one, nothing that the kernel says about these pages is to be believed: never sync
-    /// again.
+    /// Never retry after an error: the kernel may have marked the unwritten pages clean.
     pub(crate) fn sync(&self, range: Range<usize>) -> io::Result<()> {
         match self {
             StoreWriter::Mapped(writer) => {
@@ -313,7 +284,7 @@ impl StoreWriter {
         }
     }
 
-    /// Lets the kernel take the pages back.
+    /// Lets the kernel reclaim the mapping's pages.
     pub(crate) fn forget_pages(&self) {
         if let StoreWriter::Mapped(writer) = self {
             writer.mapping().forget_pages();
@@ -331,7 +302,6 @@ impl StoreWriter {
 }
 
 impl StoreReader {
-    /// Length in bytes.
     #[allow(clippy::len_without_is_empty)]
     pub(crate) fn len(&self) -> usize {
         match self {
@@ -340,12 +310,11 @@ impl StoreReader {
         }
     }
 
-    /// Whether it is memory without a file.
     pub(crate) fn is_memory(&self) -> bool {
         matches!(self, StoreReader::Memory(_))
     }
 
-    /// Whether pages of it were lost: then nothing in it is to be believed without its checksum.
+    /// Whether its mapping has lost pages, so that checksums must be verified.
     pub(crate) fn is_dead(&self) -> bool {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => reader.mapping().is_dead(),
@@ -353,7 +322,7 @@ impl StoreReader {
         }
     }
 
-    /// Bytes below the frozen mark, without a copy; `None` where they must be loaded.
+    /// Borrows bytes below the frozen offset. Returns `None` for an unmapped file.
     pub(crate) fn slice(&self, range: Range<usize>) -> Option<&[u8]> {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => Some(reader.slice(range)),
@@ -361,11 +330,7 @@ impl StoreReader {
         }
     }
 
-    /// Copies bytes out, words that may change included.
-    ///
-    /// # Errors
-    ///
-    /// What `pread` says.
+    /// Copies bytes into `target`. The range may include mutable words.
     pub(crate) fn read_into(&self, offset: usize, target: &mut [u8]) -> io::Result<()> {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => {
@@ -376,12 +341,12 @@ impl StoreReader {
         }
     }
 
-    /// The consecutive words at `offset`; 0 where one cannot be read.
+    /// Reads consecutive words at `offset`. Unreadable words are 0.
     pub(crate) fn words<const COUNT: usize>(&self, offset: usize) -> [u64; COUNT] {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => {
                 let word = |index| reader.mapping().atomic_u64(offset + 8 * index);
-                // Acquire: partner is the store in `store_words`, of this process or a dead one.
+                // Acquire: pairs with `store_words`, in this process or a dead one.
                 std::array::from_fn(|index| word(index).load(Ordering::Acquire))
             }
             StoreReader::File(file) => file.words(offset),
@@ -392,12 +357,12 @@ impl StoreReader {
     ///
     /// # Errors
     ///
-    /// What `pwrite` says: then the words hold in this process, and the next store tries again.
+    /// If `pwrite` fails, this process still sees the new words, and the next store retries them.
     pub(crate) fn store_words(&self, offset: usize, words: &[u64]) -> io::Result<()> {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => {
                 for (index, word) in words.iter().enumerate().rev() {
-                    // Release: a kill before the last store leaves words that do not fit together.
+                    // Release: a crash before the last store leaves words that fail their checksum.
                     reader.mapping().atomic_u64(offset + 8 * index).store(*word, Ordering::Release);
                 }
                 Ok(())
@@ -406,11 +371,7 @@ impl StoreReader {
         }
     }
 
-    /// The store whole again; the reader back while a writer still appends to it.
-    ///
-    /// # Errors
-    ///
-    /// The reader itself.
+    /// Reunites the two halves. Returns the reader as the error if the writer still exists.
     pub(crate) fn into_store(self) -> Result<Store, StoreReader> {
         match self {
             StoreReader::Mapped(reader) => {
@@ -426,12 +387,12 @@ impl StoreReader {
     }
 }
 
-/// A file behind `pread` and `pwrite`.
+/// A file that is accessed with `pread` and `pwrite`.
 #[derive(Debug)]
 pub(crate) struct FileBytes {
     file: Box<dyn DiskFile>,
     len: usize,
-    /// Words that the disk refused, by their offset.
+    /// Words that could not be written, by offset.
     unsaved: Mutex<BTreeMap<usize, u64>>,
 }
 
@@ -441,7 +402,7 @@ impl FileBytes {
         Ok(FileBytes { file, len, unsaved: Mutex::default() })
     }
 
-    /// The bytes at `offset`, with the words that the disk refused. After an error `target` holds
+    /// Reads the bytes at `offset` and overlays the unsaved words. After an error, `target` holds
     /// what could be read.
     fn read_into(&self, offset: usize, target: &mut [u8]) -> io::Result<()> {
         let read = self.read_file(offset, target);
@@ -452,7 +413,7 @@ impl FileBytes {
         read
     }
 
-    /// What somebody cut off reads as zeros, as it does behind a mapping.
+    /// Bytes beyond a truncated end read as zeros, as they do in a mapping.
     fn read_file(&self, offset: usize, target: &mut [u8]) -> io::Result<()> {
         let mut done = 0;
         while done < target.len() {
@@ -488,7 +449,7 @@ impl FileBytes {
         for (index, word) in words.iter().enumerate() {
             let at = offset + 8 * index;
             match stored {
-                // An older value of it may still be waiting.
+                // An older unsaved value must not overwrite this one later.
                 Ok(()) => unsaved.remove(&at),
                 Err(_) => unsaved.insert(at, *word),
             };

@@ -22,7 +22,7 @@ pub(crate) struct Tracked {
     pub tally: Tally,
     /// The outcomes of the resolved records of unresolved frames.
     pub partial: Tally,
-    /// How many of those were already in this state when the segment was compacted.
+    /// How many records `partial` counted when the segment was compacted.
     pub partial_at_compaction: u64,
     pub lost: LostRanges,
     /// The position after its last frame, once it is sealed and indexed.
@@ -38,7 +38,8 @@ pub(crate) struct Tracked {
 /// Where the bytes of a segment are.
 #[derive(Debug)]
 pub(crate) enum Content {
-    /// In a recovered file. It is open only while it is indexed, and from when a frame is needed.
+    /// In a recovered file. It is opened briefly for indexing, and stays open once a frame is
+    /// loaded.
     Closed {
         path: PathBuf,
         file_bytes: u64,
@@ -50,7 +51,7 @@ pub(crate) enum Content {
     Gone,
 }
 
-/// A number of frames.
+/// The total size of a set of frames.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Amount {
     pub batches: u64,

@@ -1,6 +1,4 @@
-//! What goes into the spool and what comes out: plain values and errors.
-//!
-//! Knows nothing of files or layouts; the limits named here are enforced by the writer.
+//! The options, values and errors of the spool's interface.
 
 use std::fmt;
 use std::io;
@@ -18,40 +16,39 @@ use crate::spool::origin::Origin;
 use crate::spool::store::StoreKind;
 pub use crate::sys::file::Sync;
 
-/// The largest group.
+/// The size limit of a group.
 ///
-/// One that is larger than a segment gets a segment of its own size. So this is also the largest
-/// segment beside those of [`Options::segment_bytes`]. A slice of 2 MiB and one record more, each
-/// byte six of JSON, stay below it.
+/// A group that exceeds [`Options::segment_bytes`] gets a segment of its own size. The limit covers
+/// a slice of 2 MiB plus one record, even if JSON escaping expands each byte to six.
 pub(crate) const GROUP_BYTES_MAX: u64 = 32 << 20;
 
-/// How large a spool may get and what it survives.
+/// The size limits and durability of a spool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// Full size of a segment file: a multiple of 4096 from 64 KiB to 1 GiB. Default 4 MiB.
     pub segment_bytes: u64,
     /// Bound on the sum of all segment files of this spool, at least two segments.
     pub bytes_max: u64,
-    /// What survives a power cut. A crash of the process loses nothing with any of them.
+    /// When data is synced. A process crash loses nothing with any setting; a power loss can.
     pub sync: Sync,
-    /// How files are written; by what the file system can be trusted with, where it is `None`.
+    /// How files are written. `None` chooses by file system.
     pub store: Option<StoreKind>,
-    /// Bound on the segments in memory while the disk refuses files; with 0 commits fail instead.
+    /// The limit on in-memory segments while the disk is failing. With 0, commits fail instead.
     pub memory_bytes_max: u64,
-    /// What others are to find on the file system.
+    /// The space to leave free on the file system.
     pub headroom: Headroom,
     /// For an orphaned spool, which keeps no room for later groups: recovery truncates the newest
     /// segment to its contents, and a new segment just fits its group.
     pub is_trimmed: bool,
 }
 
-/// What stays free on a file system that others use too. By default nothing.
+/// The space that a spool leaves free for other users of its file system. The default is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Headroom {
-    /// With less free bytes a new file counts as beyond the quota, but the two that every spool
-    /// needs.
+    /// The spool counts as full if a new segment would leave less than this. The two segments that
+    /// every spool needs are exempt.
     pub free_bytes_min: u64,
-    /// Those two as well: then the spool is in memory.
+    /// Removes that exemption, so that the spool falls back to memory.
     pub is_strict: bool,
 }
 
@@ -75,36 +72,37 @@ pub struct Batch<'a> {
     pub max_timestamp: i64,
     /// The batch header as sealed: producer fields -1, CRC 0.
     pub header: &'a [u8; BATCH_HEADER_BYTES],
-    /// The compressed records; never changed again.
+    /// The compressed records.
     pub body: &'a [u8],
     /// CRC-32C of `body`, taken when it was sealed.
     pub body_crc: u32,
 }
 
-/// What one drain sealed: committed together or not at all.
+/// The batches that were encoded from one slice, which are committed atomically.
 #[derive(Clone, Copy, Debug)]
 pub struct Group<'a> {
-    /// Number of the first record; must follow on the previous group.
+    /// The number of the first record, which must directly follow the previous group's records.
     pub first_record: u64,
-    /// How far the sources are read with this group.
+    /// The positions of the sources after this group's records.
     pub positions: &'a [SourcePosition],
-    /// The batches, at least one, their record ranges one behind the other.
+    /// At least one batch. Their record ranges must be consecutive.
     pub batches: &'a [Batch<'a>],
 }
 
-/// Where a committed group lies.
+/// The location of a committed group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Committed {
     /// The segment's number.
     pub segment: u64,
-    /// Offset behind the group within the segment file.
+    /// The offset after the group in the segment file.
     pub end_offset: u64,
     /// The group's number within the instance, from 0.
     pub group: u64,
 }
 
-/// The numbers under which a whole frame is sent to receivers (I4), or the progress of a frame
-/// without an outcome table. Releases without a send log also kept their Kafka batches here.
+/// The sequence number under which a whole frame is sent to logdrive receivers (I4), or the
+/// progress of a frame without an outcome table. Releases without a send log also kept their Kafka
+/// batches here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Binding {
     /// Kafka's producer id.
@@ -117,39 +115,39 @@ pub struct Binding {
     pub partition: i32,
     /// CRC of the batch as sent, with the producer fields filled in.
     pub batch_crc: u32,
-    /// Where the producer id is worth something.
+    /// The cluster and topic in which the producer ID is valid.
     pub origin: Origin,
     /// Which of the frame's records it covers.
     pub part: Part,
 }
 
-/// The records of a frame that a binding covers, and how those before them ended.
+/// The records of a frame that a send state covers, and the outcomes of those before them.
 ///
-/// A frame that a receiver does not take as a whole is sent in parts, one after the other. The
-/// frame's own bytes and this tell what a part is made of. So whoever finds it after a crash sends
-/// the same part again. The default is the frame as it is stored.
+/// A frame that a server does not accept whole is sent in consecutive parts. The frame and this
+/// struct determine a part's bytes, so recovery can resend the same part. The default value stands
+/// for the whole, unchanged frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Part {
-    /// Records of the frame that have ended before this part: delivered, or rejected.
+    /// The number of records before this part, which are all delivered or rejected.
     pub first: u32,
-    /// Records of the part; 0 is the frame as it is stored.
+    /// The number of records in the part; 0 means the whole frame.
     pub count: u32,
     /// How many of the records before this part were rejected.
     pub rejected: u32,
-    /// How the part is written, in the sender's own numbering; 0 is as the frame is.
+    /// The codec and timestamp changes, in the sender's encoding; 0 means none.
     pub rewrite: u16,
-    /// The time that the rewriting goes by, in milliseconds since 1970.
+    /// The time for rewritten timestamps, in milliseconds since 1970.
     pub time_ms: i64,
 }
 
-/// How a frame ended.
+/// The final outcome of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resolution {
-    /// A receiver acknowledged it.
+    /// The destination acknowledged it.
     Delivered,
-    /// It was sent, and nobody will ever say whether it arrived.
+    /// It was sent, and whether it arrived cannot be known.
     Unconfirmed,
-    /// It was given up; counted, never silent.
+    /// It was discarded for this reason.
     Dropped(DropReason),
 }
 
@@ -164,11 +162,10 @@ impl Resolution {
     }
 }
 
-/// The account of a spool.
+/// The record counts of a spool over the whole life of its instance.
 ///
-/// `records = delivered + unconfirmed + dropped + damaged + stored_records`: counts over the whole
-/// life of the instance. Of segments that a crash left behind, what was already resolved counts as
-/// stored until the reader gets there.
+/// `records = delivered + unconfirmed + dropped + damaged + stored_records`. Resolved records in
+/// recovered segments count as stored until those segments are indexed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Records of all published groups.
@@ -177,45 +174,45 @@ pub struct Totals {
     pub batches: u64,
     /// Acknowledged records.
     pub delivered: u64,
-    /// Records whose fate nobody can tell.
+    /// Records that were sent with an unknown outcome.
     pub unconfirmed: u64,
-    /// Records given up, by [`DropReason`] number.
+    /// Dropped records, by [`DropReason`] number.
     pub dropped: [u64; DROP_REASONS_MAX],
-    /// Records whose bytes were found unreadable.
+    /// Records that were lost to corruption.
     pub damaged: u64,
-    /// Records that wait for a resolution.
+    /// Unresolved records.
     pub stored_records: u64,
-    /// Batches that wait for a resolution.
+    /// Unresolved batches.
     pub stored_batches: u64,
-    /// Bytes of the frames that wait, and of everything not read yet.
+    /// The size of the unresolved frames and of everything not yet indexed.
     pub stored_bytes: u64,
 }
 
-/// Something unreadable that the reader met, with what is known about it.
+/// Corrupt or missing data that the reader has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
     /// The segment in which it was noticed.
     pub segment: u64,
     /// The unreadable bytes, copied to the quarantine; empty when a whole segment is missing.
     pub bytes: Range<u64>,
-    /// The records that are missing, from the good neighbours; empty when none is known to be.
+    /// The missing records, inferred from the adjacent valid frames; empty if none are known.
     pub records: Range<u64>,
 }
 
 /// Why a file was moved to the quarantine instead of being read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SetAsideReason {
-    /// Its format has this version, which we do not know.
+    /// It has this unknown format version.
     OtherVersion(u32),
     /// It belongs to another instance.
     OtherInstance(InstanceId),
-    /// Another file holds the segment of this number already.
+    /// Another file holds the segment with this number.
     Duplicate(u64),
-    /// Its length in bytes is no segment's.
+    /// Its length in bytes is invalid for a segment.
     Length(u64),
-    /// Its name or number is none that we would give.
+    /// Its name or segment number is invalid.
     Name,
-    /// It says that it holds groups, and none of them is readable.
+    /// It cannot be read, or has no valid group.
     Unreadable,
 }
 
@@ -235,26 +232,26 @@ impl fmt::Display for SetAsideReason {
 /// A file that recovery moved to the quarantine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetAside {
-    /// Where it is now.
+    /// Its path in the quarantine.
     pub path: PathBuf,
-    /// Why.
+    /// Why it was moved.
     pub reason: SetAsideReason,
 }
 
-/// What recovery found. Damage inside segments is reported when the reader gets there, by
+/// What recovery found. Damage inside segments is reported during indexing, by
 /// [`Reader::take_damage`](super::Reader::take_damage).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Segments that may still hold unresolved frames.
     pub segments: usize,
-    /// Segments whose content was read, to find the newest groups: bounded, whatever the backlog.
+    /// The number of segments that were scanned to find the end of the log.
     pub segments_scanned: usize,
     /// Files moved to the quarantine.
     pub set_aside: Vec<SetAside>,
-    /// The ledger was unreadable: what released segments held is counted unconfirmed.
+    /// The ledger was unreadable, so the records of released segments count as unconfirmed.
     pub ledger_lost: bool,
-    /// The newest bytes are unreadable, so record numbers from `next_record` on may have been used:
-    /// whoever commits more must do so under a new instance.
+    /// The end of the log is corrupt, so record numbers from `next_record` on may have been used.
+    /// Further records must be committed under a new instance.
     pub tail_unknown: bool,
 }
 
@@ -268,20 +265,20 @@ pub enum SpoolError {
         name: &'static str,
         /// Its value.
         value: u64,
-        /// What it may be.
+        /// A description of the valid values.
         allowed: &'static str,
     },
-    /// The system refused something.
+    /// A file operation failed.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation.
         action: &'static str,
-        /// On which path.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The directory holds nothing that says whose spool it is.
+    /// Nothing in the directory identifies an instance.
     #[error("{} is not a spool: it has no ledger, segment or instance ID", path.display())]
     NotASpool {
         /// The directory.
@@ -290,7 +287,7 @@ pub enum SpoolError {
 }
 
 impl SpoolError {
-    /// For `map_err`: an [`SpoolError::Io`] with what was tried on which path.
+    /// Returns a function for `map_err` that builds a [`SpoolError::Io`].
     pub(super) fn io(
         action: &'static str,
         path: impl Into<PathBuf>,
@@ -300,10 +297,10 @@ impl SpoolError {
     }
 }
 
-/// Why a group was not committed; nothing of it is in the spool then.
+/// Why a group was not committed. No part of it is in the spool.
 #[derive(Debug, thiserror::Error)]
 pub enum CommitError {
-    /// The quota leaves no room for another segment; room comes when the reader releases one.
+    /// The quota leaves no room for another segment until the reader releases one.
     #[error("the spool is full: {used_bytes} of {bytes_max} bytes of segments are in use")]
     Full {
         /// Bytes of all segment files.
@@ -311,15 +308,15 @@ pub enum CommitError {
         /// The quota.
         bytes_max: u64,
     },
-    /// The group is larger than any may be, see [`GROUP_BYTES_MAX`].
+    /// The group exceeds [`GROUP_BYTES_MAX`].
     #[error("the group needs {bytes} bytes, and may have {bytes_max}: seal less at once")]
     TooLarge {
-        /// What it needs.
+        /// The size of the group.
         bytes: u64,
-        /// What there is.
+        /// The limit.
         bytes_max: u64,
     },
-    /// The group has no batch, an empty one, or record numbers that do not follow on.
+    /// The group has no batch, an empty batch, or record numbers that are not consecutive.
     #[error("record {found} was expected to be {expected}: record numbers must have no holes")]
     Misnumbered {
         /// The number that comes next.
@@ -327,12 +324,12 @@ pub enum CommitError {
         /// The number found.
         found: u64,
     },
-    /// The system refused a segment file, or could not make the group durable.
+    /// A segment could not be allocated, written or synced.
     #[error("cannot {action}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation.
         action: &'static str,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }

@@ -1,10 +1,11 @@
-//! The batcher's half: commits groups, publishes them, keeps a spare segment ready.
+//! The batcher's half of a spool: commits and publishes groups, and keeps a spare segment ready.
 //!
-//! Owns the active segment and the numbers of what comes next. Invariants:
-//! * A group is committed as one and never straddles two segments. A larger one gets a segment of
-//!   its own size.
-//! * The newest group names every ring position that was committed and not yet published. So
-//!   recovery needs the newest group only.
+//! Invariants:
+//!
+//! * A group is committed atomically and never spans two segments. An oversized group gets a
+//!   segment of its own size.
+//! * The newest group has every source position that is committed but not yet published, so
+//!   recovery needs only that group.
 
 use std::io;
 use std::sync::Arc;
@@ -42,20 +43,17 @@ use demand::Demand;
 use demand::FIRST_SEGMENT_BYTES;
 use room::RETRY_PAUSE_MIN;
 
-/// With more segments than this, the reader is behind: the pages of a full one are not needed soon.
-/// As many as a spool on tmpfs has by default: there they would be faulted in again for nothing.
+/// With more segments than this, the reader is far behind, so the pages of a full segment are
+/// released. A default spool on tmpfs has this many, where releasing would only cause page faults.
 const BACKLOG_SEGMENTS: u64 = 16;
 
-/// Where a writer starts: what the instance has numbered so far.
+/// The numbers that the writer assigns next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Next {
-    /// Number of the next segment.
     pub segment: u64,
-    /// Number of the next group.
     pub group: u64,
-    /// Number of the next record.
     pub record: u64,
-    /// Batches so far.
+    /// The number of batches committed so far.
     pub batches: u64,
 }
 
@@ -71,10 +69,10 @@ pub struct Writer {
     demand: Demand,
     next: Next,
     unpublished: Vec<SourcePosition>,
-    /// What other spools take of the same quota.
+    /// The size of the other spools that share the quota.
     other_bytes: u64,
     last_sync: Option<Moment>,
-    /// Whether the directory itself survives a power cut.
+    /// Whether the directory's ancestors are synced, so that it survives a power loss.
     has_durable_way: bool,
     /// When the disk is tried again, in memory mode.
     retry_at: Option<Moment>,
@@ -108,7 +106,6 @@ impl Writer {
         }
     }
 
-    /// How the disk does, for whoever wants to know.
     pub fn condition(&self) -> Arc<Condition> {
         Arc::clone(self.shared.condition())
     }
@@ -128,8 +125,8 @@ impl Writer {
         self.active.as_ref().is_none_or(|active| active.position() == self.shared.published())
     }
 
-    /// Whether the next segment has to be allocated: the moment to say what others take of the
-    /// quota.
+    /// Whether [`Writer::prepare`] is about to allocate a segment. The caller should then update
+    /// [`Writer::set_other_bytes`].
     pub fn will_allocate(&self) -> bool {
         self.wants_spare() && self.shared.free_count() == 0
     }
@@ -139,7 +136,7 @@ impl Writer {
         is_half_full && self.spare.is_none() && !self.demand.is_idle()
     }
 
-    /// How many bytes other spools should give up, if they take `other_bytes`.
+    /// Returns how many bytes the other spools should evict, if their size is `other_bytes`.
     ///
     /// The two segments that are always allowed would otherwise add up over many short runs. A
     /// spool asks for no more than it uses itself, and for nothing until it has grown.
@@ -150,15 +147,14 @@ impl Writer {
         (used_bytes + other_bytes).saturating_sub(bytes_max).min(grown_bytes)
     }
 
-    /// Other spools take so much of `bytes_max`. Two segments are always allowed, the active one
-    /// and the next: with less no spool can work, and nothing of its own could give way.
+    /// Sets the size of the other spools that share `bytes_max`. This spool may always have two
+    /// segments, the active one and the next, because it cannot release anything with fewer.
     pub fn set_other_bytes(&mut self, bytes: u64) {
         self.other_bytes = bytes;
         self.shared.set_ample_bytes((self.options.bytes_max / 2).saturating_sub(bytes));
     }
 
-    /// Bytes that this spool may occupy: all of the quota but what others take of it, and two
-    /// segments in any case.
+    /// Returns this spool's share of the quota: what the others leave, but at least two segments.
     pub fn quota_bytes(&self) -> u64 {
         self.allowed_bytes(self.options.segment_bytes)
     }
@@ -175,37 +171,35 @@ impl Writer {
         active + unused + allowed / FIRST_SEGMENT_BYTES * FIRST_SEGMENT_BYTES
     }
 
-    /// Whether its files were removed or moved away, so that an heir would not find them.
+    /// Whether its files were removed or moved, so that recovery would not find them.
     pub fn has_lost_its_files(&self) -> bool {
         let ledger = self.directory.path.join(LEDGER_FILE);
         let is_memory_mode = self.shared.condition().is_memory_mode();
         !is_memory_mode && matches!(self.directory.disk.exists(&ledger), Ok(false))
     }
 
-    /// The spool's directory.
     pub(super) fn directory(&self) -> &Directory {
         &self.directory
     }
 
-    /// Appends a group: all of it or nothing.
+    /// Appends a group atomically.
     ///
-    /// When this returns, the group survives a crash of the process, and with [`Sync::Batch`] a
-    /// power cut. The reader does not see it before [`Writer::publish`]. Blocks only where a
-    /// segment must be allocated (see [`Writer::prepare`]) or synced.
+    /// When this returns, the group survives a process crash, and with [`Sync::Batch`] a power
+    /// loss. The reader does not see it before [`Writer::publish`]. Blocks only if a segment must
+    /// be allocated (see [`Writer::prepare`]) or synced.
     ///
-    /// Where the disk fails, the group goes to another segment, in the end to memory. Then it
-    /// survives no crash, and [`Condition::is_memory_mode`] says so.
+    /// If the disk fails, the group goes to a segment in memory, which does not survive a crash.
+    /// [`Condition::is_memory_mode`] reports that.
     ///
     /// # Errors
     ///
-    /// See [`CommitError`]; nothing of the group is in the spool then, and it can be committed
-    /// again.
+    /// After an error, no part of the group is in the spool, and it can be committed again.
     pub fn commit(&mut self, group: &Group<'_>) -> Result<Committed, CommitError> {
         let segment_bytes = self.options.segment_bytes;
         let plan = Plan::new(group, &self.next, &self.unpublished, segment_bytes)?;
         let group_bytes = plan.header.group_bytes as usize;
         let durable = self.options.sync == Sync::Batch;
-        // At most once: a disk that fails leads to memory, which does not.
+        // The loop repeats at most once, because a disk error switches to memory mode.
         let committed = loop {
             if self.active.as_ref().is_none_or(|active| active.room() < group_bytes) {
                 self.roll(group_bytes)?;
@@ -231,8 +225,8 @@ impl Writer {
         Ok(committed)
     }
 
-    /// Lets the reader see all committed groups: to be called after the ring positions they name
-    /// were stored in the rings (I3), or else recovery may seal records that were sent already.
+    /// Makes all committed groups visible to the reader. Call it only after their positions are
+    /// stored in the rings (I3), or recovery could commit records again that were already sent.
     pub fn publish(&mut self) {
         if let Some(active) = &self.active {
             self.shared.publish(active.position(), self.next.record, self.next.batches);
@@ -248,11 +242,12 @@ impl Writer {
         self.shared.close();
     }
 
-    /// Allocates the next segment and all of its pages, when the active one is half full.
+    /// Allocates the next segment and its pages once the active one is half full, so that `commit`
+    /// does not wait for the kernel.
     ///
-    /// So `commit` never waits for the kernel. To be called off the hot path. A failure is left to
-    /// the commit that needs the segment, where it can be reported. In memory mode it tries the
-    /// disk again from time to time. Segments that recent traffic does not need are removed.
+    /// Call it off the hot path. Errors are left for the commit that needs the segment to report.
+    /// It also removes segments that recent traffic does not need, and in memory mode retries the
+    /// disk.
     pub fn prepare(&mut self, now: Moment) {
         self.demand.advance(now);
         if self.shared.condition().is_memory_mode() {
@@ -262,7 +257,7 @@ impl Writer {
         let bytes = self.usual_bytes();
         let is_oversized = self.unused_bytes() > bytes && bytes < self.options.segment_bytes;
         if self.demand.is_idle() || is_oversized {
-            // One that cannot be removed stays counted, and recovery removes it.
+            // A file that cannot be removed stays counted, and recovery removes it.
             let _kept = self.discard_free();
         }
         if self.wants_spare() {
@@ -270,15 +265,14 @@ impl Writer {
         }
     }
 
-    /// With [`Sync::Interval`], forces what was committed to the disk when the interval has passed
-    /// since the last time; otherwise does nothing. Blocks on the disk.
+    /// With [`Sync::Interval`], syncs the committed groups if the interval has passed. Blocks on
+    /// the disk.
     ///
     /// # Errors
     ///
-    /// `Io`: what was committed since the last success may not survive a power cut until the reader
-    /// has given it another file (it does survive a crash of the process). It is not tried again in
-    /// place, because a second sync would say that all is well; the next group goes to another
-    /// segment.
+    /// After an error, the unsynced groups survive a process crash, but may not survive a power
+    /// loss until the reader has copied their segment. The sync is not retried, because it could
+    /// falsely succeed. The next group goes to another segment.
     pub fn sync_due(&mut self, now: Moment) -> Result<(), SpoolError> {
         let Sync::Interval(interval) = self.options.sync else { return Ok(()) };
         if self.last_sync.is_some_and(|last| now.since(last) < interval) {
@@ -288,18 +282,16 @@ impl Writer {
         let Some(active) = &mut self.active else { return Ok(()) };
         let Err(source) = active.sync_rest() else { return Ok(()) };
         self.enter_memory_mode(&source);
-        // So that the reader has it whole and can copy it; where there is no segment, the next
-        // commit says so.
+        // Sealing the segment lets the reader copy it. The next commit reports any error.
         let _ = self.roll(0);
         Err(SpoolError::io("sync a segment in", &self.directory.path)(source))
     }
 
-    /// Forces what was committed to the disk, except with [`Sync::None`]: for the last one to
-    /// commit here.
+    /// Syncs the committed groups, except with [`Sync::None`]. Call it after the last commit.
     ///
     /// # Errors
     ///
-    /// `Io`: as of [`Writer::sync_due`].
+    /// As for [`Writer::sync_due`].
     pub fn sync_rest(&mut self) -> Result<(), SpoolError> {
         match &mut self.active {
             Some(active) if self.options.sync != Sync::None => active
@@ -309,8 +301,8 @@ impl Writer {
         }
     }
 
-    /// Makes a free segment with room for `group_bytes` the active one. On an error the old one
-    /// stays active, still full.
+    /// Activates a new segment with room for `group_bytes`. After an error, the old one stays
+    /// active.
     fn roll(&mut self, group_bytes: usize) -> Result<(), CommitError> {
         if self.options.sync != Sync::None
             && let Some(active) = &mut self.active
@@ -318,7 +310,7 @@ impl Writer {
         {
             self.enter_memory_mode(&error);
         }
-        // At most twice: what a disk fails to activate, memory does not.
+        // The loop repeats at most once, because a disk error switches to memory mode.
         loop {
             let free = self.next_segment(group_bytes)?;
             match self.activate(free) {
@@ -338,7 +330,7 @@ impl Writer {
             match free.activate(&self.directory, address, start) {
                 Ok(activated) => activated,
                 Err((free, source)) => {
-                    // Where it cannot be removed, recovery will do it: it holds nothing.
+                    // If the empty file cannot be removed, recovery removes it.
                     let _kept = self.discard(free);
                     return Err(CommitError::Io { action: "begin the next segment", source });
                 }
@@ -351,8 +343,8 @@ impl Writer {
         {
             full.store.forget_pages();
         }
-        // Drops our half of the old one before the reader can know that it is full: then the reader
-        // can have it whole.
+        // The old segment's writer is dropped before the reader learns of the new one, so that the
+        // reader can release the old one.
         self.active = Some(active);
         self.shared.arrive(Arc::new(segment));
         if self.options.sync != Sync::None && !is_memory {
@@ -364,7 +356,7 @@ impl Writer {
         Ok(())
     }
 
-    /// A segment whose name may not survive a power cut is not used.
+    /// Syncs the directory after a segment was renamed. If that fails, the segment is not used.
     fn sync_names(&mut self) -> io::Result<()> {
         if is_broken(Canary::DirectorySync) {
             return Ok(());

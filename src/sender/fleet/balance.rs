@@ -1,22 +1,22 @@
-//! Which lane gets the next batch.
+//! Assigning batches to lanes.
 //!
-//! The lane with the lowest cost:
+//! A batch goes to the lane with the lowest cost:
 //!
 //! ```text
-//! cost     = (candidate's bytes in flight + lane's bytes in flight + bytes) * slowness
+//! cost     = (server's bytes in flight + lane's bytes in flight + bytes) * slowness
 //! slowness = max(1, latency / (2 * max(best latency of all, 5 ms)))
 //! latency  = max(smoothed acknowledgement latency, age of the oldest unacknowledged batch)
 //! ```
 //!
-//! That is Finagle's Peak EWMA (cost = smoothed latency * pending) with a tolerance: pure products
-//! give everything to whichever receiver is 1 % faster while the load is light. Lanes are few, so
-//! all are compared; the load compared is our own and never stale, so no herd forms. Among equal
-//! costs goes first the candidate, then the lane, that got fewer bytes lately, and then chance:
-//! equal receivers get equal shares over any span of more than a few batches.
+//! This is Finagle's Peak EWMA (cost = smoothed latency * pending) with a tolerance. Without it, a
+//! server that is 1 % faster would get all of a light load. Lanes are few, so all are compared.
+//! Only our own load counts, which is never stale, so clients do not herd. Ties go to the server
+//! and then the lane with the fewest recent bytes, and then are broken randomly. Equal servers
+//! therefore get equal shares after a few batches.
 //!
-//! Left out are lanes that are not ready, lanes or candidates whose window is full, and *stalled*
-//! lanes (oldest batch older than half the acknowledgement deadline) while another one is not.
-//! A batch never waits here: it is placed at once or not at all.
+//! A lane is skipped if it is not ready, or if its window or its server's is full. A *stalled*
+//! lane, whose oldest batch is older than half the acknowledgement deadline, is skipped unless all
+//! are stalled. Batches are never queued here.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -31,9 +31,11 @@ use crate::sender::fleet::lane::Lane;
 use crate::sender::fleet::lane::Phase;
 
 impl Fleet {
-    /// Places a batch on the best lane and notes it as in flight there; `None` if no lane can take
-    /// it at present. With `endpoints`, only lanes bound to one of them are considered (Kafka mode:
-    /// the leaders that would do). `accepts` tells whether a lane's connection has room.
+    /// Reserves the best lane for a batch, which then counts as in flight. Returns `None` if no
+    /// lane can take it; try again after the next event.
+    ///
+    /// If `endpoints` is set, only their lanes are considered. `accepts` returns whether a lane's
+    /// connection has room.
     pub fn assign(
         &mut self,
         now: Moment,
@@ -48,7 +50,7 @@ impl Fleet {
         if let Some(candidate) = self.candidate_of(index) {
             candidate.take(now, batch.bytes);
         }
-        // The batch may have used up the lane's quota.
+        // The batch may have exhausted the lane's rebind limit.
         self.advance();
         Some(Self::lane_id(index))
     }
@@ -76,7 +78,7 @@ impl Fleet {
             && (lane.in_flight_bytes < SHARE_BYTES_MIN || lane.in_flight_bytes < share())
     }
 
-    /// The lanes whose windows would let in a batch of so many bytes now, wherever it has to go.
+    /// Returns the lanes whose windows have room for a batch of `bytes`.
     pub fn lanes_with_room(&self, bytes: u32) -> impl Iterator<Item = LaneId> {
         let ready = self.lanes.iter().enumerate().filter(move |(_, lane)| {
             let candidate = lane.target.and_then(|target| self.candidates.get(&target));
@@ -87,7 +89,8 @@ impl Fleet {
         ready.map(|(index, _)| Self::lane_id(index))
     }
 
-    /// Lets a lane that has become ready join the others instead of catching up with them.
+    /// Raises the recent load of a newly ready lane to that of the least loaded other lane.
+    /// Otherwise it would win every tie until it had caught up.
     pub(super) fn join_recent(&mut self, index: usize) {
         let now = self.now;
         let others = || {
@@ -154,7 +157,7 @@ impl Fleet {
                 Ordering::Equal => equals + 1,
                 Ordering::Greater => continue,
             };
-            // Each of n equals ends up chosen with probability 1/n (reservoir sampling).
+            // Reservoir sampling chooses each of n equal lanes with probability 1/n.
             if random.usize(..equals) == 0 {
                 best = Some((index, key));
             }
@@ -172,10 +175,10 @@ fn cost(now: Moment, bytes: u32, lane: &Lane, candidate: &Candidate, best: Durat
     in_flight.max(1) as f64 * (latency.as_secs_f64() / tolerated.as_secs_f64()).max(1.0)
 }
 
-/// Receivers whose latencies differ by less than this factor are taken as equally good.
+/// Servers whose latencies differ by less than this factor count as equally fast.
 const LATENCY_TOLERANCE: u32 = 2;
 
-/// Latencies below this are noise of scheduling rather than news of a receiver.
+/// Differences below this latency are scheduling noise.
 const LATENCY_FLOOR: Duration = Duration::from_millis(5);
 
 /// A lane's smallest share of `in_flight_bytes_total`: one full request.

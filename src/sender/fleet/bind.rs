@@ -1,5 +1,4 @@
-//! Where lanes go: the names and addresses that there are, how many lanes there are, which address
-//! each is bound to, and when it leaves that.
+//! Chooses servers for lanes.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -21,12 +20,12 @@ use crate::sender::fleet::fleet::Fleet;
 use crate::sender::fleet::lane::Lane;
 use crate::sender::fleet::lane::Phase;
 
-/// Endpoints and their addresses: what is known, what is gone, what is forgotten.
+/// Endpoints and their servers.
 ///
-/// Invariants: `Name::addresses` counts the endpoint's candidates that are not removed; a candidate
-/// is forgotten only when no lane is on it; a failed resolution takes nothing away.
+/// `Name::addresses` counts the endpoint's servers that are not removed. A server is forgotten only
+/// when no lane uses it, and a failed lookup removes nothing.
 impl Fleet {
-    /// Replaces the endpoints. What stays, stays connected; lanes on what is gone drain and leave.
+    /// Replaces the endpoints. Lanes to unchanged endpoints stay connected, and the others drain.
     pub fn set_endpoints(
         &mut self,
         now: Moment,
@@ -53,13 +52,13 @@ impl Fleet {
         Ok(())
     }
 
-    /// The endpoint as it is now, whose host is to be asked for; `None` where it is gone.
+    /// Returns the current host and port of an endpoint, or `None` if it was removed.
     pub fn endpoint(&self, id: EndpointId) -> Option<&Endpoint> {
         self.names.get(&id).map(|name| &name.endpoint)
     }
 
-    /// The host of `asked` has these addresses now. None at all counts as a failure: what is known
-    /// is kept. Ignored where the endpoint has another host or port by now.
+    /// Applies the result of a lookup. An empty result counts as a failure, so the known addresses
+    /// stay. The result is ignored if the endpoint's host or port has changed meanwhile.
     pub fn handle_resolved(&mut self, now: Moment, asked: &Endpoint, addresses: &[SocketAddr]) {
         if addresses.is_empty() {
             return self.handle_resolve_failed(now, asked);
@@ -79,7 +78,7 @@ impl Fleet {
         self.advance();
     }
 
-    /// The host of `asked` could not be resolved; what is known stays, and it is asked again later.
+    /// Schedules another lookup after a failed one. The known addresses stay.
     pub fn handle_resolve_failed(&mut self, now: Moment, asked: &Endpoint) {
         self.observe(now);
         let limits = self.backoff_limits();
@@ -100,7 +99,7 @@ impl Fleet {
             && own.all(|(_, candidate)| candidate.state(self.now) != CandidateState::Active)
     }
 
-    /// How many addresses there are at present.
+    /// Returns the number of servers that are not removed.
     pub(super) fn addresses(&self) -> usize {
         self.names.values().map(|name| name.addresses).sum()
     }
@@ -140,7 +139,8 @@ impl Fleet {
         }
     }
 
-    /// Forgets removed candidates that no lane is on, the longest removed first.
+    /// Forgets the oldest removed servers beyond [`REMOVED_KEPT_MAX`], unless a lane still uses
+    /// them.
     fn forget_removed(&mut self) {
         let is_used = |target| self.lanes.iter().any(|lane| lane.target == Some(target));
         let mut removed: Vec<(Moment, Target)> = self
@@ -156,22 +156,21 @@ impl Fleet {
     }
 }
 
-/// How many removed candidates are remembered.
+/// How many removed servers are remembered.
 const REMOVED_KEPT_MAX: usize = 64;
 
-/// Automatic lanes at the least: with a second one a single receiver is kept busy while the first
-/// waits for its window, and a lane that moves is no pause.
+/// The lowest automatic number of lanes. A second lane keeps a single server busy while the first
+/// waits for its window or rebinds.
 const AUTOMATIC_LANES_MIN: usize = 2;
 
-/// Extra lanes are removed, one per address, each time the backlog has not needed more for so long.
+/// After each such period without a call of `scale_out`, one extra lane per server is removed.
 const SCALE_IN_AFTER: Duration = Duration::from_secs(30);
 
-/// How many lanes there are, and which ones go when there are too many.
+/// The number of lanes.
 ///
-/// Invariant: slots are reused before new ones are made, so their number never exceeds the largest
-/// number of lanes that was ever wanted.
+/// Idle lanes are reused before new ones are added, so their number never exceeds the peak demand.
 impl Fleet {
-    /// Brings the lanes to the wanted number after names, addresses or the fleet's life changed.
+    /// Adds or retires lanes after a change of the endpoints or addresses, or at shutdown.
     pub(super) fn adjust_lane_count(&mut self) {
         if self.options.one_lane_per_endpoint {
             self.adjust_pinned();
@@ -180,7 +179,7 @@ impl Fleet {
         }
     }
 
-    /// Wanted lanes where any lane may bind to any candidate.
+    /// Returns the target number of lanes if they are not pinned to endpoints.
     pub(super) fn shared_lanes_wanted(&self) -> usize {
         if self.is_shutting_down || self.names.is_empty() {
             return 0;
@@ -192,8 +191,8 @@ impl Fleet {
         }
     }
 
-    /// The backlog does not fit in the requests of all lanes. Doubles their automatic number, up to
-    /// `lanes_max`, if the addresses are healthy and their windows allow more.
+    /// Doubles the automatic number of lanes, up to `lanes_max`, if the servers are healthy and
+    /// their windows have room. Called when the backlog does not fit in the current requests.
     pub fn scale_out(&mut self, now: Moment) {
         self.observe(now);
         let is_connected = |lane: &Lane| lane.is_moving || lane.phase == Phase::Ready;
@@ -212,7 +211,7 @@ impl Fleet {
         }
     }
 
-    /// A server is overloaded: halves the extra lanes, and adds none for a while.
+    /// Halves the extra lanes and adds none for a while. Called when a server is overloaded.
     pub(crate) fn throttle(&mut self, now: Moment) {
         self.observe(now);
         if self.extra_lanes.0 > 0 {
@@ -239,7 +238,7 @@ impl Fleet {
             self.employ(None);
         }
         for _ in wanted..current {
-            // Those without a connection go first, then those that have to move anyway.
+            // Disconnected lanes are retired first, then those whose server was removed.
             let surplus = (0..self.lanes.len())
                 .filter(|index| self.lanes[*index].is_wanted())
                 .max_by_key(|index| {
@@ -311,16 +310,18 @@ impl Fleet {
     }
 }
 
-/// From a lane without a connection to a lane that connects: fresh addresses, then a choice.
+/// Connecting a lane: refresh the addresses, then choose a server.
 ///
-/// The choice: fewest lanes first; among equals the one of two random ones to which this fleet sent
-/// less lately (Mitzenmacher, "The Power of Two Choices in Randomized Load Balancing", 2001). Plain
-/// "least loaded" would send one lane of every producer to a new receiver at once, and keep those
-/// producers in step ever after. Invariants: no candidate gets more than its share of the lanes,
-/// `ceil(lanes / addresses)`, so lanes that lost theirs wait for it and do not crowd the others;
-/// at most `concurrent_connects_max` lanes are connecting.
+/// The server with the fewest lanes is chosen. Ties are broken by picking two at random and taking
+/// the one with less recent load (Mitzenmacher, "The Power of Two Choices in Randomized Load
+/// Balancing", 2001). Always taking the least loaded would send a lane of every producer to a new
+/// server at once, and keep those producers synchronized.
+///
+/// No server gets more than `ceil(lanes / addresses)` lanes, so the lanes of a failed server wait
+/// for it instead of crowding the others. At most `concurrent_connects_max` lanes connect at a
+/// time.
 impl Fleet {
-    /// Takes every lane without a connection as far as it can go.
+    /// Advances each disconnected lane through backoff, name lookup and the choice of a server.
     pub(super) fn advance_binding(&mut self) {
         self.ask_unknown_names();
         for index in 0..self.lanes.len() {
@@ -346,7 +347,7 @@ impl Fleet {
         }
     }
 
-    /// Asks for the addresses that a lane may bind to, as often as the names' pace allows.
+    /// Requests lookups for the endpoints that a lane may use, subject to their rate limits.
     pub(super) fn ask_names(&mut self, pinned: Option<EndpointId>) {
         for (id, name) in &mut self.names {
             if pinned.is_none_or(|endpoint| endpoint == *id) && name.ask(self.now) {
@@ -355,7 +356,7 @@ impl Fleet {
         }
     }
 
-    /// The candidates to which one more lane may be bound.
+    /// Returns the servers that can take another lane.
     pub(super) fn bindable(
         &self,
         pinned: Option<EndpointId>,
@@ -381,7 +382,7 @@ impl Fleet {
         }
     }
 
-    /// Until when to wait for open questions; `None` when nothing is open.
+    /// Returns how long to wait for pending lookups, or `None` if there are none.
     fn fresh_by(&self, pinned: Option<EndpointId>) -> Option<Moment> {
         self.names
             .iter()
@@ -425,20 +426,20 @@ impl Fleet {
     }
 }
 
-/// One lane in this many may be moving.
+/// At most one lane in this many rebinds at a time.
 const MOVING_SHARE: usize = 4;
 
-/// When a lane leaves its candidate, and how many may do so at a time.
+/// Rebinding: moving a lane to another server.
 ///
-/// A lane drains for one of these reasons, in this order: its address is gone; it has used up its
-/// quota of bytes, records or time; another candidate could be bound and has at least two lanes
-/// fewer. Invariants: at most `max(1, lanes / 4)` lanes are on the way at a time, from the start of
-/// the drain until they are ready again; a lane is never drained while it is the only ready one of
-/// several, unless its address is gone.
+/// A lane drains for these reasons, in order of priority: its server was removed; it has reached
+/// its limit of bytes, records or time; an eligible server has at least two lanes fewer.
+///
+/// At most `max(1, lanes / 4)` lanes are rebinding at a time, counted from the start of the drain
+/// until they are ready again. The last ready lane of several drains only if its server was
+/// removed.
 impl Fleet {
-    /// The lane's connection is not to be used much longer, because it was made with credentials
-    /// that were replaced or expire, say: it is moved as soon as the limits on moving lanes allow
-    /// it.
+    /// Rebinds a lane as soon as the limit on concurrent rebinds allows, for example because its
+    /// credentials were replaced or will expire.
     pub fn renew(&mut self, now: Moment, lane: LaneId) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane)
@@ -449,7 +450,7 @@ impl Fleet {
         self.advance();
     }
 
-    /// The lane takes no more batches, whatever others do: its receiver answers only at its end.
+    /// Starts to drain a lane at once, regardless of the limit on concurrent rebinds.
     pub fn drain(&mut self, now: Moment, lane: LaneId) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane)
@@ -460,7 +461,7 @@ impl Fleet {
         self.advance();
     }
 
-    /// The lanes that take no more batches and wait for their last answers.
+    /// Returns the lanes that take no more batches and wait for their last responses.
     pub fn draining(&self) -> impl Iterator<Item = LaneId> {
         let lanes = self.lanes.iter().enumerate();
         lanes
@@ -491,7 +492,7 @@ impl Fleet {
     fn start_draining(&mut self, index: usize, reason: CloseReason) {
         self.lanes[index].is_moving = true;
         self.set_phase(index, Phase::Draining { reason });
-        // Asked now, so that fresh addresses are there when the lane has drained.
+        // The lookup runs while the lane drains.
         self.ask_names(self.lanes[index].pinned);
     }
 
@@ -518,7 +519,7 @@ impl Fleet {
         if let Some((index, _)) = ready().find(|(_, lane)| lane.quota.is_spent(self.now)) {
             return Some(index);
         }
-        // Whoever is unbound already will take the empty place.
+        // A lane that is about to connect will correct the imbalance.
         if self.lanes.iter().any(|lane| lane.is_wanted() && lane.is_unbound()) {
             return None;
         }
@@ -531,7 +532,7 @@ impl Fleet {
         })
     }
 
-    /// Whether another candidate could be bound and has at least two lanes fewer.
+    /// Whether an eligible server has at least two lanes fewer than this lane's.
     fn is_crowded(&self, lane: &Lane) -> bool {
         let own_lanes = self.lanes_on(lane.target);
         lane.pinned.is_none()

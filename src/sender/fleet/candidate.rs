@@ -1,11 +1,11 @@
-//! One place that a lane may connect to: its health, its ramp-up, its load.
+//! The health and load of one server, which is a resolved address of an endpoint.
 //!
-//! A candidate that failed is *ejected* for a time drawn by its backoff, then *half-open*: one lane
-//! may try it with one batch. The first acknowledgement makes it *active* again. Its [`Window`]
-//! then ramps up the load.
+//! A server that fails is *ejected* for its backoff delay. It is then *half-open*: one lane may
+//! probe it with one batch. An acknowledgement makes it *active* again, and its [`Window`] ramps up
+//! the load.
 //!
-//! Invariants: only an acknowledgement ends the row of failures; several lanes that lose one
-//! receiver at one instant are one failure, not several. Knows nothing of lanes.
+//! Only an acknowledgement resets the backoff. When several lanes lose the server together, the
+//! backoff grows once.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -21,25 +21,25 @@ use crate::sender::fleet::meter::Recent;
 use crate::sender::fleet::meter::Totals;
 use crate::sender::fleet::window::Window;
 
-/// One address of one endpoint.
+/// Identifies a server: one address of one endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Target {
-    /// The endpoint whose name gave the address.
+    /// The endpoint that resolved to the address.
     pub endpoint: EndpointId,
     /// The address.
     pub address: SocketAddr,
 }
 
-/// Whether a candidate may be connected to.
+/// Whether lanes may connect to a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CandidateState {
-    /// Any number of lanes may bind to it.
+    /// It is healthy.
     Active,
-    /// It failed; nothing connects to it before its backoff has passed.
+    /// It has failed, and its backoff delay has not passed.
     Ejected,
-    /// Its backoff has passed; one lane may try it with one batch.
+    /// Its backoff delay has passed, so one lane may probe it with one batch.
     HalfOpen,
-    /// Its address or endpoint is gone; lanes drain and leave it.
+    /// Its address or endpoint was removed, so its lanes drain.
     Removed,
 }
 
@@ -50,9 +50,9 @@ pub(super) struct Candidate {
     trusted: bool,
     pub(super) available_at: Moment,
     ejected_at: Option<Moment>,
-    /// Limits what is in flight to it, over all lanes.
+    /// Limits the bytes in flight to it over all lanes.
     window: Window,
-    /// Lanes that are bound to it and mean to stay.
+    /// The number of its lanes that are connecting or ready.
     pub(super) lanes: usize,
     pub(super) in_flight_batches: usize,
     pub(super) in_flight_bytes: u64,
@@ -94,7 +94,7 @@ impl Candidate {
         }
     }
 
-    /// Whether one more lane may bind to it, where no candidate is to have more than `lanes_max`.
+    /// Whether it can take another lane, given a limit of `lanes_max` per server.
     pub(super) fn is_bindable(&self, now: Moment, lanes_max: usize) -> bool {
         match self.state(now) {
             CandidateState::Active => self.lanes < lanes_max,
@@ -107,7 +107,7 @@ impl Candidate {
         self.window.has_room(self.in_flight_batches, self.in_flight_bytes)
     }
 
-    /// Notes that a lane which began to connect at `bound_at` failed.
+    /// Records the failure of a lane that began to connect at `bound_at`.
     pub(super) fn eject(
         &mut self,
         now: Moment,
@@ -118,14 +118,14 @@ impl Candidate {
         self.failures += 1;
         self.trusted = false;
         self.window = Window::AFTER_FAILURE;
-        // A lane that was bound before the last ejection says nothing new.
+        // A lane that connected before the last ejection is part of the same failure.
         if self.ejected_at.is_none_or(|ejected_at| bound_at >= ejected_at) {
             self.ejected_at = Some(now);
             self.available_at = now.after(self.backoff.next_delay(limits, random));
         }
     }
 
-    /// Notes that a batch was handed to a lane bound to it.
+    /// Counts a batch as in flight.
     pub(super) fn take(&mut self, now: Moment, bytes: u32) {
         self.in_flight_batches += 1;
         self.in_flight_bytes += u64::from(bytes);
@@ -133,13 +133,13 @@ impl Candidate {
         self.window.note_in_flight(self.in_flight_bytes);
     }
 
-    /// Notes that a batch left the lane, for whatever reason.
+    /// Counts a batch as no longer in flight, whatever its outcome.
     pub(super) fn release(&mut self, bytes: u32) {
         self.in_flight_batches -= 1;
         self.in_flight_bytes -= u64::from(bytes);
     }
 
-    /// Notes that a batch was acknowledged, after [`Self::release`].
+    /// Records an acknowledgement. Call it after [`Self::release`].
     pub(super) fn acknowledge(
         &mut self,
         now: Moment,

@@ -1,9 +1,8 @@
-//! Names and the pace at which they are resolved.
+//! Rate limits for resolving the names of endpoints.
 //!
-//! A name is resolved before each attempt to bind, but not twice within [`RESOLVE_INTERVAL_MIN`]
-//! (librdkafka's `broker.address.ttl`), and after a failure only when the backoff has passed. At
-//! most one question per endpoint is open; an answer about another host than the endpoint has now
-//! is none.
+//! A name is resolved before each connection attempt, but at most once per [`RESOLVE_INTERVAL_MIN`]
+//! (librdkafka's `broker.address.ttl`), and with a backoff after failures. Each endpoint has at
+//! most one pending lookup. A result for a host that the endpoint no longer has is ignored.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,16 +15,15 @@ use crate::sender::backoff::Backoff;
 use crate::sender::backoff::Limits;
 use crate::sender::fleet::Endpoint;
 
-/// At most this many endpoints per fleet.
 pub(crate) const ENDPOINTS_MAX: usize = 1024;
 
-/// Why a list of endpoints was refused; the fleet is unchanged.
+/// Why a list of endpoints was rejected. The load balancer keeps its previous list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EndpointsError {
-    /// Two endpoints have one identifier.
+    /// Two endpoints have the same ID.
     #[error("two endpoints are numbered {}: give each its own number", .0.0)]
     Duplicate(EndpointId),
-    /// More than [`ENDPOINTS_MAX`].
+    /// There are more than [`ENDPOINTS_MAX`] endpoints.
     #[error("{given} endpoints given, at most {ENDPOINTS_MAX} are allowed: name fewer")]
     TooMany {
         /// How many were given.
@@ -33,7 +31,6 @@ pub enum EndpointsError {
     },
 }
 
-/// Checks a list of endpoints.
 pub(super) fn check(endpoints: &[Endpoint]) -> Result<(), EndpointsError> {
     if endpoints.len() > ENDPOINTS_MAX {
         return Err(EndpointsError::TooMany { given: endpoints.len() });
@@ -48,13 +45,12 @@ pub(super) fn check(endpoints: &[Endpoint]) -> Result<(), EndpointsError> {
 /// One endpoint and the state of its resolution.
 #[derive(Clone, Debug)]
 pub(super) struct Name {
-    /// As it was given last.
     pub(super) endpoint: Endpoint,
     pub(super) backoff: Backoff,
     not_before: Moment,
-    /// Since when the question has been open.
+    /// When the pending lookup started, if there is one.
     asked_at: Option<Moment>,
-    /// How many addresses it has at present.
+    /// The number of its servers that are not removed.
     pub(super) addresses: usize,
 }
 
@@ -69,7 +65,7 @@ impl Name {
         }
     }
 
-    /// Takes over a new host or port; true if it is another one, about which nothing was asked yet.
+    /// Resets the state if the host or port has changed. Returns whether it has.
     pub(super) fn update(&mut self, now: Moment, endpoint: &Endpoint) -> bool {
         let is_news = self.endpoint != *endpoint;
         if is_news {
@@ -78,7 +74,7 @@ impl Name {
         is_news
     }
 
-    /// Whether to ask now; if so, the question counts as open.
+    /// Marks a lookup as pending and returns true, unless one is pending or the rate limit applies.
     pub(super) fn ask(&mut self, now: Moment) -> bool {
         let ask = self.asked_at.is_none() && now >= self.not_before;
         if ask {
@@ -87,17 +83,19 @@ impl Name {
         ask
     }
 
-    /// Until when a lane that wants fresh addresses waits for the open question.
+    /// Returns how long a lane waits for the pending lookup.
     pub(super) fn wait_until(&self) -> Option<Moment> {
         self.asked_at.map(|asked_at| asked_at.after(RESOLVE_WAIT_MAX))
     }
 
-    /// When to ask on its own account: only where no address is known, as otherwise lanes ask.
+    /// Returns when to retry the lookup of an endpoint without addresses. For other endpoints,
+    /// connecting lanes trigger the lookups.
     pub(super) fn timer(&self) -> Option<Moment> {
         (self.addresses == 0 && self.asked_at.is_none()).then_some(self.not_before)
     }
 
-    /// Closes the question; false, and it stays open, if the answer is about another host.
+    /// Ends the pending lookup. Returns false, and leaves it pending, if `asked` is an outdated
+    /// host.
     pub(super) fn answered(&mut self, asked: &Endpoint) -> bool {
         let is_ours = self.endpoint == *asked;
         if is_ours {
@@ -118,5 +116,5 @@ impl Name {
 
 const RESOLVE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// After this a lane goes on with the addresses it knows: a resolver may hang for half a minute.
+/// After this time a lane uses the known addresses, because a resolver may hang for half a minute.
 const RESOLVE_WAIT_MAX: Duration = Duration::from_secs(1);

@@ -1,9 +1,4 @@
-//! The state machine's shell: events in, actions out, timers. What is known of names
-//! is kept by `addresses`; the decisions are in `bind`, `balance`, `rebind` and `lane_count`.
-//!
-//! Invariants: `now` never runs backwards; after every event `advance` has done all that is due, so
-//! every timer that lies at or before `now` is spent; `Candidate::lanes` counts the settled lanes,
-//! which `set_phase` alone changes.
+//! The load balancer.
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
@@ -30,8 +25,10 @@ use crate::sender::fleet::meter::Answers;
 use crate::sender::fleet::meter::Totals;
 use crate::sender::fleet::quota::Quota;
 
-/// All lanes of one sender and what they may connect to. See the module for
-/// the calling order and for what holds.
+/// The lanes of one sender and the servers that they can connect to.
+///
+/// `now` never decreases. Every event ends with `advance`, which handles all timers up to `now`.
+/// Only `set_phase` changes `Candidate::lanes`.
 #[derive(Debug)]
 pub struct Fleet {
     pub(super) options: Options,
@@ -50,8 +47,8 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// A fleet without endpoints. `seed` drives jitter and ties: give every process another one, or
-    /// they will all reconnect in step.
+    /// Creates a load balancer without endpoints. `seed` drives jitter and tie-breaking. It must
+    /// differ between processes, or they all reconnect at the same time.
     pub fn new(now: Moment, options: Options, seed: u64) -> Self {
         Self {
             options: options.bounded(),
@@ -68,7 +65,7 @@ impl Fleet {
         }
     }
 
-    /// Drains and closes all lanes, for good; over when [`Fleet::is_idle`].
+    /// Drains and closes all lanes permanently. The shutdown is complete when [`Fleet::is_idle`].
     pub fn shutdown(&mut self, now: Moment) {
         self.observe(now);
         self.is_shutting_down = true;
@@ -76,7 +73,7 @@ impl Fleet {
         self.advance();
     }
 
-    /// The lane's connection stands; TLS and the protocol's greeting follow.
+    /// Reports that the TCP connection is established. The TLS and protocol handshakes follow.
     pub fn handle_connected(&mut self, now: Moment, lane: LaneId) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane)
@@ -87,7 +84,7 @@ impl Fleet {
         self.advance();
     }
 
-    /// The lane can take batches.
+    /// Reports that the handshakes are complete, so the lane can take batches.
     pub fn handle_ready(&mut self, now: Moment, lane: LaneId) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane)
@@ -102,7 +99,7 @@ impl Fleet {
         self.advance();
     }
 
-    /// The connection could not be made, or not be made ready; there is no socket any more.
+    /// Reports that the connection attempt or a handshake has failed, and the socket is closed.
     pub fn handle_connecting_failed(&mut self, now: Moment, lane: LaneId) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane)
@@ -114,9 +111,9 @@ impl Fleet {
         self.advance();
     }
 
-    /// The connection is closed and the socket gone, because of [`Action::Close`] or otherwise;
-    /// `clean` where the other side ended it in good order. Gives back the tokens that were in
-    /// flight, oldest first: their fate is unknown, and they are the driver's again.
+    /// Reports that the connection is closed, whether or not after an [`Action::Close`]. `clean`
+    /// means a graceful close. Returns the tokens that were in flight, oldest first; their outcome
+    /// is unknown.
     #[must_use = "the batches that were in flight have to be sent again"]
     pub fn handle_closed(&mut self, now: Moment, lane: LaneId, clean: bool) -> Vec<u64> {
         self.observe(now);
@@ -130,7 +127,7 @@ impl Fleet {
                     tokens = self.unbind(index);
                 }
                 Phase::Ready | Phase::Draining { .. } => {
-                    // A receiver may end an idle connection without being ill.
+                    // A healthy server may close an idle connection.
                     let is_ill = !clean || !self.lanes[index].in_flight.is_empty();
                     self.note_failure(index, is_ill);
                     tokens = self.unbind(index);
@@ -141,7 +138,7 @@ impl Fleet {
         tokens
     }
 
-    /// The receiver acknowledged the batch. False, and nothing is done, if it is not in flight.
+    /// Reports an acknowledgement. Returns false, and does nothing, if the batch is not in flight.
     pub fn handle_acknowledged(&mut self, now: Moment, lane: LaneId, token: u64) -> bool {
         self.observe(now);
         let now = self.now;
@@ -163,8 +160,8 @@ impl Fleet {
         true
     }
 
-    /// The batch left the lane without an acknowledgement while the connection stands (refused,
-    /// say, or never sent). False, and nothing is done, if it is not in flight there.
+    /// Reports that a batch was refused or not sent, while the connection stays open. Returns
+    /// false, and does nothing, if the batch is not in flight on this lane.
     pub fn handle_returned(&mut self, now: Moment, lane: LaneId, token: u64) -> bool {
         self.observe(now);
         let Some((index, _)) = self.release(lane, token) else { return false };
@@ -173,7 +170,7 @@ impl Fleet {
         true
     }
 
-    /// The receiver sent something.
+    /// Reports that the server has sent data.
     pub fn handle_progress(&mut self, now: Moment, lane: LaneId) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane) {
@@ -182,7 +179,7 @@ impl Fleet {
         self.advance();
     }
 
-    /// The receiver wants silence `until` then: no answer is late before, and nothing is sent.
+    /// Reports that the server throttles the lane. Its deadlines do not start before `until`.
     pub fn handle_silence(&mut self, now: Moment, lane: LaneId, until: Moment) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane) {
@@ -191,14 +188,14 @@ impl Fleet {
         self.advance();
     }
 
-    /// Time has passed.
+    /// Handles the timers that are due.
     pub fn handle_timeout(&mut self, now: Moment) {
         self.observe(now);
         self.scale_in();
         self.advance();
     }
 
-    /// What to do next, in order; `None` when there is nothing left to do.
+    /// Returns the next action for the driver.
     pub fn poll_action(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
@@ -208,7 +205,7 @@ impl Fleet {
         let lanes = self.lanes.iter().flat_map(|lane| lane.timer(&self.options)).flatten();
         let candidates = self.candidates.values().map(|candidate| candidate.available_at);
         let names = self.names.values().filter_map(Name::timer);
-        // What was due has been done or waits for an event.
+        // An overdue timer was either handled or is waiting for an event.
         lanes.chain(candidates).chain(names).filter(|moment| *moment > self.now).min()
     }
 
@@ -216,12 +213,12 @@ impl Fleet {
         self.now = self.now.max(now);
     }
 
-    /// Does all that is due.
+    /// Handles every deadline and state change that is due.
     pub(super) fn advance(&mut self) {
         for index in 0..self.lanes.len() {
             self.check_deadlines(index);
         }
-        // A drain that starts here ends with an event, which comes back to binding.
+        // A drain that starts here ends with `handle_closed`, which calls this again.
         self.advance_binding();
         self.advance_rebinding();
     }
@@ -263,9 +260,9 @@ impl Fleet {
         Limits { shortest: self.options.backoff_min, longest: self.options.backoff_max }
     }
 
-    /// The bounds of the pause before `target` is tried again: while others take batches, no longer
-    /// than a rebind period, within which it is to have its share again. While all are down a crowd
-    /// of producers would be the storm that the longest pause is for.
+    /// Returns the backoff limits for `target`. While other servers are healthy, the delay is at
+    /// most the rebind interval, so that a recovered server gets its share back within that time.
+    /// While all are down, the full delay protects them from a reconnect storm.
     fn retry_limits(&self, target: Option<Target>) -> Limits {
         let limits = self.backoff_limits();
         let others_serve = self.candidates.iter().any(|(other, candidate)| {
@@ -312,7 +309,7 @@ impl Fleet {
         }
     }
 
-    /// Notes that a lane failed; `eject` where its candidate is to blame.
+    /// Records a lane's failure and starts its backoff. With `eject`, its server is ejected too.
     fn note_failure(&mut self, index: usize, eject: bool) {
         let limits = self.retry_limits(self.lanes[index].target);
         let lane = &mut self.lanes[index];
@@ -326,9 +323,9 @@ impl Fleet {
         }
     }
 
-    /// Frees the lane of its candidate; gives back what was in flight.
+    /// Detaches the lane from its server, and returns the tokens that were in flight.
     fn unbind(&mut self, index: usize) -> Vec<u64> {
-        // What was decided for the connection that is gone must not meet the next one.
+        // Pending actions for the closed connection must not apply to the next one.
         let lane = Self::lane_id(index);
         self.actions.retain(|action| action.lane() != Some(lane));
         let phase = if self.lanes[index].is_retiring { Phase::Idle } else { Phase::Backoff };
@@ -354,37 +351,37 @@ impl Fleet {
     }
 }
 
-/// A lane at one moment.
+/// A snapshot of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LaneView {
-    /// Its name, for as long as the fleet lives.
+    /// Its ID, which stays the same across connections.
     pub id: LaneId,
-    /// Where it is in its life.
+    /// Its current state.
     pub state: LaneState,
-    /// What it is bound to, from `Connecting` to `Closing`.
+    /// Its server, in the states from `Connecting` to `Closing`.
     pub target: Option<Target>,
     /// Unacknowledged batches.
     pub in_flight_batches: usize,
     /// Unacknowledged bytes.
     pub in_flight_bytes: u64,
-    /// Smoothed time from `assign` to the acknowledgement, since it was bound.
+    /// The smoothed time from `assign` to the acknowledgement on its current connection.
     pub latency: Option<Duration>,
-    /// What was acknowledged on it, over all bindings.
+    /// What was acknowledged on all its connections.
     pub acknowledged: Totals,
-    /// How often it moved on by its own quota, or to spread the lanes.
+    /// How often it has closed a connection to rebind.
     pub rebinds: u64,
     /// How often it failed.
     pub failures: u64,
 }
 
-/// A candidate at one moment.
+/// A snapshot of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CandidateView {
     /// Its endpoint and address.
     pub target: Target,
-    /// Whether lanes may be bound to it.
+    /// Whether lanes may connect to it.
     pub state: CandidateState,
-    /// Lanes that connect to it or are ready on it.
+    /// The number of its lanes that are connecting or ready.
     pub lanes: usize,
     /// Unacknowledged batches over all lanes.
     pub in_flight_batches: usize,
@@ -399,7 +396,7 @@ pub struct CandidateView {
 }
 
 impl Fleet {
-    /// All lanes, by their numbers.
+    /// Returns all lanes, in order of ID.
     pub fn lanes(&self) -> impl Iterator<Item = LaneView> {
         self.lanes.iter().enumerate().map(|(index, lane)| LaneView {
             id: Self::lane_id(index),
@@ -414,7 +411,7 @@ impl Fleet {
         })
     }
 
-    /// All candidates, by endpoint and address; removed ones for as long as they are remembered.
+    /// Returns all servers in order of endpoint and address, including recently removed ones.
     pub fn candidates(&self) -> impl Iterator<Item = CandidateView> {
         self.candidates.iter().map(|(target, candidate)| CandidateView {
             target: *target,
@@ -428,7 +425,7 @@ impl Fleet {
         })
     }
 
-    /// How long acknowledgements took.
+    /// Returns the histogram of acknowledgement latencies.
     pub fn answers(&self) -> Answers {
         self.answers
     }
@@ -459,7 +456,7 @@ impl Fleet {
         self.lane_index(lane).map_or(Duration::ZERO, |index| self.lanes[index].oldest_age(now))
     }
 
-    /// Whether no lane is left, which after [`Fleet::shutdown`] is the end.
+    /// Whether all lanes are idle, which completes a [`Fleet::shutdown`].
     pub fn is_idle(&self) -> bool {
         self.lanes.iter().all(|lane| lane.state() == LaneState::Idle)
     }

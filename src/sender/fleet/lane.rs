@@ -1,8 +1,8 @@
-//! One lane: its phase, what it is bound to, what is in flight on it.
+//! One lane: its state, its server and its batches in flight.
 //!
-//! Invariants: `in_flight_bytes` is the sum of `in_flight`, which is in the order of assignment, so
-//! the front is the oldest; a lane has a target in the phases from `Connecting` to `Closing` and
-//! only there. A lane keeps its identity and its totals when it is rebound.
+//! `in_flight` is in order of assignment, and `in_flight_bytes` is its total size. A lane has a
+//! target exactly in the phases from `Connecting` to `Closing`. It keeps its ID and totals when it
+//! rebinds.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,27 +19,28 @@ use crate::sender::fleet::meter::Recent;
 use crate::sender::fleet::meter::Totals;
 use crate::sender::fleet::quota::Quota;
 
-/// In Kafka mode a lane is quiet that had no batch for so long: a cluster has many of those.
+/// In Kafka mode, a lane without a batch for this long is *quiet*. A large cluster has many of
+/// them.
 const QUIET_AFTER: Duration = Duration::from_secs(30);
 
 /// The round-trip time that the base limit on bytes in flight is meant for.
 const BASE_ROUND_TRIP_MS: u128 = 7;
-/// A quiet lane is only kept open: Azure's balancers forget an idle connection after 4 minutes,
-/// brokers close it after 10.
+/// Heartbeats on a quiet lane only keep it open. Azure's load balancers drop an idle connection
+/// after 4 minutes, and brokers after 10.
 const QUIET_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(180);
 
-/// Where a lane is in its life.
+/// The state of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LaneState {
-    /// Not wanted at present.
+    /// The lane is not needed at present.
     Idle,
-    /// Waits for its own backoff, for a candidate, or for its turn to connect.
+    /// Waits for its backoff delay, for an eligible server, or for its turn to connect.
     Backoff,
-    /// Waits for fresh addresses.
+    /// Waits for a name lookup.
     Resolving,
     /// Waits for the connection.
     Connecting,
-    /// Waits for TLS and the protocol's greeting.
+    /// Waits for the TLS and protocol handshakes.
     Handshaking,
     /// Takes batches.
     Ready,
@@ -70,25 +71,25 @@ pub(super) struct InFlight {
 #[derive(Clone, Debug)]
 pub(super) struct Lane {
     pub(super) phase: Phase,
-    /// The only endpoint it may bind to, in Kafka mode.
+    /// In Kafka mode, the only endpoint that it may connect to.
     pub(super) pinned: Option<EndpointId>,
     pub(super) target: Option<Target>,
     pub(super) in_flight: VecDeque<InFlight>,
     pub(super) in_flight_bytes: u64,
-    /// Failures in a row of this lane, whatever it was bound to: behind a load balancer one address
-    /// is both healthy and not.
+    /// Counts the lane's consecutive failures on any server. Behind a TCP load balancer, one
+    /// address can lead to both healthy and failed servers.
     pub(super) backoff: Backoff,
     pub(super) not_before: Moment,
     pub(super) bound_at: Moment,
     pub(super) last_activity: Moment,
     last_batch_at: Option<Moment>,
     pub(super) heartbeat_at: Option<Moment>,
-    /// Nothing is sent before, so that all waiting begins then.
+    /// The server throttles the lane until this time, so deadlines start no earlier.
     silent_until: Moment,
     pub(super) quota: Quota,
-    /// On its way from one candidate to the next by our own decision.
+    /// Set from the start of a planned drain until the lane is ready again.
     pub(super) is_moving: bool,
-    /// Becomes idle when it is closed.
+    /// Whether it becomes idle when its connection closes.
     pub(super) is_retiring: bool,
     pub(super) latency: Latency,
     /// Bytes per second of the fastest batch on this connection.
@@ -142,7 +143,7 @@ impl Lane {
         }
     }
 
-    /// Whether it counts among the lanes that are wanted.
+    /// Whether it counts towards the target number of lanes.
     pub(super) fn is_wanted(&self) -> bool {
         self.phase != Phase::Idle && !self.is_retiring
     }
@@ -151,17 +152,17 @@ impl Lane {
         matches!(self.phase, Phase::Connecting { .. } | Phase::Handshaking { .. })
     }
 
-    /// Whether it is bound and means to stay.
+    /// Whether it is connecting or ready, and so counts towards its server's lanes.
     pub(super) fn is_settled(&self) -> bool {
         self.is_connecting() || self.phase == Phase::Ready
     }
 
-    /// Whether it has no connection and looks for a candidate, now or soon.
+    /// Whether it needs a server, now or as soon as its connection has closed.
     pub(super) fn is_unbound(&self) -> bool {
         matches!(self.phase, Phase::Backoff | Phase::Resolving { .. } | Phase::Closing { .. })
     }
 
-    /// Whether its windows let the batch in.
+    /// Whether its limits on batches and bytes in flight allow another batch.
     pub(super) fn has_room(&self, options: &Options, bytes: u32) -> bool {
         let growth = self.latency.lowest.unwrap_or_default().as_millis() / BASE_ROUND_TRIP_MS;
         let growth = (growth as u64).min(options.in_flight_growth_max).max(1);
@@ -184,7 +185,7 @@ impl Lane {
         self.recent.add(now, batch.bytes);
     }
 
-    /// Takes the batch with this token out, if it is in flight here.
+    /// Removes the batch with this token, if it is in flight on this lane.
     pub(super) fn release(&mut self, token: u64) -> Option<InFlight> {
         let position = self.in_flight.iter().position(|entry| entry.batch.token == token)?;
         let entry = self.in_flight.remove(position)?;
@@ -192,7 +193,7 @@ impl Lane {
         Some(entry)
     }
 
-    /// Notes that nothing is sent `until` then.
+    /// Postpones all deadlines, because the server throttles the lane until `until`.
     pub(super) fn be_silent(&mut self, until: Moment) {
         self.silent_until = until;
         self.last_activity = self.last_activity.max(until);
@@ -200,7 +201,7 @@ impl Lane {
         waiting.chain(&mut self.heartbeat_at).for_each(|since| *since = until.max(*since));
     }
 
-    /// A new connection: nobody has asked it for silence.
+    /// Resets the state that belongs to a connection.
     pub(super) fn begin(&mut self, now: Moment) {
         self.bound_at = now;
         self.heartbeat_at = None;
@@ -209,13 +210,13 @@ impl Lane {
         self.proven_rate = 0.0;
     }
 
-    /// Notes that the receiver said something.
+    /// Records that the server has sent data.
     pub(super) fn progress(&mut self, now: Moment) {
         self.last_activity = now;
         self.heartbeat_at = None;
     }
 
-    /// When the fleet has to look at it next.
+    /// Returns the times at which its state may have to change.
     pub(super) fn timer(&self, options: &Options) -> [Option<Moment>; 3] {
         let acknowledgement = self.in_flight.front().map(|oldest| {
             oldest.since.after(options.acknowledgement_deadline + self.extra_deadline)

@@ -1,19 +1,17 @@
-//! What is measured per lane and per candidate: latency, recent load, totals.
-//!
-//! Plain numbers that know nothing of lanes; every reading that ages takes the time.
+//! Latency, recent load and totals, measured per lane and per server.
 
 use std::time::Duration;
 
 use crate::common::ids::Moment;
 
-/// What was acknowledged since the start.
+/// Cumulative counts of acknowledged data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Acknowledged batches.
     pub batches: u64,
-    /// Records in them.
+    /// Acknowledged records.
     pub records: u64,
-    /// Their bytes, as given to [`Fleet::assign`](crate::sender::fleet::Fleet::assign).
+    /// Acknowledged bytes on the wire.
     pub bytes: u64,
 }
 
@@ -25,7 +23,7 @@ impl Totals {
     }
 }
 
-/// Upper bounds of the classes that answers are counted in; what took longer is in one more.
+/// The upper bounds of the histogram's buckets. One more bucket holds the longer latencies.
 const ANSWERED_WITHIN: [Duration; 7] = [
     Duration::from_millis(1),
     Duration::from_millis(5),
@@ -36,12 +34,13 @@ const ANSWERED_WITHIN: [Duration; 7] = [
     Duration::from_secs(10),
 ];
 
-/// How long acknowledgements took since the start.
+/// A cumulative histogram of acknowledgement latencies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Answers {
-    /// Batches up to each of 1, 5, 20, 100 and 500 ms, 2 and 10 s, and what took longer.
+    /// The number of batches in each bucket: up to 1, 5, 20, 100 and 500 ms, 2 and 10 s, and
+    /// longer.
     pub batches: [u64; ANSWERED_WITHIN.len() + 1],
-    /// All of it.
+    /// The sum of all latencies.
     pub time: Duration,
 }
 
@@ -72,14 +71,14 @@ impl Latency {
         self.smoothed.map(|(smoothed, _)| smoothed)
     }
 
-    /// The smoothed value, halved for each [`LATENCY_HALF_LIFE`] without a sample: a lane that was
-    /// slow once and therefore gets nothing would otherwise never be measured again.
+    /// Returns the smoothed value, halved for each [`LATENCY_HALF_LIFE`] without a sample.
+    /// Otherwise a lane that was once slow would get no batches and never be measured again.
     pub(super) fn aged(&self, now: Moment) -> Option<Duration> {
         self.smoothed.map(|(smoothed, at)| smoothed.mul_f64(halved(now, at, LATENCY_HALF_LIFE)))
     }
 }
 
-/// Bytes handed out lately: a sum in which each byte weighs half as much per [`RECENT_HALF_LIFE`].
+/// An exponentially decaying sum of assigned bytes; see [`RECENT_HALF_LIFE`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Recent {
     bytes: f64,
@@ -99,7 +98,7 @@ impl Recent {
         *self = Self { bytes: self.bytes(now) + f64::from(bytes), at: now };
     }
 
-    /// Lifts the sum to `floor`, so that a newcomer joins the others instead of catching up.
+    /// Raises the sum to at least `floor`.
     pub(super) fn raise(&mut self, now: Moment, floor: f64) {
         *self = Self { bytes: self.bytes(now).max(floor), at: now };
     }
@@ -109,11 +108,11 @@ fn halved(now: Moment, since: Moment, half_life: Duration) -> f64 {
     (-(now.since(since).as_secs_f64() / half_life.as_secs_f64())).exp2()
 }
 
-/// A lane that needed 1 s is tried again after about 14 s (seven halvings to the 10 ms that count
-/// as good), with one batch; if it is as slow as before, that batch alone waits.
+/// A lane with a latency of 1 s gets a batch again after about 14 s: seven halvings bring it below
+/// the 10 ms that count as fast. If it is still slow, only that batch is delayed.
 const LATENCY_HALF_LIFE: Duration = Duration::from_secs(2);
 
-/// Far above the time between batches, far below a rebind period.
+/// Much longer than the time between batches, and much shorter than a rebind interval.
 const RECENT_HALF_LIFE: Duration = Duration::from_secs(10);
 
 #[cfg(test)]

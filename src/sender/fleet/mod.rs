@@ -1,47 +1,49 @@
-//! The fleet: every decision about connections, and no connection.
+//! The load balancer: makes every decision about connections, without doing any I/O.
 //!
-//! It decides which address a lane connects to, when it gives up, waits and tries again, when it
-//! moves to another receiver, and which lane gets the next batch. The driver owns sockets,
-//! resolver, sessions and the clock; the fleet never sees any of them.
+//! It decides which server each lane connects to, when a lane times out, backs off or rebinds, and
+//! which lane gets the next batch. Its *driver*, the connection pool, owns the sockets, resolver,
+//! sessions and clock.
+//!
+//! An *endpoint* is a host name and port. A *server* is one resolved address of an endpoint. A
+//! *lane* is a slot for one connection to a server.
 //!
 //! ```text
-//!                    set_endpoints                      assign, handle_acknowledged
-//!                         |                                        |
-//!   endpoint --Resolve--> addresses = candidates    lanes = slots, each bound to one candidate
-//!   (name, port)          active -> ejected ->      Idle -> Backoff <-> Resolving -> Connecting ->
-//!                         half-open -> active       Handshaking -> Ready -> Draining -> Closing
+//! server:  Active -> Ejected -> HalfOpen -> Active
+//! lane:    Idle -> Backoff <-> Resolving -> Connecting -> Handshaking -> Ready
+//!               -> Draining -> Closing -> Backoff or Idle
 //! ```
 //!
 //! # Calling order
 //!
-//! Four families of methods on [`Fleet`], as in quinn-proto:
+//! The methods of [`Fleet`] fall into four groups, as in quinn-proto:
 //!
-//! * `handle_*(now, ..)` tells what happened outside. [`Fleet::handle_timeout`] is called when the
-//!   moment that [`Fleet::poll_timeout`] named has come; too early or too often does no harm.
-//! * Commands: [`Fleet::set_endpoints`], [`Fleet::assign`], [`Fleet::shutdown`].
-//! * `poll_action` until it gives `None`, then `poll_timeout`, after any of the above.
-//! * Getters: [`Fleet::lanes`], [`Fleet::candidates`], for the statistics.
+//! * `handle_*` methods report events. Call [`Fleet::handle_timeout`] at the time that
+//!   [`Fleet::poll_timeout`] returns; extra calls are harmless.
+//! * Commands: [`Fleet::set_endpoints`], [`Fleet::assign`] and [`Fleet::shutdown`].
+//! * After an event or command, call `poll_action` until it returns `None`, then `poll_timeout`.
+//! * Getters for statistics: [`Fleet::lanes`] and [`Fleet::candidates`].
 //!
-//! For each [`Action`] the driver owes one answer, at any later time: `Resolve` is answered by
-//! [`Fleet::handle_resolved`] or [`Fleet::handle_resolve_failed`], which name the host that was
-//! asked for (where the endpoint's host changes there is another `Resolve`, and the answer to the
-//! former does not count), `Connect` by [`Fleet::handle_connected`] and [`Fleet::handle_ready`] or
-//! by [`Fleet::handle_connecting_failed`], `Close` by [`Fleet::handle_closed`] (also when there is
-//! no socket left to close). After `Close` nothing else is expected of that lane. Events that do
-//! not fit the lane's state are ignored, so a late one does no harm. `now` may stand still; where
-//! it runs backwards it is taken as standing still.
+//! The driver must eventually answer each [`Action`]:
 //!
-//! When `assign` gives `None`, nothing may be sent at present; ask again after the next event.
+//! * `Resolve` with [`Fleet::handle_resolved`] or [`Fleet::handle_resolve_failed`]. If the
+//!   endpoint's host has changed meanwhile, the answer is ignored and another `Resolve` is issued.
+//! * `Connect` with [`Fleet::handle_connected`] and then [`Fleet::handle_ready`], or with
+//!   [`Fleet::handle_connecting_failed`].
+//! * `Close` with [`Fleet::handle_closed`], even if the socket is already gone. This cancels any
+//!   other answer that the lane owes.
 //!
-//! # What holds
+//! Events that do not fit a lane's state are ignored, so late ones are harmless. If `now` goes
+//! backwards, time is treated as standing still.
 //!
-//! * A token given to `assign` is in flight on exactly one lane, until it is acknowledged,
-//!   returned, or handed back by `handle_closed`.
-//! * No lane ever exceeds `in_flight_batches_max`; none exceeds `in_flight_bytes_max` but with one
-//!   single batch that is larger.
-//! * Rebinding leaves no batch in doubt: a lane closes for it only with nothing in flight.
-//! * The moment of `poll_timeout` lies after the last `now`, so a driver cannot spin.
-//! * Memory is bounded by [`ENDPOINTS_MAX`], [`CANDIDATES_MAX`] and the windows.
+//! # Invariants
+//!
+//! * A token passed to `assign` is in flight on exactly one lane until it is acknowledged,
+//!   returned, or listed by `handle_closed`.
+//! * A lane never exceeds `in_flight_batches_max`. It exceeds its byte limit only with a single
+//!   oversized batch.
+//! * A lane closes for a rebind only when nothing is in flight, so no batch is left in doubt.
+//! * `poll_timeout` is always later than the last `now`, so a driver cannot spin.
+//! * Memory is bounded by [`endpoint::ENDPOINTS_MAX`], [`CANDIDATES_MAX`] and the windows.
 
 use std::time::Duration;
 
@@ -67,40 +69,40 @@ pub use fleet::Fleet;
 pub(crate) use fleet::LaneView;
 pub(crate) use lane::LaneState;
 
-/// At most this many addresses are known at a time over all endpoints; further ones are ignored.
-/// The last 64 removed addresses are remembered among them, with their totals and their backoff.
+/// The most servers over all endpoints; further addresses are ignored. This includes up to 64
+/// removed servers, whose totals and backoff are remembered.
 pub(crate) const CANDIDATES_MAX: usize = 1024;
 
-/// At most this many lanes; larger numbers in [`Options`] are taken as this.
+/// Larger lane counts in [`Options`] are clamped to this.
 pub(crate) const LANES_MAX: usize = 1024;
 
-/// How a fleet behaves. Counts of zero are taken as one, times below 1 ms as 1 ms.
+/// The settings of a load balancer. Limits of zero are raised to one, and durations to 1 ms.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Number of lanes; 0 is automatic: one per candidate, at least two, at most `lanes_max`.
+    /// The number of lanes. 0 means one per server, at least two and at most `lanes_max`.
     pub lanes: usize,
-    /// Bound of the automatic number.
+    /// The limit on the automatic number of lanes.
     pub lanes_max: usize,
-    /// Kafka mode: exactly one lane, pinned, for each endpoint; `lanes`, `lanes_max` and `rebind_*`
-    /// are unused, since a lane that moved would come back to where it was.
+    /// Kafka mode: each endpoint has exactly one lane, which is pinned to it. `lanes`, `lanes_max`
+    /// and `rebind_*` are unused, since a rebind would return to the same broker.
     pub one_lane_per_endpoint: bool,
-    /// From `Connect` to `handle_ready`, so it includes TLS and the protocol's greeting.
+    /// The limit from `Connect` to `handle_ready`, which includes the TLS and protocol handshakes.
     pub connect_timeout: Duration,
     /// How many lanes may be connecting or handshaking at the same time.
     pub concurrent_connects_max: usize,
-    /// Ceiling of the first delay after a failure; doubled by each further one (full jitter).
+    /// The upper bound of the first delay after a failure. It doubles with each further failure.
     pub backoff_min: Duration,
-    /// Ceiling of every delay after a failure.
+    /// The upper bound of all delays after a failure.
     pub backoff_max: Duration,
     /// A lane whose oldest batch waits this long for its acknowledgement is closed.
     pub acknowledgement_deadline: Duration,
-    /// A lane moves after about this many bytes (each `rebind_*` is drawn anew per binding, ±15 %).
+    /// A lane rebinds after this many bytes. Each `rebind_*` limit varies by ±15 % per connection.
     pub rebind_bytes: Option<u64>,
-    /// A lane moves after about this many records.
+    /// A lane rebinds after this many records.
     pub rebind_records: Option<u64>,
-    /// A lane moves after about this time.
+    /// A lane rebinds after this time.
     pub rebind_interval: Option<Duration>,
-    /// A lane on which nothing happened for this long is asked for a sign of life.
+    /// A lane that is idle for this long sends a heartbeat.
     pub heartbeat_interval: Duration,
     /// Unacknowledged batches per lane.
     pub in_flight_batches_max: usize,
@@ -113,7 +115,7 @@ pub struct Options {
 }
 
 impl Default for Options {
-    /// Receivers mode, with the default options' timers.
+    /// The defaults of the `receivers://` output.
     fn default() -> Self {
         Self {
             lanes: 0,
@@ -137,7 +139,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Within the bounds that the fleet relies on: no timer is due at the moment it is set.
+    /// Clamps the options to valid ranges, so that no timer is due at the moment it is set.
     fn bounded(self) -> Self {
         let at_least = |duration: Duration| duration.max(Duration::from_millis(1));
         let moves = !self.one_lane_per_endpoint;
@@ -159,10 +161,10 @@ impl Options {
     }
 }
 
-/// A named place that takes batches; its addresses are found by resolving the name.
+/// A host name and port. Each address that it resolves to is a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// What the driver calls it; unique within the fleet.
+    /// The driver's ID for it, which must be unique.
     pub id: EndpointId,
     /// Host name or literal address.
     pub host: String,
@@ -170,49 +172,47 @@ pub struct Endpoint {
     pub port: u16,
 }
 
-/// A batch, as far as the fleet is concerned.
+/// The identity and size of a batch in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// The driver's name for it, handed back when the batch leaves a lane; unique among those in
-    /// flight on one lane.
+    /// The driver's ID for this attempt, which must be unique among those in flight on a lane.
     pub token: u64,
     /// Bytes on the wire.
     pub bytes: u32,
-    /// Records in it.
+    /// The number of records.
     pub records: u32,
 }
 
-/// What the driver is asked to do.
+/// An instruction for the driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Close the lane's connection, then report `handle_closed`. What is in flight stays valid
-    /// until then. With `CloseReason::is_clean`, nothing is in flight: close in the protocol's
-    /// good order.
+    /// Close the lane's connection, then call `handle_closed`. Batches stay in flight until then.
+    /// If `reason.is_clean()`, nothing is in flight and the connection should close gracefully.
     Close {
         /// The lane.
         lane: LaneId,
-        /// Why.
+        /// Why it is closed.
         reason: CloseReason,
     },
-    /// Open a connection, within `connect_timeout` (which the fleet watches).
+    /// Open a connection. The load balancer enforces `connect_timeout`.
     Connect {
         /// The lane.
         lane: LaneId,
-        /// Where to.
+        /// The server to connect to.
         target: Target,
     },
-    /// Send something that the receiver answers; the answer is reported by `handle_progress`. Where
-    /// a protocol has no such thing, call `handle_progress` at once.
+    /// Send a request that the server answers, and report the response with `handle_progress`. If
+    /// the protocol has no such request, call `handle_progress` at once.
     Heartbeat {
         /// The lane.
         lane: LaneId,
     },
-    /// Find all addresses of the name that [`Fleet::endpoint`] has, off the sender's thread.
+    /// Resolve the host of [`Fleet::endpoint`], without blocking the sender's thread.
     Resolve(EndpointId),
 }
 
 impl Action {
-    /// The lane it is about, if any.
+    /// Returns the lane that the action applies to, if any.
     pub fn lane(&self) -> Option<LaneId> {
         match self {
             Self::Close { lane, .. } | Self::Connect { lane, .. } | Self::Heartbeat { lane } => {
@@ -223,25 +223,25 @@ impl Action {
     }
 }
 
-/// Why a lane is closed by the fleet.
+/// Why the load balancer closes a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum CloseReason {
-    /// The oldest batch was not acknowledged in time: failed, the batches are in doubt.
+    /// The oldest batch was not acknowledged in time. The batches in flight are in doubt.
     AcknowledgementDeadline,
-    /// Not ready in time: failed.
+    /// The lane did not become ready within `connect_timeout`.
     ConnectDeadline,
-    /// The endpoint or address is gone, or fewer lanes are wanted: drained.
+    /// The endpoint or address was removed, or fewer lanes are needed.
     EndpointRemoved,
-    /// No sign of life after a heartbeat within the acknowledgement deadline: failed.
+    /// A heartbeat got no response within the acknowledgement deadline.
     HeartbeatMissed,
-    /// The lane moves on: drained.
+    /// The lane reconnects, possibly to another server.
     Rebind,
-    /// [`Fleet::shutdown`]: drained.
+    /// [`Fleet::shutdown`] was called.
     Shutdown,
 }
 
 impl CloseReason {
-    /// The reason in words.
+    /// Returns the message for the statistics.
     pub fn text(self) -> &'static str {
         match self {
             Self::AcknowledgementDeadline => {

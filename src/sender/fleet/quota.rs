@@ -1,4 +1,4 @@
-//! What a lane may still carry before it moves on.
+//! The limits after which a lane rebinds.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use fastrand::Rng;
 use crate::common::ids::Moment;
 use crate::sender::fleet::Options;
 
-/// What a lane may still carry before it moves on; drawn anew for each binding.
+/// The bytes, records and time that remain for a connection. Each connection gets its own jitter.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Quota {
     bytes: Option<u64>,
@@ -32,7 +32,7 @@ impl Quota {
         self.records = self.records.map(|left| left.saturating_sub(u64::from(records)));
     }
 
-    /// From now on nothing is left.
+    /// Makes a rebind due immediately.
     pub(super) fn exhaust(&mut self, now: Moment) {
         self.until = Some(now);
     }

@@ -1,6 +1,6 @@
-//! The bytes that may be in flight to one address.
+//! Limits the bytes in flight to one server.
 //!
-//! A new or failed address gets one batch. After its first acknowledgement the window doubles per
+//! A new or failed server gets one batch. After its first acknowledgement the window doubles per
 //! round trip while it is used, as in TCP's slow start. It stops growing, then shrinks, as
 //! acknowledgements approach their deadline, so a slow link is not mistaken for a dead one.
 
@@ -24,7 +24,7 @@ impl Window {
     pub(super) const INITIAL: Self = Self { is_probing: true, bytes: INITIAL_BYTES, peak_bytes: 0 };
     pub(super) const AFTER_FAILURE: Self = Self { bytes: BYTES_MIN, ..Self::INITIAL };
 
-    /// Whether another batch may join these in flight.
+    /// Whether another batch fits, given the batches and bytes in flight.
     pub(super) fn has_room(&self, batches: usize, bytes: u64) -> bool {
         batches == 0 || !self.is_probing && bytes < self.bytes
     }

@@ -20,12 +20,13 @@ use crate::sys::standard_stream::{PinnedStream, StandardStream};
 use crate::transport::local::Place;
 use writer::{Job, Outcome, Writer};
 
-/// How often the progress within a frame is stored. A crash repeats the rest on a stream.
+/// How often the progress within a frame is stored. After a crash, a standard stream repeats the
+/// records that were written since.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
-/// A destination that takes nothing for this long counts as down.
+/// A destination that accepts no bytes for this long counts as down.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
 
-/// The frame that the writer has.
+/// The frame that the writer thread is working on.
 struct InFlight {
     /// Its records that are not written yet.
     selection: Selection,

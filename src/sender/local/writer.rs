@@ -22,18 +22,18 @@ use crate::transport::local::{Place, Sink, count_lines};
 
 /// Lines are rendered until they exceed this, and then written.
 const CHUNK_BYTES: usize = 512 << 10;
-/// How long closing waits for a call that blocks, or for compression.
+/// How long closing waits for a blocked write or for compression.
 const STOP_PATIENCE: Duration = Duration::from_millis(1500);
 
 /// Consecutive records of one frame.
 pub(super) struct Job {
     pub(super) instance: InstanceId,
     pub(super) records: Range<u64>,
-    /// The frame's records before them.
+    /// The number of records in the frame that precede them.
     pub(super) skipped: usize,
     pub(super) header: [u8; HEADER_BYTES],
     pub(super) body: Vec<u8>,
-    /// Whether this client has encoded the frame, in its present format.
+    /// Whether this client encoded the frame, so that it is in the currently configured format.
     pub(super) is_own: bool,
 }
 
@@ -44,7 +44,7 @@ pub(super) enum Outcome {
     Failed(String),
 }
 
-/// What has happened since the last look.
+/// The writer's progress since the sender last collected it.
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) records: u64,
@@ -102,7 +102,7 @@ impl Writer {
         std::mem::take(&mut self.shared.progress.lock())
     }
 
-    /// Cancels the job. A thread that hangs is left behind, and starts no further write.
+    /// Cancels the job. A blocked thread is detached, and starts no further write.
     pub(super) fn stop(&mut self) {
         let job = self.shared.job.lock();
         // Relaxed: the flag guards no data.

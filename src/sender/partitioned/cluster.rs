@@ -1,8 +1,8 @@
 //! The cluster's identity and brokers, and when to request its metadata.
 //!
-//! A producer ID means something only in the cluster that issued it, and an advertised address can
-//! lead anywhere. So a connection takes batches only after its broker has named its cluster, and
-//! only a host of the URL may name a new one.
+//! A producer ID is valid only in the cluster that issued it, and an advertised address can lead to
+//! any cluster. So a connection takes batches only after its broker has reported its cluster ID,
+//! and only a host from the URL can change that ID.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,21 +18,21 @@ use crate::sender::hosts::{broker_endpoint, is_host};
 /// While no broker is reachable, the hosts of the URL and one more broker are tried this often.
 const BOOTSTRAP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Whose metadata a response is.
+/// How the cluster ID in a metadata response relates to the known one.
 #[derive(PartialEq, Eq)]
 pub(super) enum Identity {
     Same,
     /// The URL leads to another cluster now.
     Replaced,
-    /// Another cluster's. Its connection is closed.
+    /// The broker belongs to a different cluster, and its connection has been closed.
     Foreign,
 }
 
 #[derive(Default)]
 pub(super) struct Cluster {
     pub(super) id: Option<String>,
-    /// All brokers, by ascending ID. A cluster may have hundreds, so only the leaders that we need
-    /// are connected, and `spares` others, which know the new leaders when the old ones are gone.
+    /// All brokers, by ascending ID. A cluster may have hundreds, so we connect only to the leaders
+    /// that we need and to `spares` others, which can supply metadata if the leaders fail.
     brokers: Vec<Endpoint>,
     spares: usize,
     first_spare: usize,
@@ -51,18 +51,19 @@ impl Cluster {
         Self { first_spare: seed as usize, ..Self::default() }
     }
 
-    /// The metadata may be wrong.
+    /// Marks the metadata as stale. The next request still waits for its backoff.
     pub(super) fn invalidate(&mut self) {
         self.received_at = None;
     }
 
-    /// Something new is needed, whatever the backoff of earlier requests.
+    /// Marks the metadata as stale and resets the backoff.
     pub(super) fn refresh_at_once(&mut self) {
         (self.received_at, self.request_at) = (None, Moment(0));
         self.backoff.reset();
     }
 
-    /// Whether to request metadata now. It `is_incomplete` if records wait for something in it.
+    /// Whether to request metadata now. `is_incomplete` means that records are waiting for a
+    /// leader.
     pub(super) fn is_due(&mut self, cx: &mut Context, is_incomplete: bool) -> bool {
         let age_max = cx.settings.session.metadata_age_max;
         let expires_at = self.received_at.filter(|_| !is_incomplete).map(|at| at.after(age_max));
@@ -85,7 +86,7 @@ impl Cluster {
         connection.is_open && (!is_host(connection.target.endpoint) || self.brokers.is_empty())
     }
 
-    /// Checks the cluster ID of a response, and takes over its brokers.
+    /// Checks the cluster ID of a response, and stores its broker list.
     pub(super) fn identify(
         &mut self,
         cx: &mut Context,
@@ -107,7 +108,7 @@ impl Cluster {
         if !new.brokers.is_empty() {
             self.brokers = new.brokers.iter().map(endpoint).collect();
             self.brokers.sort_unstable_by_key(|broker| broker.id);
-            // The spare that was added last may be the one that has answered.
+            // Keep the latest spare, which may be the only broker that responds.
             self.first_spare = self.first_spare.wrapping_add(self.spares.saturating_sub(1));
             self.spares = 1;
         }

@@ -35,14 +35,14 @@ use topic::{TimeRule, Topic};
 const TOPIC_IDLE_MAX: Duration = Duration::from_secs(300);
 /// How long a topic that is created with its first batch may be missing without an error.
 const CREATION_TIME: Duration = Duration::from_secs(1);
-/// A leader that has not responded for this long may have been replaced, and must not hold the
-/// window for the others.
+/// A leader that has not responded for this long may have been replaced. Its partitions then
+/// release their share of the window.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// A leader whose oldest request is this old gives up its share of a full window to faster ones,
 /// until its next response.
 const SLOW_AFTER: Duration = Duration::from_millis(100);
-/// Responses that a broker is not the leader, which the metadata contradicts, after which its
-/// connection is replaced. The address may have led to another broker.
+/// A connection is replaced after this many "not the leader" responses that contradict the
+/// metadata, because its address may have led to a different broker.
 const MISDIRECTIONS_MAX: u32 = 3;
 /// Frames or parts of frames per batch.
 const RANGES_MAX: usize = 1024;
@@ -50,7 +50,7 @@ const RANGES_MAX: usize = 1024;
 /// partitions for the actual time, its batches grow, up to [`GROWTH_MAX`] times `batch.bytes`.
 const ROUND_TRIP_PER_PARTITION: Duration = Duration::from_millis(5);
 const GROWTH_MAX: usize = 4;
-/// The size of a batch before the link's rate is known. It must be acknowledged in time.
+/// The batch size limit until the link's rate is known, small enough to be acknowledged in time.
 const UNPROVEN_BYTES_MAX: usize = 64 << 10;
 /// The size from which a keyed batch compresses about as well as a full one.
 const KEYED_BYTES: usize = 64 << 10;
@@ -82,9 +82,11 @@ pub(super) struct PartitionedRouter {
     yielding: BTreeSet<LaneId>,
     /// Whether records wait for a leader, as the last dispatch found.
     needs_metadata: bool,
-    /// Whether batches were restored or a topic has changed, so that numbers may be foreign.
+    /// Set when batches may have been numbered for a different cluster or topic, and must be
+    /// checked.
     checks_origins: bool,
-    /// Acknowledgements at offsets that were acknowledged before.
+    /// Counts acknowledgements at offsets that were already acknowledged, a sign of broker data
+    /// loss.
     pub(super) regressions: u64,
     /// The topic whose turn is next.
     turn: usize,
@@ -142,7 +144,7 @@ impl PartitionedRouter {
         }
         if self.cluster.is_due(cx, self.needs_metadata) {
             self.cluster.handle_requested(cx);
-            // A broker that is busy or hangs answers late.
+            // Prefer responsive brokers.
             let mut lanes: Vec<LaneId> = cx.lanes.in_turn().collect();
             lanes.retain(|lane| cx.lanes.connection(*lane).is_some_and(|it| it.is_open));
             lanes.sort_by_key(|lane| cx.lanes.fleet.oldest_age(cx.now, *lane) >= SILENCE_MAX);
@@ -238,7 +240,7 @@ fn is_wanted(topic: &Topic, now: Moment) -> bool {
     topic.has_records || topic.used_at != Moment(0) && now.since(topic.used_at) < TOPIC_IDLE_MAX
 }
 
-/// Notes a failure. Its time is that of the first one since the last success.
+/// Records the cause of a failure, and keeps the time of the first failure since the last success.
 fn set_failure(failure: &mut Option<(Moment, String)>, now: Moment, cause: &str) {
     if failure.as_ref().is_none_or(|(_, known)| known != cause) {
         *failure = Some((failure.take().map_or(now, |(since, _)| since), cause.to_owned()));
@@ -304,7 +306,8 @@ impl PartitionedRouter {
         }
     }
 
-    /// Keeps a slow broker from setting the pace of the others' keyed records.
+    /// Marks the slow leaders that must release their share of a full window, so that they do not
+    /// delay the keyed records of the others.
     fn find_yielding(&mut self, cx: &mut Context) {
         let ages: Vec<Duration> =
             self.leaders.iter().map(|it| cx.lanes.fleet.oldest_age(cx.now, it.lane)).collect();
@@ -360,7 +363,7 @@ impl PartitionedRouter {
             }
         }
         if is_idle {
-            // Any record that is still unresolved has lost its outcome.
+            // Nothing is claimed, so a record that is still unresolved must be sent again.
             for class in [QueueClass::Plain, QueueClass::Keyed] {
                 cx.backlog.rewind(&topic.queue(class));
             }
@@ -383,7 +386,7 @@ impl PartitionedRouter {
         if topic.is_unnumbered { Idempotence::Disabled } else { self.producer.state }
     }
 
-    /// The index of a partition's leader if that has room, and what the partition may send.
+    /// Returns the index of the partition's leader and the batch to send, if the leader has room.
     fn turn_of(&self, cx: &Context, topic: &Topic, partition: &Partition) -> Option<(usize, Turn)> {
         let is_open = |it: &Leader| Some(it.endpoint) == partition.leader && !it.is_full;
         let leader = self.leaders.iter().position(is_open)?;
@@ -470,8 +473,8 @@ impl PartitionedRouter {
         self.send(cx, topic, (index, batch), &[], reserved)
     }
 
-    /// Reserves the lane of one of `places`, each a leader and a partition. Returns the lane, the
-    /// token and that partition.
+    /// Reserves a lane for one of `places`, which are pairs of leader index and partition. Returns
+    /// the lane, the token and the chosen partition.
     fn reserve(
         &self,
         cx: &mut Context,
@@ -558,7 +561,7 @@ fn fill_window(cx: &mut Context, topics: &mut [&mut Topic]) {
     let mut read_bytes = 0;
     while !reading.is_empty() && cx.payloads.window_bytes() < WINDOW_BYTES_MAX {
         if read_bytes >= WINDOW_BYTES_MAX {
-            // Most of it was skipped. Responses are read before it continues.
+            // Most of the records read were skipped. Handle responses before reading more.
             return cx.wake_by(cx.now);
         }
         reading.retain_mut(|(may_be_behind, topic)| {
@@ -611,8 +614,8 @@ fn form_keyed(cx: &Context, topic: &mut Topic, index: i32, lane: LaneId) -> (usi
     (topic.partition(index).push(batch), unpacked)
 }
 
-/// Builds a partition's batch. One without numbers is first split until it fits its topic. Returns
-/// `None` if the partition must try again.
+/// Builds the payload of a partition's batch. A batch without sequence numbers is first split until
+/// it fits the topic's size limit. Returns `None` if the partition must try again later.
 fn build(
     cx: &mut Context,
     partition: &mut Partition,
@@ -665,7 +668,7 @@ fn build(
 
 /// Responses.
 impl PartitionedRouter {
-    /// Connections have ended without a response to these attempts.
+    /// Handles attempts whose connections closed without a response.
     pub(super) fn handle_lost(&mut self, tokens: &[u64]) {
         for token in tokens {
             let Some((name, index)) = self.in_flight.remove(token) else { continue };
@@ -726,7 +729,7 @@ impl PartitionedRouter {
             return self.retry(cx, lane, (name, index), pause, &later);
         }
         partition.handle_failure(batch, false, false);
-        // Otherwise it is sent again alone, and gets the same response.
+        // A pipelined batch is first retried alone (rule 3), where it gets the same response.
         if !partition.was_alone(batch) || partition.deliver_if_passed(cx, batch) {
             return;
         }
@@ -763,7 +766,7 @@ impl PartitionedRouter {
                     Misnumbered::Producer => self.producer.replace(producer_id),
                     Misnumbered::Forbidden => self.producer.handle_denied(cx.now),
                     Misnumbered::Topic => {
-                        // The codecs were refused for the numbers, or will be refused again.
+                        // The codecs may have been refused only because the batch was numbered.
                         partition.rewrite(cx, batch, Encoding::default());
                         cx.payloads.refused_codecs.clear();
                         topic.is_unnumbered = true;
@@ -774,7 +777,7 @@ impl PartitionedRouter {
         }
     }
 
-    /// A partition retries after `pause`, or at once if the response names a new leader.
+    /// Schedules a partition's retry after `pause`, or at once if the response names a new leader.
     fn retry(
         &mut self,
         cx: &mut Context,

@@ -1,16 +1,20 @@
 //! One partition: its batches and its sequence numbers.
 //!
-//! The rules behind exactly-once delivery (I4):
+//! A broker appends a batch only if it has the producer's next sequence number, and recognizes an
+//! exact repeat of a recent one. A batch is *in doubt* if an attempt may have been appended without
+//! an acknowledgement. These rules keep a retry from duplicating or losing it (I4):
 //!
-//! 1. A batch is saved with its numbers before it is sent. Within an epoch, a sequence number
-//!    belongs to one record for ever. When numbers are given up, the next batch starts a new epoch.
+//! 1. A batch is saved with its sequence numbers before it is sent. Within an epoch, a sequence
+//!    number always belongs to the same record. When numbers are abandoned, the next batch starts a
+//!    new epoch.
 //! 2. A broker that does not know the producer accepts any sequence, so a refused batch could be
 //!    overtaken. Batches are therefore pipelined only on one connection, shortly after it has
-//!    acknowledged recent records. Otherwise, and for every retry, one batch travels alone.
-//!    Pipelined batches are all from one spool, so that whoever recovers one has the others too.
-//! 3. A batch is split, rewritten, renumbered or dropped only after it has failed alone.
-//! 4. A batch counts as delivered only if the broker says so or its responses prove it; see
-//!    [`Evidence`]. In any other case its records are sent again under new numbers.
+//!    acknowledged recent records. Otherwise, and for every retry, only one batch is in flight.
+//!    Pipelined batches are all from one spool, so a process that recovers one has the others too.
+//! 3. A batch is split, rewritten, renumbered or dropped only after it has failed as the only batch
+//!    in flight.
+//! 4. A batch counts as delivered only if the broker acknowledges it or its responses prove that it
+//!    is stored; see [`Evidence`]. Otherwise its records are sent again under new numbers.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -41,7 +45,7 @@ pub(super) struct Piece {
     pub(super) frame: Option<Arc<UnpackedFrame>>,
 }
 
-/// The numbers of a batch, as they are in the send log.
+/// The sequence numbers of a batch and the other state in its send log entry.
 #[derive(Clone, Copy)]
 struct Numbers {
     sequence: Sequence,
@@ -59,7 +63,8 @@ pub(super) struct PartitionBatch {
     /// If an attempt may have been appended: the end sequence of the smallest such attempt that
     /// covers this batch. That is beyond its own end if it was split off a larger one.
     doubt: Option<i32>,
-    /// The broker has answered OUT_OF_ORDER_SEQUENCE, and later batches must tell what that means.
+    /// The broker has answered OUT_OF_ORDER_SEQUENCE, and the responses to later batches must show
+    /// whether this one is stored.
     is_out_of_order: bool,
     /// The last response was that the broker is not the leader.
     was_misdirected: bool,
@@ -129,7 +134,7 @@ impl PartitionBatch {
 /// What a partition can send now.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// The batch with this index.
+    /// The existing batch with this index.
     Waiting(usize),
     New,
 }
@@ -139,16 +144,16 @@ pub(super) struct Partition {
     pub(super) index: i32,
     pub(super) leader: Option<EndpointId>,
     pub(super) leader_epoch: i32,
-    /// Since when the topic is listed without it.
+    /// When the metadata first listed the topic without this partition.
     pub(super) absent_since: Option<Moment>,
-    /// In order. Those with numbers have consecutive sequences per producer.
+    /// In send order. The numbered batches of each producer have consecutive sequences.
     batches: VecDeque<PartitionBatch>,
     /// Keyed records that follow the batches, and whether more may be added at present.
     pub(super) queued: VecDeque<Piece>,
     pub(super) is_accepting: bool,
-    /// The first keyed record that was left in the spool because it was not accepting.
+    /// The first keyed record that was skipped while the partition was not accepting records.
     pub(super) behind: Option<Position>,
-    /// The numbers of the next batch, and whether their epoch has a gap.
+    /// The sequence of the next batch, and whether its epoch has a gap and must be replaced.
     next: Option<Sequence>,
     has_gap: bool,
     /// The lane and the time of the last acknowledgement, if it allows pipelining.
@@ -156,9 +161,9 @@ pub(super) struct Partition {
     /// The offset after the highest acknowledged one.
     next_offset: i64,
     pub(super) retry_at: Moment,
-    /// Consecutive responses that the leader is another broker.
+    /// The number of consecutive "not the leader" responses.
     pub(super) misdirections: u32,
-    /// When it began to fail, and the latest reason.
+    /// When the partition began to fail, and the latest error.
     pub(super) failure: Option<(Moment, String)>,
     /// Orders the partitions by when they last got a batch.
     pub(super) used_at: u64,
@@ -229,7 +234,8 @@ impl Partition {
                 let next = self.next.filter(|it| it.producer_id == producer.id && !self.has_gap);
                 let is_known =
                     |(known, at): (LaneId, Moment)| known == lane && now.since(at) < KNOWN_FOR;
-                // Nothing follows a batch in doubt, or the broker could forget it.
+                // Nothing is pipelined after a batch in doubt, because the broker remembers only
+                // the last five batches.
                 let is_first_try = |it: &PartitionBatch| {
                     next.is_some_and(|next| it.has_producer_of(next)) && !it.is_in_doubt()
                 };
@@ -254,8 +260,8 @@ impl Partition {
         self.batches.len() - 1
     }
 
-    /// Gives a batch the next numbers and saves it. Returns false if that has to wait: for the
-    /// batches in flight, or for a new producer ID if there are none.
+    /// Gives a batch the next sequence numbers and saves it. Returns false if it must wait for the
+    /// batches in flight or, if there are none, for a new producer ID.
     pub(super) fn assign(
         &mut self,
         index: usize,
@@ -315,7 +321,7 @@ impl Partition {
         self.batches.iter().filter_map(|it| it.numbers).any(|it| it.origin.differs_from(origin))
     }
 
-    /// The topic is another one, whose brokers know none of our numbers or offsets.
+    /// Forgets sequences and offsets, because the topic was recreated or the cluster replaced.
     pub(super) fn forget_log(&mut self) {
         (self.has_gap, self.known, self.next_offset) = (true, None, 0);
         self.set_leader(None, -1);
@@ -331,12 +337,12 @@ impl Partition {
         Some(index)
     }
 
-    /// Whether a batch that has just landed was the next one in order, with none in flight.
+    /// Whether a batch whose attempt has just ended was next in order, with no other in flight.
     pub(super) fn was_alone(&self, index: usize) -> bool {
         self.lane().is_none() && self.batches.range(..index).all(|it| it.is_out_of_order)
     }
 
-    /// The batch must be sent again. The attempt `may_be_stored`.
+    /// Prepares a batch for a retry. With `may_be_stored`, the failed attempt puts it in doubt.
     pub(super) fn handle_failure(
         &mut self,
         index: usize,
@@ -349,8 +355,8 @@ impl Partition {
         self.known = None;
     }
 
-    /// The broker has the batch, from `offset` on. Returns true if that offset was acknowledged
-    /// before.
+    /// Settles a batch that the broker has stored at `offset`. Returns true if that offset was
+    /// already acknowledged for another batch.
     pub(super) fn handle_stored(
         &mut self,
         cx: &mut Context,
@@ -379,9 +385,11 @@ impl Partition {
         is_regression
     }
 
-    /// A batch is stored that followed the first `count`. A broker that knows the producer appends
-    /// without gaps, so those of the same producer are stored too, unless the offsets leave no room
-    /// for them or the broker has just refused them as a follower.
+    /// Updates the first `count` batches after a later batch was stored with the sequence `stored`.
+    ///
+    /// A broker that knows the producer appends without gaps, so the earlier batches of that
+    /// producer are stored too. That does not hold if the offsets leave no room for them, or if the
+    /// broker has just refused them because it was not the leader.
     fn pass(&mut self, cx: &mut Context, count: usize, stored: Sequence, is_contiguous: bool) {
         let mut is_proven = is_contiguous;
         for it in self.batches.range(..count).filter(|it| it.has_producer_of(stored)) {
@@ -390,7 +398,7 @@ impl Partition {
         }
         let mut proven = 0;
         for earlier in self.batches.range_mut(..count).filter(|it| it.has_producer_of(stored)) {
-            // Saved, because a later process cannot ask about the batch that is the proof.
+            // The evidence is saved, because the batch that proves it is about to be removed.
             let evidence = if is_proven { Evidence::Passed } else { Evidence::Overtaken };
             earlier.numbers.iter_mut().for_each(|numbers| numbers.evidence = evidence);
             earlier.save(self.index, &mut cx.backlog);
@@ -406,7 +414,7 @@ impl Partition {
         }
     }
 
-    /// Resolves OUT_OF_ORDER_SEQUENCE for a batch that was alone.
+    /// Handles OUT_OF_ORDER_SEQUENCE for a batch that was the only one in flight.
     ///
     /// A broker recognizes only exact repeats of a producer's last five batches, and after a
     /// restart only of the last one. So a batch in doubt gets this error if a later or a larger one
@@ -432,8 +440,8 @@ impl Partition {
 
     /// Delivers the batches that are out of order if the last of them was split off a larger one.
     ///
-    /// The broker would have appended the first one that it lacks. So its log extends into the last
-    /// one, and an attempt that covers the start of that batch covers all of it.
+    /// The broker would have appended the first batch that it lacks. So its log extends into the
+    /// last batch, and any attempt that covered the start of that batch covered all of it.
     fn deliver_if_split(&mut self, cx: &mut Context) -> bool {
         let count = self.batches.iter().take_while(|it| it.is_out_of_order).count();
         let mut evidence = self.batches.range(..count).map(PartitionBatch::evidence);
@@ -450,8 +458,8 @@ impl Partition {
         is_passed
     }
 
-    /// Takes the numbers from the first batch and all others of its producer, whose records will be
-    /// sent under new ones. Nothing may be in flight.
+    /// Removes the sequence numbers from the first numbered batch and all others of its producer.
+    /// Their records will be sent under new ones. Nothing may be in flight.
     pub(super) fn give_up_numbers(&mut self, cx: &mut Context) {
         let Some(sequence) = self.batches.iter().find_map(PartitionBatch::sequence) else { return };
         self.has_gap |= self.next.is_some_and(|next| next.has_same_producer(sequence));
@@ -463,8 +471,8 @@ impl Partition {
         }
     }
 
-    /// Prepares a batch that was alone for losing records or its sequence range. Returns its index,
-    /// which changes if earlier batches turn out to be stored.
+    /// Removes the sequence numbers of a batch that failed alone, so that its records can change.
+    /// Returns its new index, which is lower if earlier batches turn out to be stored.
     pub(super) fn unnumber(&mut self, cx: &mut Context, index: usize) -> usize {
         let count = self.batches.len();
         if self.batches[index].numbers.is_some() {
@@ -509,7 +517,7 @@ impl Partition {
         self.batches[index].save(self.index, &mut cx.backlog);
     }
 
-    /// Takes records out of a batch without numbers.
+    /// Removes and returns the matching records of a batch that has no sequence numbers.
     pub(super) fn extract(&mut self, index: usize, matches: impl Fn(u64) -> bool) -> Selection {
         let taken = self.batches[index].batch.selection.extract(matches);
         self.batches.retain(|it| !it.batch.selection.ranges.is_empty());

@@ -25,16 +25,18 @@ use crate::spool::{DropReason, MIXED_KEYS, Origin, QueueClass, QueueKey, Resolut
 /// How long a partition must be missing from the metadata to be gone. Until then the broker that
 /// answered may only be behind.
 const GONE_AFTER: Duration = Duration::from_secs(10);
-/// Frames that one partition queues whole, as earlier releases and relays store them.
+/// The queue limit for frames that belong to one partition, as earlier releases and relays store
+/// them.
 const WHOLE_FRAMES_MAX: usize = 1024;
 
-/// Timestamps that the topic has refused, so that later batches are rewritten at once.
+/// What a timestamp rejection has shown about the topic, so that later batches are rewritten before
+/// their first attempt.
 #[derive(Clone, Copy)]
 pub(super) struct TimeRule {
     pub(super) learned_at: Moment,
     /// The age of the youngest batch that was refused for its age.
     pub(super) age_ms: i64,
-    /// Whether even the present time was refused.
+    /// Whether even the current time was refused, so that timestamps must be omitted.
     pub(super) omits: bool,
 }
 
@@ -44,7 +46,7 @@ pub(super) struct Topic {
     id: Option<[u8; 16]>,
     previous_id: Option<[u8; 16]>,
     pub(super) origin: Origin,
-    /// Why the metadata says that it cannot be written, and since when.
+    /// The metadata error that prevents writing, and when it was first seen.
     pub(super) refusal: Option<(TopicState, Moment)>,
     /// The partition count by which keys are placed.
     pub(super) count: Option<NonZeroU32>,
@@ -53,11 +55,11 @@ pub(super) struct Topic {
     /// Whether the backlog has records for it, and when it last had.
     pub(super) has_records: bool,
     pub(super) used_at: Moment,
-    /// While the broker denies writing, one batch is sent at this time.
+    /// While the broker denies writes, the time at which one batch is sent as a probe.
     pub(super) probe_at: Option<Moment>,
-    /// Since when nothing can be written, and why.
+    /// When the whole topic became unwritable, and the latest error.
     pub(super) failure: Option<(Moment, String)>,
-    /// Its message format has no sequence numbers.
+    /// Whether its message format is too old for sequence numbers.
     pub(super) is_unnumbered: bool,
     pub(super) time_rule: Option<TimeRule>,
     /// The partition whose turn is next.
@@ -102,7 +104,7 @@ impl Topic {
     }
 
     pub(super) fn partition(&mut self, index: i32) -> &mut Partition {
-        // Below every token, so that unused partitions go first.
+        // The initial `used_at` is random but below all later ones, so unused partitions go first.
         self.partitions
             .entry(index)
             .or_insert_with(|| Partition::new(index, self.random.u16(..).into()))
@@ -112,7 +114,8 @@ impl Topic {
         matches!(self.refusal, Some((TopicState::Missing(_), _)))
     }
 
-    /// Forgets the partitions' leaders and logs, because the topic or its cluster is another one.
+    /// Forgets the partitions' leaders and sequences, because the topic or its cluster was
+    /// replaced.
     pub(super) fn forget(&mut self) {
         (self.id, self.count, self.probe_at) = (None, None, None);
         (self.is_unnumbered, self.time_rule) = (false, None);
@@ -160,7 +163,8 @@ impl Topic {
         is_recreated
     }
 
-    /// Keys keep their partitions until the missing ones are gone for certain.
+    /// Updates the partition count. It is lowered only after [`GONE_AFTER`], so that stale metadata
+    /// does not move keys to other partitions.
     fn update_count(&mut self, cx: &mut Context, count: NonZeroU32) {
         let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
         let mut is_certain = true;
@@ -183,7 +187,7 @@ impl Topic {
         }
     }
 
-    /// Reads the keyed records that are in no batch again, since their partitions may have changed.
+    /// Rereads the keyed records that are not in a batch, since their partitions may have changed.
     fn redistribute(&mut self, cx: &mut Context) {
         let keyed = self.queue(QueueClass::Keyed);
         for partition in self.partitions.values_mut() {
@@ -193,7 +197,8 @@ impl Topic {
         cx.backlog.rewind(&keyed);
     }
 
-    /// Returns the batches that were numbered for another cluster or an earlier topic of this name.
+    /// Releases the batches that were numbered for another cluster or an earlier topic of this
+    /// name.
     pub(super) fn release_foreign(&mut self, cx: &mut Context) {
         let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
         for partition in self.partitions.values_mut() {
@@ -207,7 +212,7 @@ impl Topic {
         }
     }
 
-    /// How to rewrite the timestamps of a batch whose first record has this one.
+    /// Returns how to rewrite the timestamps of a batch whose first timestamp is `first_ms`.
     pub(super) fn times_for(&self, first_ms: i64, now_ms: i64) -> Times {
         match self.time_rule {
             Some(rule) if rule.omits => Times::All(NO_TIME),
@@ -237,7 +242,7 @@ impl Topic {
         None
     }
 
-    /// The oldest frame that an accepting partition has left in the spool.
+    /// Returns the oldest frame that was skipped for a partition that now accepts records.
     fn peek_behind(&mut self, cx: &mut Context, keyed: &QueueKey) -> Option<Offer> {
         let accepting = self.partitions.values().filter(|it| it.is_accepting);
         let offer =
@@ -309,8 +314,9 @@ impl Topic {
         Some(entry.bytes as usize)
     }
 
-    /// The partition of a frame that is marked with one, or with the hash of its only key. If that
-    /// partition is gone, the remainder is the keys' own if the new count divides the old one.
+    /// Returns the partition of a frame that is marked with a partition or with a single key's
+    /// hash. If the partition no longer exists, its index is reduced modulo `count`. That is the
+    /// keys' correct partition if the new count divides the old one.
     fn place_whole(&mut self, mark: i32, count: NonZeroU32, now: Moment) -> i32 {
         let index = place(mark, count);
         let is_gone =

@@ -15,8 +15,8 @@ use crate::sender::backoff::Limits;
 use crate::sender::fleet::Target;
 use crate::spool::QueueKey;
 
-/// Consecutive failures that do not pause a queue if a record may have caused them, and the first
-/// pause after those. Finding a bad record takes several failures in a row.
+/// A queue tolerates this many consecutive failures that a record may have caused, because finding
+/// an invalid record takes several. After that it pauses, at first for the given time.
 const SUSPECT_FAILURES_FREE: u32 = 2;
 const SUSPECT_BACKOFF_MIN: Duration = Duration::from_millis(10);
 
@@ -25,13 +25,13 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 
 /// Unused breakers are forgotten after this time, which bounds their number.
 const IDLE_MAX: Duration = Duration::from_secs(600);
-/// Failures after which a sample may be far ahead of the oldest records.
+/// After this many failures, a sample may be much newer than the oldest records.
 const NEAR_SAMPLES_MAX: u32 = 4;
 
 /// A server is in use if it has accepted a batch within this time.
 const IN_USE_FOR: Duration = Duration::from_secs(30);
 
-/// Successes that outweigh one failure that a plain retry cured, and the most that can be owed.
+/// The number of successes that cancel one transient failure, and the limit on their sum.
 const TRANSIENT_PENALTY: u32 = 8;
 const TRANSIENT_PENALTY_MAX: u32 = 64;
 
@@ -49,13 +49,15 @@ pub(crate) struct Attempt {
 /// How a failure affects its queue.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Setback {
-    /// It pauses at once, since the server has refused the request for its own reasons.
+    /// The server has refused the request regardless of its records. The queue pauses at once.
     Unavailable,
-    /// It pauses at once, but the cause may be the index of this batch's records.
+    /// The server has refused individual records, possibly for their index. The queue pauses at
+    /// once.
     ItemsUnavailable,
-    /// It pauses after a few in a row.
+    /// A record may be the cause. The queue pauses after a few consecutive failures.
     Suspect,
-    /// It pauses at once. A rejected probe cannot be retried, so probes carry one record.
+    /// The server has forbidden a retry. The queue pauses at once, and its probes carry one record,
+    /// because a rejected probe is lost.
     Unretriable,
 }
 
@@ -63,9 +65,9 @@ pub(super) enum Setback {
 struct Breaker {
     /// Consecutive failures. Requests that were in flight together count once.
     failures: u32,
-    /// The newest attempt at the time of the last counted failure.
+    /// The number of the newest attempt at the time of the last counted failure.
     failed_after: u64,
-    /// The newest attempt that succeeded.
+    /// The number of the newest attempt that succeeded.
     accepted: u64,
     accepted_at: Option<Moment>,
     /// When the next probe is due, if the queue is paused.
@@ -73,16 +75,16 @@ struct Breaker {
     /// The token of the probe in flight.
     probe: Option<u64>,
     is_unretriable: bool,
-    /// Whether the last failure says nothing about its batch.
+    /// Whether the last failure was independent of its batch.
     is_unavailable: bool,
-    /// Records that the server has rejected by name since it last stored one.
+    /// The number of records that the server has rejected individually since it last stored one.
     rejected: usize,
     used_at: Moment,
 }
 
 /// The progress of a queue since it last lost a request to an unretriable rejection.
 struct SlowStart {
-    /// The newest attempt at that time.
+    /// The number of the newest attempt at the time of the rejection.
     rejected_after: u64,
     accepted_batches: usize,
 }
@@ -91,12 +93,12 @@ struct SlowStart {
 pub(crate) struct Probe {
     pub(crate) queue: QueueKey,
     pub(crate) server: Target,
-    /// Probes switch between the oldest and the newest batch, as either may be the cause.
+    /// Probes alternate between the oldest and the newest batch, as either may be the cause.
     pub(crate) takes_newest: bool,
     /// Whether it carries one record, which is dropped if the server rejects it.
     pub(crate) is_sample: bool,
-    /// One bad record is the likeliest cause, so a store with a time window should not yet get a
-    /// much newer one.
+    /// Whether the probe should stay close to the oldest records. A single invalid record is the
+    /// likeliest cause, and a much newer one would advance a store's time window.
     pub(crate) stays_near: bool,
 }
 
@@ -109,13 +111,13 @@ pub(crate) struct Breakers {
     /// False only if no breaker is paused.
     may_be_paused: bool,
     attempts: u64,
-    /// Successes to go until failures no longer look random.
+    /// The successes that are still needed until the destination no longer counts as erratic.
     transient_penalty: u32,
     /// Whether the latest outcome was a failure.
     pub(crate) is_failing: bool,
     swept_at: Moment,
     backoff: Limits,
-    /// Whether a probe that succeeds should not have overtaken the backlog.
+    /// Whether probes should avoid overtaking the backlog.
     is_ordered: bool,
     random: Rng,
 }
@@ -199,7 +201,7 @@ impl Breakers {
         self.slow_starts.insert(queue.clone(), start);
     }
 
-    /// The most batches in a request that has one of this queue, if there is a limit.
+    /// Returns the limit on batches in a request that includes this queue, during a slow start.
     pub(crate) fn batches_max(&self, queue: &QueueKey) -> Option<usize> {
         self.slow_starts.get(queue).map(|it| 1 + it.accepted_batches / ACCEPTED_PER_EXTRA_BATCH)
     }
@@ -222,7 +224,7 @@ impl Breakers {
         self.transient_penalty > 0
     }
 
-    /// Records that were under suspicion have been accepted unchanged.
+    /// Records that suspect records were accepted unchanged, so their failure was transient.
     pub(super) fn record_transient(&mut self) {
         self.transient_penalty =
             TRANSIENT_PENALTY_MAX.min(self.transient_penalty + TRANSIENT_PENALTY);
@@ -308,7 +310,7 @@ impl Breakers {
         delay
     }
 
-    /// The delay after so many consecutive failures.
+    /// Returns the delay after `failures` consecutive failures.
     pub(super) fn backoff(&mut self, failures: u32) -> Duration {
         self.backoff.half_jitter(failures.saturating_sub(1), &mut self.random)
     }

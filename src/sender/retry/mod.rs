@@ -23,39 +23,40 @@ pub(super) const DENIED_PAUSE: Duration = Duration::from_secs(5);
 const THROTTLED: Limits = Limits { shortest: Duration::from_secs(1), longest: PAUSE_MAX };
 const UNKNOWN_ERROR: Limits = Limits { shortest: RETRY.shortest, longest: PAUSE_MAX };
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// Unknown errors that prove a batch at fault. They take over two minutes, after which Java's
-/// producer gives up too (`delivery.timeout.ms`).
+/// A batch counts as invalid after this many unknown errors while other batches were accepted. They
+/// take over two minutes, after which Java's producer gives up too (`delivery.timeout.ms`).
 const SUSPICIONS_MAX: u32 = 20;
 /// Kafka's timestamp of a record that has none.
 pub(super) const NO_TIME: i64 = -1;
 /// A rewritten timestamp that is older than this may have been refused for its age.
 const REWRITTEN_AGE_MAX_MS: i64 = 1_000;
-/// Attempts after which it is not renewed again, since each may take longer than that.
+/// A rewritten timestamp is no longer refreshed after this many attempts, since each may take
+/// longer than [`REWRITTEN_AGE_MAX_MS`].
 const REWRITES_MAX: u32 = 8;
 
-/// What the policy needs to know beside the batch and the response.
+/// The inputs of the policy apart from the batch and the response.
 pub(super) struct Facts {
     /// Whether the batch may be split inside its frames.
     pub(super) is_divisible: bool,
     /// Whether an earlier attempt may have been stored.
     pub(super) is_in_doubt: bool,
-    /// The batches that the server has accepted so far.
+    /// The number of batches that the server has accepted so far.
     pub(super) accepted: u64,
     pub(super) wall_ms: i64,
 }
 
-/// What follows from a response to a numbered batch.
+/// The action to take after a response to a numbered batch.
 #[derive(Debug)]
 pub(super) enum Verdict {
-    /// It is stored, from this offset on if the server says so.
+    /// The batch is stored, at this offset if the server reports one.
     Delivered(Option<i64>),
-    /// It was written, and no response will come.
+    /// The batch was written, and the server sends no acknowledgements.
     Unconfirmed,
     /// Send the same bytes again after a pause.
     Retry(Duration, Later),
     /// Send the same records in another encoding.
     Rewrite(Encoding),
-    /// Send so many records first, and then the others.
+    /// Send this many records first, and then the others.
     Split(u32),
     /// Drop these records, given by number with the server's reason, and send the others.
     Reject(DropReason, BTreeMap<u64, String>),
@@ -67,7 +68,7 @@ pub(super) fn is_too_large(answer: &Answer) -> bool {
     matches!(answer, Answer::Never(Never { fault: Fault::Size, .. }))
 }
 
-/// Decides about a numbered batch. Changes only its retry state.
+/// Returns the verdict on a numbered batch. Changes only the batch's retry state.
 pub(super) fn decide(batch: &mut Batch, answer: Answer, facts: &Facts) -> Verdict {
     match answer {
         Answer::Delivered(offset) => Verdict::Delivered(offset),
@@ -92,8 +93,8 @@ fn after_error(batch: &mut Batch, later: Later, facts: &Facts) -> Verdict {
         Until::Allowed => DENIED_PAUSE,
         Until::Calm => state.backoff.next_ceiling(THROTTLED),
         Until::Clear => {
-            // A server in trouble accepts nothing, so the error counts against the batch only if
-            // others were accepted since the last one.
+            // A failing server accepts nothing, so the error counts against the batch only if
+            // others were accepted since its last error.
             state.suspicions += u32::from(state.accepted.is_some_and(|it| facts.accepted > it));
             state.accepted = state.accepted.max(Some(facts.accepted));
             if state.suspicions >= SUSPICIONS_MAX {
@@ -149,7 +150,8 @@ fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, words: &str) ->
     )
 }
 
-/// The records in the first half of a batch. Frames are split last, and only if `is_divisible`.
+/// Returns the record count of a batch's first half. A single frame is split only if `is_divisible`
+/// is set.
 pub(super) fn halve(batch: &Batch, is_divisible: bool) -> Option<u32> {
     match (batch.selection.ranges.len(), batch.selection.record_count()) {
         (ranges @ 2.., _) => Some(batch.selection.count_in(ranges / 2)),
@@ -158,7 +160,7 @@ pub(super) fn halve(batch: &Batch, is_divisible: bool) -> Option<u32> {
     }
 }
 
-/// Falls back to gzip, which every service accepts that accepts any codec, and then to none.
+/// Falls back to gzip, the most widely supported codec, and then to no compression.
 fn next_codec(batch: &Batch) -> Option<Codec> {
     match batch.sent.codec? {
         Codec::Snappy | Codec::Lz4 | Codec::Zstd => Some(Codec::Gzip),
@@ -167,7 +169,8 @@ fn next_codec(batch: &Batch) -> Option<Codec> {
     }
 }
 
-/// Sets future timestamps to now, then all of them. If our clock is wrong, they are omitted.
+/// Returns the next rewrite to try: clamp future timestamps, then set all to the current time, then
+/// omit them in case our clock is wrong.
 fn next_times(batch: &Batch, now_ms: i64) -> Option<Times> {
     match batch.encoding.times {
         Times::Kept if batch.sent.max_ms > now_ms => Some(Times::AtMost(now_ms)),

@@ -11,9 +11,10 @@ const GROWTH: usize = 4;
 pub(super) struct Suspicion {
     /// How often it has failed alone.
     pub(super) failures: u16,
-    /// How many of those failures came after the server had accepted other records.
+    /// How many of those failures came after the server had accepted other records. Enough of these
+    /// prove the record invalid.
     pub(super) strikes: u8,
-    /// Successful attempts with a higher number count against it.
+    /// A success of an attempt with a higher number than this shows that the server is working.
     pub(super) since: u64,
 }
 
@@ -29,19 +30,19 @@ pub(super) struct Triage {
     records: Vec<Record>,
     /// If false, all records are sent and judged together.
     pub(super) is_divisible: bool,
-    /// The records of the current attempt, in ascending order.
+    /// The indices of the current attempt's records, in ascending order.
     pub(super) selected: Vec<u32>,
     /// Where the next selection starts, and its largest size.
     cursor: usize,
     width: usize,
-    /// Records from the cursor on that have failed together.
+    /// The number of records from the cursor on that have failed together.
     failed_span: usize,
-    /// The newest attempt at the time of the last failure.
+    /// The number of the newest attempt at the time of the last failure.
     failed_after: Option<u64>,
 }
 
 impl Triage {
-    /// All `records` are selected.
+    /// Starts with all `records` selected.
     pub(super) fn new(records: impl Iterator<Item = u64>, is_divisible: bool) -> Self {
         let records: Vec<Record> =
             records.map(|number| Record { number, ..Record::default() }).collect();
@@ -95,13 +96,14 @@ impl Triage {
         self.records[index as usize].number
     }
 
-    /// Limits selections to one of `parts` equal parts of this one. False if it cannot be divided.
+    /// Limits later selections to 1/`parts` of this one. Returns false if it cannot be divided.
     pub(super) fn narrow(&mut self, parts: usize) -> bool {
         (self.width, self.failed_span) = (self.selected.len().div_ceil(parts), 0);
         self.is_divisible && self.selected.len() > 1
     }
 
-    /// The server has processed the selection. Returns true if that disproves a suspicion.
+    /// Records that the server has processed the selection. Returns true if that shows an earlier
+    /// failure to have been transient.
     pub(super) fn record_success(&mut self) -> bool {
         let was_suspect = self.suspicion().failures > 0;
         if was_suspect {
@@ -116,8 +118,9 @@ impl Triage {
         was_suspect || clears_span
     }
 
-    /// The selection has failed when `attempts` was the newest attempt. Returns true if it was a
-    /// suspect already; otherwise it is divided into `parts`, or becomes one.
+    /// Records a failure of the selection; `attempts` is the number of the newest attempt. Several
+    /// records are divided into `parts`, and a single one becomes a suspect. Returns true if it was
+    /// a suspect already.
     pub(super) fn record_failure(&mut self, parts: usize, attempts: u64) -> bool {
         let previous = self.failed_after.replace(attempts);
         let is_repeated = self.width == 1 && self.failed_span == 0;
@@ -128,7 +131,8 @@ impl Triage {
         let failures = self.suspicion().failures;
         self.suspicion().failures = failures.saturating_add(1);
         if failures == 0 {
-            // No sibling follows the last record, so those since the previous failure count.
+            // No other record is left to test the server, so successes since the previous failure
+            // count.
             let is_last = self.open().all(|record| record.suspicion.failures > 0);
             self.suspicion().since = previous.filter(|_| is_last).unwrap_or(attempts);
         }

@@ -1,4 +1,5 @@
-//! The retry policy for batches without sequence numbers, whose records can end one by one.
+//! The retry policy for batches without sequence numbers, whose records can be resolved
+//! individually.
 //!
 //! A failure pauses one queue on one server. If that server has accepted other batches of the queue
 //! since, only the failed batch backs off. Acknowledged records are not sent again.
@@ -18,30 +19,30 @@ use crate::spool::{DropReason, QueueKey};
 /// Consecutive invalid requests that a relay passes back to its producers, which bisect them.
 /// Beyond that the configuration is the likely cause, and the relay keeps the batch.
 const RETURNED_FAILURES_MAX: u32 = 16;
-/// Documents that an index may reject in a row, even flattened, before its mapping is taken to fit
-/// none.
+/// If an index rejects this many consecutive documents even when flattened, its mapping is assumed
+/// to be at fault, and further documents are kept.
 const REJECTED_IN_A_ROW_MAX: usize = 1_000;
-/// Unknown per-record errors, in an index that accepts other records, that prove a record at fault.
+/// A record counts as invalid after this many unknown errors while its index accepts other records.
 const ITEM_STRIKES_MAX: u32 = 10;
 
-/// How to look for a record that may have caused a failure.
+/// The parameters of the search for a record that may have caused a failure.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Search {
     /// Retries before anything is divided.
     plain_retries: u32,
     /// Parts that a failed request is divided into.
     parts: usize,
-    /// Lone failures, after the server has accepted other records, that prove a record at fault.
+    /// A record counts as invalid after failing alone this often while the server accepts others.
     strikes: u8,
 }
 
-/// The server calls the request invalid. Some servers store its valid records anyway, and with many
-/// parts few of those are sent more than twice.
+/// For a request that the server rejects as invalid. Some servers store its valid records anyway,
+/// and with many parts few of those are sent more than twice.
 const INVALID: Search = Search { plain_retries: 0, parts: 8, strikes: 2 };
-/// A server error or a lost connection, which usually has nothing to do with the records.
+/// For a server error or a lost connection, which is usually unrelated to the records.
 const ERROR: Search = Search { plain_retries: 1, parts: 4, strikes: 8 };
 
-/// What the policy remembers of one batch.
+/// The retry policy's state for one batch.
 #[derive(Default)]
 pub(crate) struct History {
     /// Whether the latest attempt probes a paused queue.
@@ -52,11 +53,11 @@ pub(crate) struct History {
     pub(crate) batches_max: Option<usize>,
     triage: Option<Triage>,
     failures: u32,
-    /// Failures under suspicion in a request of its own.
+    /// The number of suspect failures in requests that had no other batch.
     lone_failures: u32,
-    /// See [`ITEM_STRIKES_MAX`].
+    /// Counts towards [`ITEM_STRIKES_MAX`].
     item_strikes: u32,
-    /// The newest attempt of any batch at the time of its first failure.
+    /// The number of the newest attempt of any batch at the time of this batch's first failure.
     first_failed_after: Option<u64>,
 }
 
@@ -65,7 +66,7 @@ impl History {
         self.triage.is_some()
     }
 
-    /// Starts to track the records one by one. The first selection is one of so many `parts`.
+    /// Starts to track the records individually. The first selection has 1/`parts` of them.
     pub(crate) fn triage(&mut self, records: &Selection, is_divisible: bool, parts: usize) {
         let mut triage = Triage::new(records.records(), is_divisible);
         if parts > 1 {
@@ -82,15 +83,16 @@ impl History {
     }
 }
 
-/// What follows from the outcome of an attempt. Records that it does not mention are sent again.
+/// The result of evaluating an attempt. Records that it does not list are sent again.
 #[derive(Default)]
 pub(crate) struct Progress {
     /// Whether the server has processed the request, and whether all of the batch is delivered.
     pub(crate) is_acknowledged: bool,
     pub(crate) is_complete: bool,
-    /// In ascending order.
+    /// The delivered records, in ascending order.
     pub(crate) delivered: Vec<u64>,
-    /// Records with the server's reasons, and those that stand in for ones that it has not named.
+    /// The rejected records with the server's reasons. If the server only reports a count,
+    /// `unnamed` has that many records from the end of the request.
     pub(crate) rejected: BTreeMap<u64, String>,
     pub(crate) unnamed: Vec<u64>,
     /// Why they are dropped, and whether they are proven to be at fault.
@@ -100,7 +102,7 @@ pub(crate) struct Progress {
     /// The time that the server's `Retry-After` adds to the pause.
     pub(crate) throttled: Duration,
     pub(crate) is_overloaded: bool,
-    /// The batch goes into a smaller request, or is itself too large.
+    /// Whether the batch must go into a smaller request, and whether it is itself too large.
     pub(crate) is_regrouped: bool,
     pub(crate) is_too_large: bool,
 }
@@ -113,7 +115,7 @@ pub(crate) struct Evaluation<'a> {
     pub(crate) selection: &'a Selection,
     pub(crate) history: &'a mut History,
     pub(crate) attempt: Attempt,
-    /// The batches that share the outcome.
+    /// The number of batches in the request, which share its outcome.
     pub(crate) batches: usize,
     pub(crate) is_divisible: bool,
     pub(crate) is_returned: bool,
@@ -146,13 +148,14 @@ impl<'a> Evaluation<'a> {
         self.progress
     }
 
-    /// The connection has ended without a response.
+    /// Evaluates an attempt whose connection closed without a response.
     pub(crate) fn of_loss(mut self, words: &str) -> Progress {
         self.search(ERROR, words);
         self.progress
     }
 
-    /// Updates the breakers for a numbered batch, whose records [`decide`](super::decide) judges.
+    /// Updates only the breakers. [`decide`](super::decide) handles the records of a numbered
+    /// batch.
     pub(crate) fn of_numbered(mut self, answer: &Answer) -> Progress {
         match answer {
             Answer::Later(later) => self.back_off_after(later),
@@ -184,7 +187,7 @@ impl<'a> Evaluation<'a> {
         self.breakers.accepted(self.queue(), self.attempt.server) > since
     }
 
-    /// The server has processed the request.
+    /// Records that the server has processed the request.
     fn accept(&mut self) {
         (self.progress.is_acknowledged, self.history.was_accepted) = (true, true);
         self.breakers.record_success(self.now, self.queue(), self.attempt);
@@ -261,7 +264,7 @@ impl<'a> Evaluation<'a> {
             Fault::Unretriable => {
                 self.record_failure(Setback::Unretriable);
                 if is_probe && self.breakers.is_flowing(self.queue()) {
-                    // The fault is this server's, and another one takes the record.
+                    // Another server accepts this queue, so the record is retried there.
                     return;
                 }
                 self.breakers.enter_slow_start(self.queue());
@@ -288,7 +291,7 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    /// Takes one step from a failed request to the record at fault, if there is one.
+    /// Narrows the search for the record that makes the request fail, if there is one.
     fn search(&mut self, search: Search, words: &str) {
         if self.history.failures >= search.plain_retries {
             self.limit_requests(self.batches.div_ceil(search.parts));
@@ -303,7 +306,7 @@ impl<'a> Evaluation<'a> {
         self.back_off(Setback::Suspect);
     }
 
-    /// A record has failed alone again. Drops it, or lets it back off.
+    /// Handles a record that has failed alone again: drops it, or lets it back off.
     fn judge_suspect(&mut self, search: Search, words: &str) {
         self.breakers.is_failing = true;
         let is_paused = self.is_paused();

@@ -1,5 +1,5 @@
-//! Where the writer gets its segments: released ones, new files within the quota, memory while the
-//! disk refuses files.
+//! Allocating segments: released ones first, then new files within the quota, or memory while the
+//! disk is failing.
 
 use std::fmt::Display;
 use std::io;
@@ -14,8 +14,8 @@ use crate::spool::types::Headroom;
 use crate::spool::writer::Writer;
 use crate::spool::writer::demand::FIRST_SEGMENT_BYTES;
 
-/// First and longest pause before the disk is tried again: soon enough that ten seconds after its
-/// trouble ended segments are files again.
+/// The backoff for retrying the disk, short enough to leave memory mode within ten seconds of its
+/// recovery.
 pub(crate) const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -32,7 +32,7 @@ impl Writer {
         spare_bytes + self.shared.free_count() as u64 * self.options.segment_bytes
     }
 
-    /// Makes sure of a next segment of full size. Blocks on the disk.
+    /// Allocates a full-sized spare segment. Blocks on the disk.
     ///
     /// # Errors
     ///
@@ -42,14 +42,14 @@ impl Writer {
         Ok(())
     }
 
-    /// The next segment to be written, with room for `group_bytes`.
+    /// Returns a free segment with room for `group_bytes`.
     pub(super) fn next_segment(&mut self, group_bytes: usize) -> Result<FreeSegment, CommitError> {
         let needed = (DATA_START + group_bytes).next_multiple_of(DATA_START) as u64;
         if let Some(spare) = self.spare.take_if(|spare| spare.segment_bytes() >= needed) {
             return Ok(spare);
         }
-        // Segments that are too small still take of the quota. One that cannot be removed stays
-        // counted, and recovery removes it.
+        // Segments that are too small still count towards the quota. A file that cannot be removed
+        // stays counted, and recovery removes it.
         if needed > self.options.segment_bytes {
             let _kept = self.discard_free();
         } else if let Some(spare) = self.spare.take() {
@@ -68,11 +68,7 @@ impl Writer {
         if rest >= needed_bytes.max(FIRST_SEGMENT_BYTES) { bytes.min(rest) } else { bytes }
     }
 
-    /// Removes the files of free segments: also for a spool that nobody will write to again.
-    ///
-    /// # Errors
-    ///
-    /// What the file system said; recovery removes the file.
+    /// Removes the files of all free segments. After an error, recovery removes the rest.
     pub fn discard_free(&mut self) -> io::Result<()> {
         while let Some(free) = self.spare.take().or_else(|| self.shared.take_free()) {
             self.discard(free)?;
@@ -90,20 +86,21 @@ impl Writer {
         Ok(())
     }
 
-    /// The bound on this spool's own files, where `bytes` are needed next.
+    /// Returns the limit on this spool's files, if the next segment has `bytes`.
     pub(super) fn allowed_bytes(&self, bytes: u64) -> u64 {
         let rest = self.options.bytes_max.saturating_sub(self.other_bytes);
         rest.max(self.least_bytes(bytes))
     }
 
-    /// What is allowed in any case: the active segment ends only when there is a next one.
+    /// Returns the size of the active segment and the next one, which are always allowed, because a
+    /// segment can be released only once it has a successor.
     fn least_bytes(&self, bytes: u64) -> u64 {
         let active = self.active.as_ref().map_or(0, |active| active.store.len() as u64);
         active.max(self.options.segment_bytes) + bytes.max(self.options.segment_bytes)
     }
 
-    /// A released segment, whose pages are in the cache, or else a new one within the quota: a
-    /// file, or memory while the disk refuses files.
+    /// Returns a released segment, whose pages are still cached, or else a new one within the
+    /// quota. In memory mode, the new one is anonymous memory.
     pub(super) fn free_segment(&mut self, bytes: u64) -> Result<FreeSegment, CommitError> {
         if !self.shared.condition().is_memory_mode() {
             match self.free_file(bytes) {
@@ -117,8 +114,8 @@ impl Writer {
         // Memory takes no pages until it is written to, so it need not start small.
         let full_bytes = self.within_quota(bytes.max(self.options.segment_bytes), bytes);
         match self.free_memory(full_bytes) {
-            // The disk is in trouble, but a file was released, or removed for a larger one: what
-            // gave way must not have done so for nothing.
+            // Records were evicted to free a file, so try to use it even though the disk is
+            // failing.
             Err(full @ CommitError::Full { .. }) if is_larger || self.shared.free_count() > 0 => {
                 self.free_file(bytes).or(Err(full))
             }
@@ -166,8 +163,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Where others would find too little, a spool that has what it needs counts as full; one that
-    /// may not even have that finds no room on the disk.
+    /// Fails if a new file would leave too little free space. For one of the two essential segments
+    /// that is an I/O error, which causes memory mode; otherwise the spool counts as full.
     fn check_headroom(&self, bytes: u64) -> Result<(), CommitError> {
         let Headroom { free_bytes_min, is_strict } = self.options.headroom;
         let used_bytes = self.shared.used_bytes();
@@ -176,7 +173,7 @@ impl Writer {
         if free_bytes_min == 0 || is_needed && !is_strict {
             return Ok(());
         }
-        // What cannot be looked at refuses the file itself.
+        // If the free space is unknown, let the allocation decide.
         let Directory { disk, path, .. } = &self.directory;
         let free_bytes = disk.free_bytes(path).unwrap_or(u64::MAX);
         if free_bytes >= free_bytes_min.saturating_add(bytes) {
@@ -192,19 +189,19 @@ impl Writer {
     pub(super) fn enter_memory_mode(&mut self, why: &dyn Display) {
         if self.options.memory_bytes_max > 0 {
             self.shared.condition().enter_memory_mode(why);
-            // It may have been the directory that was gone, and is made anew.
+            // The directory may have been removed, and must be synced again once it is recreated.
             self.has_durable_way = false;
         }
     }
 
-    /// Leaves memory mode as soon as a file can be had; pauses double while none can.
+    /// Leaves memory mode if a file can be allocated, and otherwise backs off.
     pub(super) fn try_disk(&mut self, now: Moment) {
         let retry_at = *self.retry_at.get_or_insert_with(|| now.after(self.retry_pause));
         if now < retry_at {
             return;
         }
-        // The spare of an earlier try is kept: the reader that moves segments there may have found
-        // the disk full again.
+        // An existing spare segment is reused, because the reader can re-enter memory mode when it
+        // fails to relocate a segment.
         if let Some(dir) = self.shared.take_home() {
             self.directory.path = dir;
         }
@@ -221,8 +218,8 @@ impl Writer {
                 self.has_durable_way = false;
                 self.shared.condition().leave_memory_mode();
                 if self.active.as_ref().is_some_and(|a| a.is_memory || a.is_suspect()) {
-                    // So that the reader has it whole and can move it. Where that fails, the mode
-                    // is back.
+                    // Sealing the segment lets the reader relocate it. A failure re-enters memory
+                    // mode.
                     let _ = self.roll(0);
                 }
             }
