@@ -1,6 +1,6 @@
 #!/bin/sh
 # Times C, C++ and Rust log calls, then the cases of benches/statements, interleaved with Quill.
-# Needs micromamba, Python and x86-64.
+# Needs micromamba, Python, spdlog and x86-64.
 # Arguments go to benches/call.rs, for example: --rounds 11 --threads 1 --format ecs
 set -eu
 cd "$(dirname "$0")/../.."

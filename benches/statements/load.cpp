@@ -2,8 +2,8 @@
 //
 //     load CASE TARGET LANGUAGE SITES RECORDS
 //
-// CASE is `loop` (no pauses, then a flush), `warm` or `cold`. TARGET is a URL, or with -DQUILL a
-// file. LANGUAGE is `c` or `c++`. The first SITES call sites take turns.
+// CASE is `loop` (no pauses, then a flush), `warm` or `cold`. TARGET is a URL, or with -DQUILL or
+// -DSPDLOG a file. LANGUAGE is `c` or `c++`. The first SITES call sites take turns.
 #include <ctime>
 #include <string>
 
@@ -41,6 +41,26 @@ static const call_site *start(const char *file, const std::string &) {
 
 static totals flush() {
   logger->flush_log();
+  return {0, 0};
+}
+#elif defined(SPDLOG)
+#include <spdlog/async.h>
+#include <spdlog/sinks/basic_file_sink.h>
+#include <spdlog/spdlog.h>
+
+static spdlog::logger *logger;
+#define STATEMENT(printf_format, brace_format, ...) logger->info(brace_format, __VA_ARGS__)
+DEFINE_SITES(cpp_sites)
+
+static const call_site *start(const char *file, const std::string &) {
+  logger = spdlog::basic_logger_st<spdlog::async_factory>("load", file).get();
+  logger->set_pattern("%Y-%m-%dT%H:%M:%S.%e %l %v");
+  return cpp_sites;
+}
+
+// The asynchronous logger's own flush does not wait.
+static totals flush() {
+  spdlog::shutdown();
   return {0, 0};
 }
 #else

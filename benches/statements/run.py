@@ -5,6 +5,7 @@
 Contenders take turns, and each figure is the median of the rounds. The cases:
 
     sustained  a loop that waits for room, then a flush; Quill writes a file on tmpfs
+    file       the same into a file on tmpfs, also beside spdlog's asynchronous logger
     burst      a loop of 1,000,000 statements with default options
     warm       100,000 calls per second, each timed
     cold       2,000 calls per second, with 4 MiB of other memory read before each
@@ -40,29 +41,35 @@ class Case:
     # Pairs of language and format.
     variants: tuple[tuple[str, str], ...]
     options: str = ""
+    peers: tuple[str, ...] = ("Quill",)
+    writes_file: bool = False
 
 
 FORMATS = (("c++", "text"), ("c++", "ecs"))
 LANGUAGES = (("c", "text"), ("c++", "text"))
 CASES = {
     "sustained": Case("loop", 3_000_000, ("rate", "cpu", "bytes"), FORMATS, BLOCK),
-    "burst": Case("loop", 1_000_000, ("refused",), FORMATS),
+    "file": Case("loop", 3_000_000, ("rate", "cpu"), FORMATS[:1], BLOCK, ("Quill", "spdlog"), True),
+    # Quill's queue grows instead of refusing.
+    "burst": Case("loop", 1_000_000, ("refused",), FORMATS, peers=()),
     "warm": Case("warm", 50_000, ("typical", "p99.9", "slow"), LANGUAGES),
     "cold": Case("cold", 1_000, ("typical",), LANGUAGES),
 }
 
 
-def build(prefix: Path, is_quill: bool, work: Path) -> Path:
+def build(prefix: Path, library: str, work: Path) -> Path:
     """Returns the program for a prefix, and compiles it unless its inputs are unchanged."""
-    headers = prefix.glob("include/quill/*.h" if is_quill else "include/logdrive*")
+    headers = [*prefix.glob(f"include/{library}/*.h"), *prefix.glob(f"include/{library}*.h*")]
     sources = [*HERE.glob("sites.*"), HERE / "load.cpp", HERE.parent / "compare/timing.hpp"]
     inputs = b"".join(path.read_bytes() for path in sorted([*headers, *sources]))
-    program = work / f"load-{hashlib.sha256(bytes(prefix) + inputs).hexdigest()[:16]}"
+    program = work / f"{library}-{hashlib.sha256(bytes(prefix) + inputs).hexdigest()[:16]}"
     if not program.exists():
         work.mkdir(parents=True, exist_ok=True)
-        flags = ["-O2", "-DNDEBUG", "-pthread", "-isystem", f"{prefix}/include"]
-        rest = ["-DQUILL"]
-        if not is_quill:
+        flags = ["-O2", "-DNDEBUG", "-pthread", f"-I{prefix}/include"]
+        rest = [f"-D{library.upper()}"]
+        if library == "spdlog":
+            rest += subprocess.check_output(["pkg-config", "--cflags", "--libs", library], text=True).split()
+        elif library == "logdrive":
             rest = [f"{program}.o", f"-L{prefix}/lib", f"-Wl,-rpath,{prefix}/lib", "-llogdrive"]
             subprocess.run(["gcc", *flags, "-c", f"{HERE}/sites.c", "-o", rest[0]], check=True)
         command = ["g++", "-std=c++17", *flags, f"{HERE}/load.cpp", *rest, "-o", str(program)]
@@ -75,7 +82,7 @@ class Contender:
     name: str
     program: Path
     language: str = "c++"
-    # None for Quill.
+    # None for a peer.
     format: str | None = None
 
     def measure(self, case: Case, arguments: argparse.Namespace) -> dict[str, float]:
@@ -89,9 +96,13 @@ class Contender:
             return figures
 
         with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
-            if self.format is None:
-                figures = run(f"{directory}/log")
+            places = f"ring.dir={directory}/ring&spool.dir={directory}/spool"
+            if self.format is None or case.writes_file:
+                file = Path(directory, "log")
+                figures = run(f"file://{file}?{places}{case.options}" if self.format else str(file))
                 figures.pop("bytes", None)
+                if case.mode == "loop" and file.read_bytes().count(b"\n") != case.records:
+                    raise SystemExit(f"{self.name} did not write {case.records} lines")
                 return figures
             receive = [arguments.binary, "receive", "--listen=127.0.0.1:0", f"--dir={directory}/in"]
             with subprocess.Popen(
@@ -100,7 +111,6 @@ class Contender:
                 try:
                     assert receiver.stdout
                     address = receiver.stdout.readline().split()[-1]
-                    places = f"ring.dir={directory}/ring&spool.dir={directory}/spool"
                     url = f"receivers://{address}/bench?{places}&format={self.format}"
                     figures = run(url + case.options)
                 finally:
@@ -139,8 +149,11 @@ def main() -> None:
     arguments = parser.parse_args()
     if unknown := set(arguments.cases) - set(CASES):
         parser.error(f"unknown cases: {', '.join(sorted(unknown))}")
-    quill = Contender("Quill", build(arguments.quill.resolve(), True, arguments.work))
-    programs = {it: build(it.resolve(), False, arguments.work) for it in arguments.prefix}
+    peers = {
+        name: Contender(name, build(prefix, name.lower(), arguments.work))
+        for name, prefix in (("Quill", arguments.quill.resolve()), ("spdlog", Path("/usr")))
+    }
+    programs = {it: build(it.resolve(), "logdrive", arguments.work) for it in arguments.prefix}
     for name in (arguments.cases or CASES) if arguments.rounds else ():
         contenders = []
         for prefix, program in programs.items():
@@ -148,8 +161,7 @@ def main() -> None:
             for language, output in CASES[name].variants:
                 label = f"{language.upper()}, {output}{source}"
                 contenders.append(Contender(label, program, language, output))
-        # Quill's queue grows instead of refusing.
-        report(name, contenders if name == "burst" else [*contenders, quill], arguments)
+        report(name, contenders + [peers[peer] for peer in CASES[name].peers], arguments)
 
 
 main()

@@ -5,7 +5,7 @@ sources=$(cd "$(dirname "$0")" && pwd)
 
 cp "$sources/service.c" .
 awk '/^```c$/ { inside = 1; next } /^```$/ { inside = 0 } inside' logdrive/share/doc/logdrive/README.md |
-    sed "s|receivers://127.0.0.1:9092/app?name=shop|$(url shop | sed 's/&/\\&/g')|" >readme.c
+    sed "s|\"stdout://[^\"]*|\"$(url shop | sed 's/&/\\&/g')|" >readme.c
 grep -qF "$address" readme.c
 cat >CMakeLists.txt <<'CMAKE'
 cmake_minimum_required(VERSION 3.16)
