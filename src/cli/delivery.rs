@@ -176,7 +176,8 @@ impl Delivery {
 
     /// The time since `waiting_since` or the last acknowledgement, whichever is later.
     fn stalled_for(&mut self, waiting_since: Moment) -> Duration {
-        let answered = self.client.stats().sender.answers.iter().map(|(_, count)| count).sum();
+        let answers = self.client.accounts().into_iter().flat_map(|it| it.read().sender.answers);
+        let answered = answers.map(|(_, count)| count).sum();
         let now = self.clock.moment();
         if answered != self.answered.0 {
             self.answered = (answered, now);
@@ -192,7 +193,7 @@ impl Delivery {
         if is_limited || !is_due || self.stalled_for(waiting_since) < STALL {
             return;
         }
-        if let Some(cause) = self.client.health().obstacles() {
+        if let Some(cause) = self.client.obstacles() {
             self.stall_warned_at = Some(now);
             self.warn(&format!(
                 "still waiting for {cause}. A failed record is retried until the server accepts \

@@ -36,7 +36,7 @@ pub(crate) struct Summary {
     bytes_in: u64,
     bytes_wire: u64,
     #[serde(serialize_with = "three_decimals")]
-    seconds: f64,
+    pub seconds: f64,
     /// Who logged, and how many records: what `verify --expect` wants. Without those that logged
     /// nothing.
     #[serde(serialize_with = "json::object")]

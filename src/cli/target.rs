@@ -49,12 +49,25 @@ impl Target {
         Self { to, set }
     }
 
+    /// Like [`Target::config_with_destinations`], for a command that has only one destination.
+    pub(crate) fn config(
+        &self,
+        defaults: &Defaults,
+        spool: Option<&Path>,
+    ) -> Result<Config, Box<dyn Error>> {
+        let config = self.config_with_destinations(defaults, spool)?;
+        if !config.settings()?.destinations.is_empty() {
+            return Err("this command does not take `destination.NAME` options".into());
+        }
+        Ok(config)
+    }
+
     /// The environment, then the command's defaults (but for the name), the URL, `--set`.
     ///
     /// # Errors
     ///
     /// Which option or which part of the URL is wrong, and what is allowed.
-    pub(crate) fn config(
+    pub(crate) fn config_with_destinations(
         &self,
         defaults: &Defaults,
         spool: Option<&Path>,

@@ -13,6 +13,7 @@ use crate::common::clock::Clock;
 use crate::common::error::{Code, Error};
 use crate::common::ids::Moment;
 use crate::pipeline::stop::FlushRequest;
+use crate::stats::Snapshot;
 use crate::sys::mutex::Mutex;
 use crate::sys::{signals, thread};
 
@@ -24,7 +25,8 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(10);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FlushReport {
-    /// Accepted records that were rejected by the destination, evicted or corrupted.
+    /// Accepted records that were rejected by the destination, evicted or corrupted. A record
+    /// counts once for each destination that has dropped it.
     pub dropped: u64,
     /// Records that log calls refused.
     pub refused: u64,
@@ -35,6 +37,11 @@ impl FlushReport {
     pub fn is_complete(&self) -> bool {
         self.dropped == 0 && self.refused == 0
     }
+}
+
+/// The accepted records that a destination has lost.
+pub(super) fn dropped(stats: &Snapshot) -> u64 {
+    stats.dropped_total() + stats.sender.damaged
 }
 
 /// The flush state of one process.
@@ -155,7 +162,8 @@ impl Client {
     #[doc(hidden)]
     pub fn report_losses_since(&self, before: FlushReport) -> FlushReport {
         let stats = self.stats();
-        let dropped = stats.dropped_total() + stats.sender.damaged;
+        let additional = self.accounts().iter().skip(1).map(|it| dropped(&it.read())).sum::<u64>();
+        let dropped = dropped(&stats) + additional;
         let refused = stats.refused_total();
         if let Some(node) = self.node() {
             *node.flushes.reported.lock() = FlushReport { dropped, refused };

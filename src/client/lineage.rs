@@ -69,7 +69,7 @@ struct Child {
     refused: AtomicU64,
 }
 
-/// See the module's head; first what every call reads.
+/// The pipelines of a client in this process and its ancestors. Hot fields come first.
 #[repr(C)]
 pub(crate) struct Lineage {
     clock: Clock,

@@ -39,6 +39,7 @@ use crate::record::Severity;
 use crate::ring::Consumer;
 use crate::stats::Health;
 use crate::stats::Snapshot;
+use crate::stats::health::records;
 use crate::stats::monitor::Check;
 use crate::sys::mutex::Mutex;
 
@@ -204,7 +205,7 @@ impl Client {
         Err(Error::new(Code::InvalidArgument, detail))
     }
 
-    /// Blocks until every record accepted so far is acknowledged or counted as dropped. Use
+    /// Blocks until every destination has acknowledged or dropped each record accepted so far. Use
     /// [`Client::flush_checked`] to distinguish the two. Other threads can keep logging.
     ///
     /// # Errors
@@ -241,7 +242,7 @@ impl Client {
         }
     }
 
-    /// Returns a snapshot of the metrics. Takes a lock and allocates.
+    /// Returns a snapshot of the main destination's metrics. Takes a lock and allocates.
     pub fn stats(&self) -> Snapshot {
         let snapshot = self.node().and_then(|node| Some(node.pipeline()?.snapshot()));
         let mut snapshot = snapshot.unwrap_or_default();
@@ -250,6 +251,16 @@ impl Client {
             snapshot.refused.push(("starting", refused));
         }
         snapshot
+    }
+
+    /// Like [`Client::stats`], for the destination that `destination.NAME` has added. Refused calls
+    /// are counted only in [`Client::stats`]. Returns `None` for an unknown name.
+    pub fn destination_stats(&self, name: &str) -> Option<Snapshot> {
+        let destinations = &self.shared.calls.lineage().settings().destinations;
+        let mut additional = destinations.iter().skip(1).filter_map(|it| it.role.as_ref());
+        let index = additional.find(|role| role.name == name)?.index;
+        let snapshot = self.node().and_then(|node| Some(node.pipeline()?.snapshot_of(index)));
+        Some(snapshot.unwrap_or_default())
     }
 
     /// Returns whether the search for orphaned spools has finished, so that `stored` in
@@ -267,12 +278,20 @@ impl Client {
     /// # Errors
     ///
     /// `DeadlineExceeded` if records remain. The next process with the same `name` delivers them.
+    /// `Io` if an additional destination has dropped records, which the returned statistics of the
+    /// main one would not show.
     pub fn close(self, deadline: Duration) -> Result<Snapshot, Error> {
-        if self.shared.calls.lineage().stop(deadline) {
-            Ok(self.stats())
-        } else {
-            Err(self.overdue())
+        if !self.shared.calls.lineage().stop(deadline) {
+            return Err(self.overdue());
         }
+        for account in self.accounts().iter().skip(1) {
+            let count = flush::dropped(&account.read());
+            if count > 0 {
+                let loss = format!("dropped {}", records(count));
+                return Err(Error::new(Code::Io, account.settings().labelled(&loss)));
+            }
+        }
+        Ok(self.stats())
     }
 
     /// Continues under a new instance ID, as a forked child does.
@@ -295,13 +314,27 @@ impl Client {
     /// The deadline has passed; with why, as far as is known.
     fn overdue(&self) -> Error {
         let code = Code::DeadlineExceeded;
-        match self.health().obstacles() {
+        match self.obstacles() {
             None => code.into(),
             Some(obstacles) => Error::new(code, format!("{code}: {obstacles}")),
         }
     }
 
-    /// Returns the current statistics and problems.
+    /// Explains why a flush has not finished.
+    pub(crate) fn obstacles(&self) -> Option<String> {
+        let of_destination = |account: Account| {
+            let (health, settings) = (account.health(), account.settings());
+            if settings.role.is_none() {
+                return health.obstacles();
+            }
+            let cause = health.obstacles().unwrap_or_else(|| "no acknowledgement".to_owned());
+            (health.stats.sender.stored > 0).then(|| settings.labelled(&cause))
+        };
+        let all = self.accounts().into_iter().filter_map(of_destination);
+        all.reduce(|all, next| format!("{all}; {next}"))
+    }
+
+    /// Returns the main destination's statistics and problems.
     pub(crate) fn health(&self) -> Health {
         self.account().map(|account| account.health()).unwrap_or_default()
     }
@@ -330,7 +363,7 @@ impl Client {
     pub fn take_warnings(&self) -> Vec<Warning> {
         let Some(account) = self.account() else { return Vec::new() };
         if self.node().is_some_and(|node| !node.registry().arena().is_closed()) {
-            account.warn(Check::Periodic);
+            self.warn(Check::Periodic);
         }
         account.warnings.take()
     }
@@ -339,13 +372,13 @@ impl Client {
     /// prevents a second wait at process exit.
     #[doc(hidden)]
     pub fn finish_exit_flush(&self, is_flushed: bool) {
-        if let (Some(node), Some(account)) = (self.node(), self.account()) {
+        if let Some(node) = self.node() {
             if is_flushed {
                 node.note_exit_flushed()
             } else {
                 node.skip_exit_flush()
             }
-            account.warn(Check::Final { has_backlog: !is_flushed });
+            self.warn(Check::Final { has_backlog: !is_flushed });
         }
     }
 
@@ -354,7 +387,8 @@ impl Client {
     pub(crate) fn never_report(&self, reasons: &[&str]) {
         let Some(node) = self.node() else { return };
         for reason in crate::ring::Refusal::ALL.iter().filter(|it| reasons.contains(&it.name())) {
-            node.registry().arena().store_reported_refusals(*reason, u64::MAX);
+            let destinations = node.registry().arena().all_progress();
+            destinations.for_each(|progress| progress.store_reported_refusals(*reason, u64::MAX));
         }
     }
 
@@ -363,13 +397,22 @@ impl Client {
     #[doc(hidden)]
     pub fn recover_at_exit(&self, deadline: Duration) {
         let recovery = self.node().and_then(|node| Some(node.pipeline()?.request_recovery()));
-        if let (Some(recovery), Some(account)) = (recovery, self.account()) {
-            account.warn(Check::Final { has_backlog: !recovery.wait(deadline) });
+        if let Some(recovery) = recovery {
+            self.warn(Check::Final { has_backlog: !recovery.wait(deadline) });
         }
     }
 
     pub(crate) fn account(&self) -> Option<Account> {
         Some(self.node()?.pipeline()?.account())
+    }
+
+    /// One per destination, the main one first.
+    pub(crate) fn accounts(&self) -> Vec<Account> {
+        self.node().and_then(|node| Some(node.pipeline()?.accounts())).unwrap_or_default()
+    }
+
+    fn warn(&self, check: Check) {
+        self.accounts().iter().for_each(|account| account.warn(check));
     }
 
     fn request_flush(&self) -> Option<FlushRequest> {

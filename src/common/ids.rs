@@ -61,6 +61,14 @@ pub const STREAMS_MAX: usize = 64;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StreamId(pub u16);
 
+impl StreamId {
+    /// Set in a ring record's stream if only a more verbose destination has enabled the call.
+    pub(crate) const BELOW_LEVEL: u16 = 1 << 15;
+}
+
+/// Destinations of one client, including the main one.
+pub(crate) const DESTINATIONS_MAX: usize = 8;
+
 /// Length of the header of Kafka's record batches, magic 2. To store them it is all one needs.
 pub const BATCH_HEADER_BYTES: usize = 61;
 

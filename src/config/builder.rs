@@ -40,6 +40,12 @@ impl Builder {
         self.set(URL, url)
     }
 
+    /// Adds a destination that gets the same records. Its options are those in `url`, and
+    /// `destination.NAME.OPTION`.
+    pub fn destination(self, name: &str, url: &str) -> Self {
+        self.set(&format!("destination.{name}.url"), url)
+    }
+
     /// Sets an option by name, like [`Config::set`].
     pub fn set(mut self, name: &str, value: &str) -> Self {
         self.error = self.error.or_else(|| self.config.set(name, value).err());

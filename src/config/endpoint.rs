@@ -4,6 +4,7 @@
 //! the server's endpoint.
 
 use crate::common::names::is_topic;
+use crate::config::additional;
 use crate::config::error::{ConfigError, excerpt, nearest};
 use crate::config::table::OPTIONS;
 use crate::config::url::decode;
@@ -117,7 +118,7 @@ pub(super) fn split_query(query: &str) -> Result<(String, String), ConfigError> 
     let (mut options, mut forwarded) = (Vec::new(), Vec::new());
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let name = decode(pair.split('=').next().unwrap_or_default())?;
-        if names().any(|option| option == name) {
+        if names().any(|option| option == name) || name.starts_with(additional::PREFIX) {
             options.push(pair);
             continue;
         }

@@ -3,10 +3,21 @@
 //! Knows how others name theirs, not what ours mean. Invariant: a mistyped name of ours is never
 //! taken for another's.
 
+use crate::config::additional;
 use crate::config::error::nearest;
 
 /// How our variables begin.
 pub(super) const PREFIX: &str = "LOGDRIVE_";
+
+/// Splits a variable into its destination's option prefix and the main destination's equivalent:
+/// `LOGDRIVE_DESTINATION_A_LEVEL` into `destination.a.` and `LOGDRIVE_LEVEL`.
+pub(super) fn split_destination(variable: &str) -> (String, String) {
+    let Some(rest) = variable.strip_prefix(additional::VARIABLE_PREFIX) else {
+        return (String::new(), variable.to_owned());
+    };
+    let (name, option) = rest.split_once('_').unwrap_or((rest, "URL"));
+    (format!("{}{}.", additional::PREFIX, name.to_ascii_lowercase()), format!("{PREFIX}{option}"))
+}
 
 /// Returns whether an unknown variable resembles a security option, so ignoring it is unsafe.
 pub(super) fn resembles_security_option<'a>(

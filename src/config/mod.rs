@@ -16,6 +16,7 @@
 // depend on the order of calls between sources, only within one.
 
 mod accepted;
+mod additional;
 mod builder;
 mod check;
 mod choices;
@@ -57,6 +58,8 @@ pub use crate::config::error::ConfigError;
 #[doc(hidden)]
 pub use crate::config::error::did_you_mean;
 pub use crate::config::option::OptionSpec;
+#[doc(hidden)]
+pub use crate::config::settings::Role;
 pub use crate::config::settings::Settings;
 pub use crate::config::settings::Target;
 pub use crate::config::settings::TargetMode;
@@ -105,6 +108,10 @@ pub struct Config {
     otel: otel::Otel,
     /// Who set an option (or [`URL`], for the target); absent for a default.
     sources: BTreeMap<&'static str, Source>,
+    /// The destinations that `destination.NAME` has added.
+    additional: Vec<(String, Config)>,
+    /// For such a destination: its values of options that it would otherwise inherit.
+    overrides: Option<Vec<(&'static str, String)>>,
 }
 
 /// In rising precedence.
@@ -137,6 +144,7 @@ impl Config {
     }
 
     /// Sets one option. The name `url` sets the destination and all options in that URL.
+    /// `destination.NAME` adds a destination, and `destination.NAME.OPTION` sets its options.
     ///
     /// # Errors
     /// Fails on an unknown name or invalid value, leaving the configuration unchanged.
@@ -199,13 +207,17 @@ impl Config {
                 continue;
             }
             let value = value.as_ref().to_string_lossy().into_owned();
+            let (prefix, local) = environment::split_destination(&variable);
+            let name = if local == url_variable { Some(&URL) } else { names.get(&local) };
             if variable == url_variable {
                 url = Some(value);
-            } else if let Some(name) = names.get(variable.as_ref()) {
-                entries.push((*name, variable.into_owned(), value));
+            } else if let Some(name) = name {
+                // A destination's URL comes first, so that its other variables override it.
+                let at = if *name == URL { 0 } else { entries.len() };
+                entries.insert(at, (format!("{prefix}{name}"), variable.into_owned(), value));
             } else if !environment::is_of_a_service(&variable, &value) {
                 let known = names.keys().map(String::as_str).chain([url_variable.as_str()]);
-                if environment::resembles_security_option(&variable, known.clone()) {
+                if environment::resembles_security_option(&local, known.clone()) {
                     return Err(ConfigError::unknown(&variable, known).at("environment"));
                 }
                 let (name, hint) = (error::excerpt(&variable), did_you_mean(&variable, known));
@@ -220,7 +232,7 @@ impl Config {
         }
         for (name, variable, value) in entries {
             changed
-                .assign(Source::Environment, name, &value)
+                .assign(Source::Environment, &name, &value)
                 .map_err(|error| error.at(variable))?;
         }
         *self = changed;
@@ -272,6 +284,7 @@ impl Config {
             ));
         }
         client.warnings = false;
+        self.ignore_environment_destinations();
         Ok(self.settings()?.client.ignored_variables)
     }
 
@@ -324,6 +337,7 @@ impl Config {
         let mut settings = config.groups.with_target(target).ok_or(ConfigError::NoTopic)?;
         check::check(&settings)?;
         settings.local.identify_stream();
+        self.add_destinations(&mut settings)?;
         Ok(settings)
     }
 
@@ -342,10 +356,15 @@ impl Config {
         if let Some((_, url)) = entries.iter().find(|(name, _)| name == URL) {
             self.assign_url(source, url)?;
         }
-        entries
-            .iter()
-            .filter(|(name, _)| name != URL)
-            .try_for_each(|(name, value)| self.assign(source, name, value))
+        let is_url = |name: &str| additional::split(name).is_some_and(|(_, option)| option == URL);
+        for is_first_pass in [true, false] {
+            for (name, value) in entries.iter().filter(|(name, _)| name != URL) {
+                if is_url(name) == is_first_pass {
+                    self.assign(source, name, value)?;
+                }
+            }
+        }
+        Ok(())
     }
 
     fn assign_url(&mut self, source: Source, text: &str) -> Result<(), ConfigError> {
@@ -370,11 +389,16 @@ impl Config {
 
     /// Checks the value in any case, and stores it unless a stronger source has spoken.
     fn assign(&mut self, source: Source, name: &str, value: &str) -> Result<(), ConfigError> {
+        if let Some(names) = additional::split(name) {
+            return self.assign_additional(source, names, value);
+        }
         let Some(spec) = OPTIONS.iter().find(|spec| spec.name == name) else {
             let known = OPTIONS.iter().map(|spec| spec.name).chain([URL]);
             return Err(ConfigError::unknown(name, known));
         };
-        if self.gives_way(spec.name, source) {
+        let wins = self.gives_way(spec.name, source);
+        self.note_override(spec, value, wins)?;
+        if wins {
             spec.apply(&mut self.groups, value)
         } else {
             spec.apply(&mut Groups::default(), value)

@@ -3,6 +3,7 @@
 //! Owns their grouping, and the values that depend on the scheme. The fields themselves come from
 //! the option table.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::event::EventCallback;
@@ -27,6 +28,7 @@ use crate::outputs::Scheme;
 use crate::outputs::session;
 use crate::outputs::session::Connect;
 use crate::outputs::session::Routing;
+use crate::record::Severity;
 use crate::record::json::{Schema, Style};
 use crate::sys::standard_stream::StandardStream;
 use crate::transport::host;
@@ -109,15 +111,61 @@ pub struct Settings {
     pub by_name: Vec<(&'static str, String)>,
     /// Is told of events.
     pub on_event: Option<EventCallback>,
+    /// Of a client with several destinations: the settings of each, the main one first.
+    pub destinations: Vec<Arc<Settings>>,
+    /// Set in the elements of `destinations`.
+    pub role: Option<Role>,
+}
+
+/// The place of a destination among several.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Role {
+    /// The client's `name`.
+    pub client: String,
+    /// `NAME` in `destination.NAME`, or `main`.
+    pub name: String,
+    /// The main destination has 0.
+    pub index: usize,
+    /// The number of destinations.
+    pub count: usize,
+    /// `None` if it follows the client's level.
+    pub level: Option<Severity>,
 }
 
 impl Settings {
-    /// The settings for a later pipeline of the same client, whose standard stream may differ.
-    pub(crate) fn for_successor(self: &std::sync::Arc<Self>) -> std::sync::Arc<Self> {
-        let Some(stream) = self.local.stream else { return self.clone() };
+    /// The settings for a later pipeline of the same client, whose standard streams may differ.
+    pub(crate) fn for_successor(self: &Arc<Self>) -> Arc<Self> {
+        if self.local.stream.is_none() && self.destinations.is_empty() {
+            return self.clone();
+        }
         let mut settings = Self::clone(self);
-        settings.local.stream = Some(stream.identify_again());
+        settings.local.stream = self.local.stream.map(|stream| stream.identify_again());
+        settings.destinations.iter_mut().for_each(|it| *it = it.for_successor());
         settings.into()
+    }
+
+    /// The settings of each destination of a client, the main one first.
+    pub(crate) fn each_destination(self: &Arc<Self>) -> &[Arc<Self>] {
+        if self.destinations.is_empty() { std::slice::from_ref(self) } else { &self.destinations }
+    }
+
+    /// How many destinations the client of this destination has.
+    pub(crate) fn destination_count(&self) -> usize {
+        self.role.as_ref().map_or(1, |role| role.count)
+    }
+
+    /// Prefixes a message with the name of this destination, if the client has several.
+    pub(crate) fn labelled(&self, message: &str) -> String {
+        match &self.role {
+            Some(role) => format!("destination {}: {message}", role.name),
+            None => message.to_owned(),
+        }
+    }
+
+    /// The lowest severity that is enabled whatever `level` is.
+    pub fn level_floor(&self) -> Option<Severity> {
+        self.destinations.iter().filter_map(|it| it.role.as_ref()?.level).min()
     }
 
     /// How long a batch may stay unacknowledged: as set, or the default of the scheme.
@@ -126,10 +174,11 @@ impl Settings {
         self.session.acknowledgement_deadline.unwrap_or(default)
     }
 
-    /// Whether records become objects of which each value has its type.
+    /// Whether any destination keeps the types of attributes.
     pub fn sends_types(&self) -> bool {
         self.target.scheme.makes_documents
             || matches!(self.batch.format, Format::Otel | Format::Ecs)
+            || self.destinations.iter().any(|destination| destination.sends_types())
     }
 
     /// The standby hosts, in priority order.
@@ -257,6 +306,8 @@ impl Groups {
             sasl,
             by_name,
             on_event,
+            destinations: Vec::new(),
+            role: None,
         })
     }
 }

@@ -101,13 +101,15 @@ impl Notifier {
         Self { shared }
     }
 
-    /// Starts the thread, where there is a callback. It is not joined: a callback may block for
-    /// ever.
+    /// Starts the thread, if there is a callback and it does not run yet. It is never joined,
+    /// because a callback may block.
     pub(crate) fn start(&self) -> io::Result<()> {
         let Some(shared) = &self.shared else { return Ok(()) };
         let (parts, counters) =
             (Arc::new(Mutex::new(Some(shared.clone()))), shared.counters.clone());
-        shared.state.lock().is_running = true;
+        if std::mem::replace(&mut shared.state.lock().is_running, true) {
+            return Ok(());
+        }
         let started = supervise::start("logdrive-event", counters, parts, |shared| shared.run());
         if started.is_err() {
             shared.state.lock().is_running = false;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::ids::Moment;
+use crate::config::Settings;
 use crate::pipeline::assembly::Shared;
 use crate::pipeline::intake::Unread;
 use crate::pipeline::promises;
@@ -26,10 +27,10 @@ use crate::sys::process;
 /// How often others are told.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Where all figures of a pipeline come together.
+/// The statistics and warnings of one destination.
 #[derive(Clone)]
 pub(crate) struct Account {
-    shared: Shared,
+    pub(super) shared: Shared,
     /// The first one: another may have taken its place.
     pub(super) arena: Arc<Arena>,
     spool: (spool::StoreKind, Arc<spool::Condition>),
@@ -39,11 +40,16 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    /// Of the pipeline whose batches go to `writer`.
-    pub(crate) fn new(shared: &Shared, arena: &Arc<Arena>, writer: &spool::Writer) -> Self {
+    /// For the destination whose batches go to `writer`.
+    pub(crate) fn new(
+        shared: &Shared,
+        arena: &Arc<Arena>,
+        writer: &spool::Writer,
+        warnings: Arc<Warnings>,
+    ) -> Self {
         Self {
             shared: shared.clone(),
-            warnings: Warnings::new(&shared.settings.client, shared.counters.clone()),
+            warnings,
             arena: arena.clone(),
             spool: (writer.store(), writer.condition()),
             spool_bytes_max: writer.quota_bytes(),
@@ -65,9 +71,14 @@ impl Account {
         counts.sum()
     }
 
+    /// The settings of this destination.
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.shared.settings
+    }
+
     /// Issues the warnings that are due.
     pub(crate) fn warn(&self, check: Check) {
-        self.warnings.check(&self.health(), self.shared.clock.moment(), check);
+        self.warnings.check(&self.shared, &self.health(), check);
     }
 
     /// Returns the current statistics and problems.
@@ -91,7 +102,8 @@ impl Account {
         let mut sender = self.shared.counters.sender().clone();
         let uncommitted = accepted.saturating_sub(committed);
         // What nobody will find is not called stored.
-        let is_over = arena.is_closed() && arena.is_private();
+        let arena_is_private = arena.is_private() || batch.arena_unlinked.value() > 0;
+        let is_over = arena.is_closed() && arena_is_private;
         let lost_at_close = self.spool.1.lost_at_close() + if is_over { uncommitted } else { 0 };
         sender.stored = (sender.stored + uncommitted).saturating_sub(lost_at_close);
         let snapshot = Snapshot {
@@ -101,7 +113,8 @@ impl Account {
             refused: Refusal::ALL
                 .into_iter()
                 .map(|reason| (reason.name(), arena.refused(reason)))
-                .filter(|(_, count)| *count > 0)
+                // A refused call is counted once, by the main destination.
+                .filter(|(_, count)| *count > 0 && self.shared.destination == 0)
                 .collect(),
             adopted_refused: batch.adopted_refused.value(),
             slots_left: batch.slots_left(),
@@ -117,7 +130,7 @@ impl Account {
             dead_letters_lost: batch.dead_letters_lost.value(),
             arena_bytes: arena.bytes() as u64,
             arena_used_percent: (arena.used_share() * 100.0) as u8,
-            arena_is_private: arena.is_private(),
+            arena_is_private,
             arena_is_lost: self.arena.is_lost(),
             place_is_passing: self.place_is_passing,
             spool_store: self.spool.0.name(),

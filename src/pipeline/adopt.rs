@@ -29,6 +29,7 @@ use crate::ring;
 use crate::ring::Arena;
 use crate::ring::Consumer;
 use crate::ring::Refusal;
+use crate::ring::Route;
 use crate::ring::Slice;
 use crate::ring::consumer::Limits;
 use crate::slots;
@@ -139,9 +140,7 @@ impl Adopting {
             None if rings.consumer.is_drained() && rings.unreported.count == 0 => {}
             None => {
                 // No spool tells the arena any more how far it was read.
-                let mut read = Slice::default();
-                rings.consumer.seal(&mut read);
-                rings.consumer.release(read.positions());
+                rings.consumer.release_read();
                 let rings_moved_to = Some(move_rings(&slot, roots, &options.spool)?);
                 return Ok(Self { slot, spool, rings: None, rings_moved_to });
             }
@@ -169,7 +168,7 @@ impl Adopting {
 
     /// Those of them that it had not reported. [`Adopting::commit_next`] reports them.
     pub(crate) fn unreported_refusals(&self) -> u64 {
-        self.rings.as_ref().map_or(0, |rings| rings.unreported.count)
+        self.rings.as_ref().map_or(0, |rings| rings.unreported.count.min(rings.refused))
     }
 
     /// Whether rings were found that cannot be read; they stay, and so does their slot.
@@ -262,12 +261,13 @@ fn move_arena(from: &Slot, fresh: &Slot, options: &spool::Options) -> Result<(),
     moved
 }
 
-/// The arena of a slot; one that is none, or of a version that we do not know, is set aside.
+/// Returns the arena of a slot and the index of the slot's destination in it. An arena that is
+/// corrupt or of an unknown version is set aside.
 fn open_arena(
     slot: &Slot,
     positions: &[SourcePosition],
     options: &ring::Options,
-) -> Result<Option<Arc<Arena>>, AdoptError> {
+) -> Result<Option<(Arc<Arena>, usize)>, AdoptError> {
     let path = slot.arena_path();
     // What the system cannot tell now is no word that there is none.
     if !path.try_exists()? {
@@ -279,13 +279,18 @@ fn open_arena(
         return Ok(None);
     }
     // A shortage of memory or descriptors passes: then the slot is adopted another time.
-    match Arena::open(Mapping::open(&path)?, options) {
-        Ok(arena) => Ok(Some(Arc::new(arena))),
-        Err(_unreadable) => {
-            slot.set_arena_aside(positions)?;
-            Ok(None)
-        }
+    let opened = Arena::open(Mapping::open(&path)?, options).ok().and_then(|arena| {
+        // Rings that have moved to another slot keep their name, but not their instance.
+        let is_own = |route: &Route| {
+            route.instance == slot.instance() || slot.application_dir().ends_with(&route.name)
+        };
+        let index = if arena.is_shared() { arena.routes().iter().position(is_own)? } else { 0 };
+        Some((Arc::new(arena), index))
+    });
+    if opened.is_none() {
+        slot.set_arena_aside(positions)?;
     }
+    Ok(opened)
 }
 
 /// Whether a file has nothing but zeros, or nothing at all.
@@ -302,8 +307,8 @@ fn is_blank(path: &Path) -> io::Result<bool> {
 }
 
 /// Adds the names that the arena's owner redacted to the recovering process's own.
-fn with_redaction_of(arena: &Arena, settings: &Arc<Settings>) -> Arc<Settings> {
-    let Some(theirs) = arena.stored_redact() else { return settings.clone() };
+fn with_redaction_of(route: &Route, settings: &Arc<Settings>) -> Arc<Settings> {
+    let Some(theirs) = &route.redact else { return settings.clone() };
     let mut settings = Settings::clone(settings);
     settings.batch.redact = Some(format!("{theirs},{}", settings.batch.redact.unwrap_or_default()));
     Arc::new(settings)
@@ -347,29 +352,38 @@ impl LeftRings {
         clock: &Clock,
     ) -> Result<Option<Self>, AdoptError> {
         let was_aside = slot.take_arena_back(positions)?;
-        let Some(arena) = open_arena(slot, positions, &options.ring)? else { return Ok(None) };
+        let Some((arena, destination)) = open_arena(slot, positions, &options.ring)? else {
+            return Ok(None);
+        };
+        let (route, progress) = (&arena.routes()[destination], arena.progress(destination));
         // An arena that moved here counts in the numbers of another instance.
-        let (numbered, ended, is_copy) = match arena.instance() == slot.instance() {
+        let (numbered, ended, is_copy) = match route.instance == slot.instance() {
             true => {
-                let (before, doubtful) = arena.ended();
-                (arena.numbered(), spool::Ended { before, doubtful }, arena.is_copy())
+                let (before, doubtful) = progress.ended();
+                (progress.numbered(), spool::Ended { before, doubtful }, arena.is_copy())
             }
             false => Default::default(),
         };
-        let mut consumer = Consumer::adopt(arena.clone(), positions);
-        let refused = Refusal::ALL.into_iter().map(|reason| arena.refused(reason));
+        let mut consumer = Consumer::adopt_for(arena.clone(), destination, positions);
+        let mut topics = arena.streams();
+        if let Some(first) = topics.first_mut().filter(|_| arena.is_shared()) {
+            first.clone_from(&route.topic);
+        }
+        // The main destination counts the refusals.
+        let refused = Refusal::ALL.into_iter().filter(|_| destination == 0);
+        let refused = refused.map(|reason| arena.refused(reason));
         // Its streams are numbered in its own way.
         let placement = prepare::placement(&options.settings);
         Ok(Some(Self {
             instance: slot.instance(),
             calibration: calibration(&arena, clock),
-            topics: arena.streams(),
+            topics,
             refused: refused.fold(0, u64::saturating_add),
-            unreported: Unreported::of(&arena),
+            unreported: Unreported::of(&arena, destination),
             numbered,
             ended,
             is_copy,
-            encoder: Encoder::new(with_redaction_of(&arena, &options.settings), placement, None)?
+            encoder: Encoder::new(with_redaction_of(route, &options.settings), placement, None)?
                 .with_stored_sites(arena.stored_sites()),
             // The first release set damaged ones aside under the same name when it had read them.
             is_damaged: was_aside && consumer.is_drained(),
@@ -383,7 +397,8 @@ impl LeftRings {
     fn commit_next(&mut self, writer: &mut spool::Writer) -> Result<bool, AdoptError> {
         let mut slice = Slice::default();
         let limits = Limits { bytes: SLICE_BYTES_MAX / 2, records: SLICE_RECORDS_MAX };
-        self.consumer.drain(&mut slice, limits);
+        // A slice may be empty because its records were for other destinations.
+        while self.consumer.drain(&mut slice, limits) && slice.is_empty() {}
         self.consumer.seal(&mut slice);
         self.is_damaged |= slice.damaged_bytes() > 0;
         self.unreported.report(&mut slice, self.instance, self.calibration.ticks);

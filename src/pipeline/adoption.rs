@@ -39,7 +39,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(60);
 /// Pause between two steps without work, where nobody else has some for the thread.
 const IDLE_PAUSE: Duration = Duration::from_millis(50);
 
-/// See the module's head.
+/// Finds and seals the orphans of one destination.
 pub(crate) struct Adoption {
     shared: Shared,
     roots: Roots,

@@ -36,11 +36,13 @@ use crate::transport::Waker;
 /// Bytes in flight from a spool that is read with `pread`.
 const COPIED_BYTES_MAX: u64 = 8 << 20;
 
-/// What the threads of one pipeline share.
+/// What the threads of one destination share.
 #[derive(Clone)]
 pub(crate) struct Shared {
     /// The identity of this run, and the name of its slot.
     pub instance: InstanceId,
+    /// The index of the destination. The main one has 0.
+    pub destination: usize,
     /// The checked configuration.
     pub settings: Arc<Settings>,
     /// The clock that stamps records.
@@ -101,7 +103,14 @@ impl Stores {
         }
     }
 
-    /// What all threads of the pipeline are to share; nothing of it is in use yet.
+    /// Removes the slot of a client that could not start.
+    pub(crate) fn discard(self) {
+        let Self { slot, writer, reader, .. } = self;
+        // What stays is empty, and is removed by the next process with this name.
+        let _left_behind = Source { reader, writer: Some(writer), slot }.remove_drained();
+    }
+
+    /// Creates the state that the threads of this destination share.
     pub(crate) fn share(
         &self,
         settings: Arc<Settings>,
@@ -112,6 +121,7 @@ impl Stores {
         let counters = Arc::<Counters>::default();
         Shared {
             instance: self.slot.instance(),
+            destination: settings.role.as_ref().map_or(0, |role| role.index),
             clock,
             placement,
             gate: Arc::new(gate),
@@ -157,7 +167,7 @@ impl Stores {
             in_flight_bytes_total,
             refusals,
             own: Source { reader: self.reader, writer: None, slot: self.slot },
-            arena,
+            arena: arena.map(|arena| (arena, shared.destination)),
             placement: shared.placement.clone(),
             settings: shared.settings.clone(),
             seed,

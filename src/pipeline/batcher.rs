@@ -41,6 +41,8 @@ use crate::sys::file;
 
 /// From this share of a source's memory on, open batches are sealed whatever their age and size.
 const PRESSURE: f64 = 0.8;
+/// The same for shared rings, where even a small slice holds the records of other destinations.
+const SHARED_PRESSURE: f64 = 0.6;
 /// Below this share there is ample room.
 const ROOMY: f64 = 0.125;
 /// How often the sources are looked at within one linger while there is.
@@ -52,7 +54,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often losses are reported at most: in an outage there are ever more, and reports take space.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// See the module's head.
+/// Moves the records of one destination from the sources to its spool.
 pub(crate) struct Batcher {
     shared: Shared,
     intakes: Vec<Box<dyn Intake>>,
@@ -113,7 +115,7 @@ impl Batcher {
         Self {
             intakes,
             streams: arena.directory().clone(),
-            refusals: Reporter::new(arena, shared.counters.clone()),
+            refusals: Reporter::new(arena, &shared),
             workers,
             writer,
             pressure,
@@ -274,6 +276,7 @@ impl Batcher {
             || self.slice.records() >= self.shared.settings.batch.records_max
             || self.age() >= self.linger()
             || (self.used_share() >= PRESSURE && self.slice.bytes() >= PRESSURE_BYTES_MIN)
+            || (self.shared.settings.role.is_some() && self.used_share() >= SHARED_PRESSURE)
     }
 
     /// How long ago the slice's first record was logged.
@@ -326,7 +329,7 @@ impl Batcher {
 
     /// Commits one group; false where the spool refuses it and the group waits.
     fn commit(&mut self, group: SealedGroup) -> bool {
-        if let Err(error) = group.commit(&mut self.writer, &self.streams.topics()) {
+        if let Err(error) = group.commit(&mut self.writer, &topics(&self.streams, &self.shared)) {
             self.note_refused(&error);
             self.blocked = Some(group);
             return false;
@@ -444,7 +447,8 @@ impl Batcher {
         if let Some(bytes) = self.pressure.look(now, &mut self.writer, self.blocked.is_some()) {
             self.shared.handover.set_overdraft_bytes(bytes);
         }
-        let limited = self.pressure.limit(&self.writer, &self.shared.handover, &self.streams);
+        let topics = || topics(&self.streams, &self.shared);
+        let limited = self.pressure.limit(&self.writer, &self.shared.handover, topics);
         let (limited, from) = match self.sheds_debug() {
             true => (StreamSet::ALL, Severity::Info),
             false => (limited, Severity::Warn),
@@ -467,17 +471,19 @@ impl Batcher {
         }
         // Once a second too: streams come up.
         if self.shared.placement.take_news() || looks {
-            self.shared.placement.spread(&self.streams.topics());
+            self.shared.placement.spread(&self::topics(&self.streams, &self.shared));
         }
     }
 
     /// Whether to refuse DEBUG and TRACE records, which would soon evict ERROR records.
     ///
-    /// Not if calls would wait instead: `drop_oldest` must not slow the application down.
+    /// Not if calls would wait instead: `drop_oldest` must not slow the application down. Nor if
+    /// other destinations would lose them too.
     fn sheds_debug(&self) -> bool {
         let Shared { settings, counters, gate, handover, .. } = &self.shared;
         self.pressure.drops_oldest()
             && settings.ring.full != RingFull::Block
+            && settings.role.is_none()
             && self.pressure.is_tight(&self.writer)
             // A small share of the quota is always tight.
             && counters.sender().stored_bytes >= self.writer.quota_bytes() / 2
@@ -525,6 +531,13 @@ impl Batcher {
         }
         self.pause = (self.pause * 2).min(batch.poll_idle);
     }
+}
+
+/// The topic of each stream. That of the first is the destination's own.
+fn topics(streams: &Streams, shared: &Shared) -> Vec<String> {
+    let mut topics = streams.topics();
+    topics.iter_mut().take(1).for_each(|first| first.clone_from(&shared.settings.topic));
+    topics
 }
 
 fn has_reached_mark(intakes: &[Box<dyn Intake>]) -> bool {

@@ -10,6 +10,7 @@ use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
 use crate::pipeline::Pipeline;
+use crate::pipeline::assembly::Shared;
 use crate::stats::monitor::Check;
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
@@ -80,22 +81,23 @@ fn flush_all() {
     for weak in unflushed {
         let Some(pipeline) = weak.upgrade() else { continue };
         let pipeline = pipeline.lock();
-        let (clock, settings) = (pipeline.shared.clock, &pipeline.shared.settings);
+        let Shared { clock, settings, .. } = pipeline.account().shared;
         let timeouts = [settings.client.close_deadline.min(timeout), timeout];
         let ends = timeouts.map(|timeout| clock.moment().after(timeout));
         pipeline.account().warnings.use_stderr();
         let requests = (pipeline.request_recovery(), pipeline.request_flush());
-        flushes.push((weak, requests, pipeline.account(), clock, ends));
+        flushes.push((weak, requests, pipeline.accounts(), clock, ends));
     }
-    for (pipeline, (recovery, flush), account, clock, [end, latest_end]) in flushes {
+    for (pipeline, (recovery, flush), accounts, clock, [end, latest_end]) in flushes {
         let start = clock.moment();
         let mut is_flushed = flush.wait(end.since(start));
         // Records are counted, and can be reported, only after the batcher has seen them.
-        while !is_flushed && account.read().sender.stored == 0 && clock.moment() < latest_end {
+        let is_uncounted = || accounts.iter().all(|account| account.read().sender.stored == 0);
+        while !is_flushed && is_uncounted() && clock.moment() < latest_end {
             is_flushed = flush.wait(POLL_INTERVAL);
         }
         let is_recovered = is_flushed && recovery.wait(end.since(clock.moment()));
-        account.warn(Check::Final { has_backlog: !is_recovered });
+        accounts.iter().for_each(|it| it.warn(Check::Final { has_backlog: !is_recovered }));
         let mut open = open();
         open.waited += clock.moment().since(start);
         open.flushed.extend(is_flushed.then_some(pipeline));
@@ -107,7 +109,7 @@ fn close_all() {
     let mut timeout = TIMEOUT.saturating_sub(open().waited);
     for pipeline in flushed.iter().filter_map(Weak::upgrade) {
         let Some(stopping) = pipeline.lock().begin_stop() else { continue };
-        let (clock, settings) = (stopping.shared.clock, stopping.shared.settings.clone());
+        let Shared { clock, settings, .. } = stopping.main.shared.clone();
         let start = clock.moment();
         stopping.finish_at_exit(settings.client.close_deadline.min(timeout));
         timeout = timeout.saturating_sub(clock.moment().since(start));

@@ -9,6 +9,8 @@
 //! [`Pipeline::begin_stop`] ends them. `logdrive-batch` and `logdrive-send` always run; workers,
 //! console output and name resolution add threads as needed.
 //!
+//! A client has one set of rings. Everything behind them exists once per destination (`branch`).
+//!
 //! Records that are undelivered at shutdown stay in the slot. The next process with the same name
 //! recovers them (`adopt`).
 
@@ -20,26 +22,20 @@ use thiserror::Error;
 use crate::batch::LevelError;
 use crate::common::clock::Clock;
 use crate::common::ids::InstanceId;
+use crate::common::warning::WarningKind;
 use crate::config::Settings;
-use crate::links::gate::Gate;
 use crate::pipeline::account::Account;
-use crate::pipeline::account::Notice;
-use crate::pipeline::assembly::Shared;
-use crate::pipeline::assembly::Stores;
-use crate::pipeline::batcher::Batcher;
-use crate::pipeline::encode::Encoder;
+use crate::pipeline::branch::{Branch, Prepared};
 use crate::pipeline::intake::Intake;
 use crate::pipeline::intake::Rings;
-use crate::pipeline::pressure::Pressure;
-use crate::pipeline::promises::Promises;
 use crate::pipeline::recovery::Recovery;
 use crate::pipeline::stop::FlushRequest;
 use crate::pipeline::stop::Stopping;
-use crate::pipeline::threads::Threads;
-use crate::pipeline::workers::Workers;
+use crate::pipeline::stop::StoppingDestination;
+use crate::pipeline::warnings::Warnings;
+use crate::ring;
 use crate::ring::Arena;
 use crate::ring::Registry;
-use crate::sender::Refusals;
 use crate::sender::credentials::CredentialsError;
 use crate::slots;
 use crate::slots::Roots;
@@ -55,6 +51,7 @@ pub(crate) mod adoption;
 pub(crate) mod assembly;
 mod batcher;
 mod bottleneck;
+mod branch;
 mod console;
 pub(crate) mod encode;
 pub(crate) mod exit;
@@ -111,19 +108,19 @@ impl StartError {
     }
 }
 
-/// See the module's head.
+/// The rings of one client in one process, and what delivers their records.
 pub(crate) struct Pipeline {
     registry: Arc<Registry>,
-    shared: Shared,
-    account: Account,
-    threads: Arc<Threads>,
+    /// One per destination, the main one first.
+    branches: Vec<Branch>,
 }
 
-/// Refuses directories that the user chose and that we can never have.
+/// Rejects configured directories that can never be used.
 pub(crate) fn check_places(settings: &Settings) -> Result<(), StartError> {
     let chosen = [("ring.dir", &settings.ring.dir), ("spool.dir", &settings.spool.dir)];
     let chosen = chosen.map(|(option, dir)| (option, dir.as_deref()));
-    Ok(slots::check_chosen(chosen, &settings.client.name)?)
+    slots::check_chosen(chosen, &settings.client.name)?;
+    settings.destinations.iter().try_for_each(|destination| check_places(destination))
 }
 
 /// Whether there is a place for a slot: makes an empty one and removes it. Starts nothing.
@@ -146,76 +143,68 @@ pub(crate) fn private_arena(settings: &Settings) -> Result<Arena, StartError> {
     arena.map_err(StartError::io("map the rings"))
 }
 
+/// Creates the files of all destinations, and the arena. A failure leaves none of them.
+fn prepare_branches(
+    settings: &Arc<Settings>,
+    clock: Clock,
+    pid: Option<u32>,
+) -> Result<(Vec<Prepared>, Arena, ring::Options), StartError> {
+    let (mut branches, mut arena) = (Vec::<Prepared>::new(), None);
+    // The main destination comes last, because its arena names the instances of the others.
+    for (index, settings) in settings.each_destination().iter().enumerate().rev() {
+        let prepared = Prepared::new(settings.clone(), clock, pid, &mut |slot| {
+            if index == 0 {
+                let route = |it: &Prepared| prepare::route(&it.stores.slot, &it.shared.settings);
+                let additional = Vec::from_iter(branches.iter().map(route));
+                arena = Some(prepare::make_arena(slot, settings, &additional)?);
+            }
+            Ok(())
+        });
+        match prepared {
+            Ok(prepared) => branches.insert(0, prepared),
+            Err(error) => {
+                branches.into_iter().for_each(|branch| branch.stores.discard());
+                return Err(error);
+            }
+        }
+    }
+    let (arena, options) = arena.expect("there is a main destination");
+    Ok((branches, arena, options))
+}
+
 impl Pipeline {
-    /// Makes the slot, maps the arena, opens the spool. Touches the disk, not the network.
+    /// Creates the slots, the arena and the spools. Touches the disk, not the network.
     ///
-    /// Threads start with the first record (see `threads`), or now where the name has left slots or
-    /// there are sources beside the rings. Where this fails nothing is left behind.
+    /// Threads start with the first record (see `threads`), or now if there are orphans or
+    /// `others`, the main destination's sources beside the rings. A failure leaves nothing behind.
     pub(crate) fn start(
         settings: Arc<Settings>,
         clock: Clock,
         mut others: Vec<Box<dyn Intake>>,
     ) -> Result<Self, StartError> {
         let _held_back = signals::hold_back_file_size();
-        let roots = Roots::of(&settings);
-        reclaim::run(&roots, &settings, &clock);
-        let placement = prepare::placement(&settings);
-        // What others have logged is not of this process.
+        // The records of other sources are not of this process.
         let pid = others.is_empty().then(std::process::id);
-        let (stores, (mut encoders, arena, ring)) = Stores::make(&roots, &settings, |slot| {
-            let encoder = |_| Encoder::new(settings.clone(), placement.clone(), pid);
-            let encoders = 0..workers::encoder_count(&settings.batch);
-            let encoders = encoders.map(encoder).collect::<Result<Vec<_>, _>>()?;
-            let (arena, ring) = prepare::make_arena(slot, &settings)?;
-            if let Some(list) = &settings.batch.redact {
-                arena.store_redact(list);
-            }
-            Ok((encoders, Arc::new(arena), ring))
-        })?;
-        let shared = stores.share(settings, clock, placement, Gate::default());
-        encoders.iter_mut().for_each(|encoder| encoder.set_arena_bytes(arena.bytes()));
-        let account = Account::new(&shared, &arena, &stores.writer);
-        let notice = Notice::new(account.clone(), &roots);
-        let rings = Rings::new(
-            arena.clone(),
-            ring,
-            stores.slot.arena_path(),
-            clock,
-            shared.handover.clone(),
-            shared.sender.clone(),
-            shared.notifier.clone(),
-        );
-        let promises = Promises::new(&shared, &stores.writer.condition(), &stores.slot);
-        let starts_now = roots.has_left_slots() || !others.is_empty();
-        if !others.is_empty() {
-            adopt::keep_positions(&roots, &stores.adopt_options(&shared.settings));
-            others.iter_mut().for_each(|intake| intake.count_in(&shared.counters));
-            others.iter_mut().for_each(|intake| intake.begin(&stores.slot, clock));
+        let (mut prepared, arena, options) = prepare_branches(&settings, clock, pid)?;
+        let (arena, main) = (Arc::new(arena), prepared[0].shared.clone());
+        // One thread each calls the application's callbacks.
+        prepared.iter_mut().for_each(|branch| branch.shared.notifier = main.notifier.clone());
+        let warnings = Warnings::new(&settings.client, main.counters);
+        for name in Roots::of(&main.settings).removed_destinations(&settings) {
+            let message = format!(
+                "a destination that is no longer configured may have undelivered records; restore \
+                 it, or run `logdrive drain --name {name}`"
+            );
+            warnings.add(WarningKind::Undelivered, message);
         }
-        let (writer, sender, adoption) =
-            stores.assemble(&shared, roots.clone(), Some(arena.clone()), Refusals::Divided);
-        let (policy, notifier) = (shared.settings.spool.full, shared.notifier.clone());
-        let pressure = Pressure::new(shared.instance, roots, policy, writer.options(), notifier);
-        let batcher = Batcher::new(
-            shared.clone(),
-            intake::sources(rings, others),
-            arena.clone(),
-            Workers::new(encoders, shared.counters.clone()),
-            writer,
-            pressure,
-            promises,
-        );
-        let threads = Arc::new(Threads::new(&shared, Some((batcher, notice)), adoption, sender));
-        if starts_now {
-            // Where they cannot be started now, the first record tries again.
-            let _tried_again = threads.start();
-        }
-        Ok(Self {
-            registry: Arc::new(Registry::with_starter(arena, threads.starter())),
-            shared,
-            account,
-            threads,
-        })
+        let paths = prepared.iter().map(|it| (it.shared.clone(), it.stores.slot.arena_path()));
+        let rings = Rings::open(arena.clone(), options, clock, paths.collect());
+        let branches = Vec::from_iter(prepared.into_iter().zip(rings).map(|(prepared, rings)| {
+            prepared.connect(&arena, rings, std::mem::take(&mut others), warnings.clone())
+        }));
+        let threads = Vec::from_iter(branches.iter().map(|branch| branch.threads.clone()));
+        let starter = Box::new(move || threads.iter().all(|threads| threads.start().is_ok()));
+        Ok(Self { registry: Arc::new(Registry::with_starter(arena, starter)), branches })
     }
 
     /// Hands each thread its producer.
@@ -224,59 +213,75 @@ impl Pipeline {
         &self.registry
     }
 
-    /// Asks for everything accepted so far to be sealed.
-    ///
-    /// The request is waited for without the pipeline.
+    /// Asks all destinations to seal what was accepted so far. Waiting needs no pipeline.
     pub(crate) fn request_flush(&self) -> FlushRequest {
-        if self.registry.arena().has_rings() {
-            // Where they cannot be started, the wait ends with its deadline.
-            let _tried_again = self.threads.start();
-        } else if self.threads.are_parked() {
-            return FlushRequest::of_nothing(&self.shared.gate);
+        let mut request = FlushRequest::new(self.branches[0].account.shared.clock);
+        for Branch { account, threads } in &self.branches {
+            if self.registry.arena().has_rings() {
+                // If they cannot be started, the wait ends with its deadline.
+                let _tried_again = threads.start();
+            } else if threads.are_parked() {
+                continue;
+            }
+            request.add(&account.shared.gate);
+            threads.wake_batcher();
         }
-        let request = FlushRequest::new(&self.shared.gate);
-        self.threads.wake_batcher();
         request
     }
 
     /// Asks for a scan for orphans, such as children that have ended since the last one.
     pub(crate) fn request_recovery(&self) -> Recovery {
-        let is_needed = !self.threads.are_parked()
-            || Roots::of(&self.shared.settings).has_left_slots() && self.threads.start().is_ok();
-        self.shared.handover.request_scan();
-        Recovery { shared: is_needed.then(|| self.shared.clone()) }
+        let mut destinations = Vec::new();
+        for Branch { account: Account { shared, .. }, threads } in &self.branches {
+            let is_needed = !threads.are_parked()
+                || Roots::of(&shared.settings).has_left_slots() && threads.start().is_ok();
+            shared.handover.request_scan();
+            destinations.extend(is_needed.then(|| shared.clone()));
+        }
+        Recovery { destinations }
     }
 
-    /// Whether all left slots were looked at, so that `stored` includes them.
+    /// Whether all orphans were found, so that `stored` includes them.
     pub(crate) fn adoption_done(&self) -> bool {
         // Without threads there was nothing to adopt.
-        self.threads.are_parked() || self.shared.counters.sender().adoption_done
-    }
-
-    /// Refuses new records from now on; the rest of the end takes its time and is
-    /// [`Stopping::finish`]. None where it was begun before.
-    pub(crate) fn begin_stop(&mut self) -> Option<Stopping> {
-        self.registry.close();
-        let threads = self.threads.stop()?;
-        Some(Stopping {
-            threads,
-            registry: self.registry.clone(),
-            shared: self.shared.clone(),
-            account: self.account(),
+        self.branches.iter().all(|Branch { account, threads }| {
+            threads.are_parked() || account.shared.counters.sender().adoption_done
         })
     }
 
-    /// Returns a handle to the metrics and warnings that needs no lock on the pipeline.
-    pub(crate) fn account(&self) -> Account {
-        self.account.clone()
+    /// Refuses new records from now on. [`Stopping::finish`] does the rest, which takes time.
+    /// Returns `None` if it was called before.
+    pub(crate) fn begin_stop(&mut self) -> Option<Stopping> {
+        self.registry.close();
+        let mut destinations = Vec::new();
+        for Branch { account, threads } in &self.branches {
+            let ((batcher, sender), account) = (threads.stop()?, account.clone());
+            destinations.push(StoppingDestination { batcher, sender, account, is_resolved: false });
+        }
+        Some(Stopping { destinations, main: self.account() })
     }
 
-    /// The figures as they are now.
+    /// Returns the main destination's metrics and warnings, which need no lock on the pipeline.
+    pub(crate) fn account(&self) -> Account {
+        self.branches[0].account.clone()
+    }
+
+    /// Like [`Pipeline::account`], for every destination.
+    pub(crate) fn accounts(&self) -> Vec<Account> {
+        self.branches.iter().map(|branch| branch.account.clone()).collect()
+    }
+
+    /// The current statistics of the main destination.
     pub(crate) fn snapshot(&self) -> Snapshot {
-        let mut snapshot = self.account.read();
-        // As the sender said it in one breath with `stored`: asked for again it may be true of more
-        // than these figures.
-        snapshot.sender.adoption_done |= self.threads.are_parked();
+        self.snapshot_of(0)
+    }
+
+    /// The current statistics of the destination with this index.
+    pub(crate) fn snapshot_of(&self, destination: usize) -> Snapshot {
+        let Branch { account, threads } = &self.branches[destination];
+        let mut snapshot = account.read();
+        // Otherwise it keeps the value that the sender published together with `stored`.
+        snapshot.sender.adoption_done |= threads.are_parked();
         snapshot
     }
 }

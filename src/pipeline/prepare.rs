@@ -25,6 +25,7 @@ use crate::pipeline::StartError;
 use crate::record;
 use crate::ring;
 use crate::ring::Arena;
+use crate::ring::Route;
 use crate::slots;
 use crate::slots::Roots;
 use crate::slots::Slot;
@@ -58,19 +59,31 @@ const MEMORY_MODE_BYTES: u64 = 16 * MIB;
 /// Less of it below a memory limit: one in so many bytes of that.
 const MEMORY_MODE_DIVISOR: u64 = 16;
 
-/// The arena of a slot, and how it is cut.
+/// What the arena stores about the destination that has these settings and this slot.
+pub(crate) fn route(slot: &Slot, settings: &Settings) -> Route {
+    Route {
+        instance: slot.instance(),
+        name: settings.client.name.clone(),
+        topic: settings.topic.clone(),
+        level: settings.role.as_ref().and_then(|role| role.level),
+        redact: settings.batch.redact.clone(),
+    }
+}
+
+/// Creates the arena in the main destination's slot. `additional` are the other destinations.
 pub(crate) fn make_arena(
     slot: &Slot,
     settings: &Settings,
+    additional: &[Route],
 ) -> Result<(Arena, ring::Options), StartError> {
-    let path = slot.arena_path();
+    let (path, routes) = (slot.arena_path(), [&[route(slot, settings)], additional].concat());
     let share = Share::of(path.parent().unwrap_or(&path));
     // Two of the largest records, as where the user says it.
     let least = (2 * settings.ring.record_bytes_max).next_multiple_of(MIB);
     let automatic = share.map_or(Some(ARENA_BYTES_MAX), |share| share.arena_bytes());
     let create = |bytes: u64, is_sparse| {
         let options = ring_options(settings, bytes.max(least));
-        let arena = create_arena(&path, slot.instance(), &options, is_sparse, |_| Ok(()));
+        let arena = create_arena(&path, &routes, &options, is_sparse, |_| Ok(()));
         Some((arena.ok()?, options))
     };
     // Only tmpfs allocates through a mapping reliably, and only there does a file cost memory.
@@ -81,14 +94,14 @@ pub(crate) fn make_arena(
     }
     // Where there is no room for a file it is private memory, which shows in the statistics.
     let options = ring_options(settings, whole.unwrap_or(0).max(least));
-    let arena = Arena::create(slot.instance(), &options, Mapping::anonymous);
+    let arena = Arena::create_for(&routes, &options, Mapping::anonymous);
     Ok((arena.map_err(StartError::io("map the rings"))?, options))
 }
 
 /// Creates an arena in a new file and passes it to `prepare`. A failure leaves no file.
 pub(crate) fn create_arena(
     path: &Path,
-    instance: InstanceId,
+    routes: &[Route],
     options: &ring::Options,
     is_sparse: bool,
     prepare: impl FnOnce(&Arena) -> io::Result<()>,
@@ -96,7 +109,7 @@ pub(crate) fn create_arena(
     let create = if is_sparse { Mapping::create_sparse } else { Mapping::create };
     let mut is_created = false;
     let map = |bytes| create(path, bytes).inspect(|_| is_created = true);
-    let arena = Arena::create(instance, options, map).and_then(|it| prepare(&it).map(|()| it));
+    let arena = Arena::create_for(routes, options, map).and_then(|it| prepare(&it).map(|()| it));
     if arena.is_err() && is_created {
         // Recovery removes a file that stays, since it has no records.
         let _removed = fs::remove_file(path);
@@ -139,10 +152,12 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
         (SEGMENT_BYTES_LEAST, Some(share)) => share.segment_bytes(SEGMENT_BYTES_LEAST),
         (bytes, Some(_) | None) => bytes,
     };
+    // Destinations that are down must leave space for the others.
+    let destinations = settings.destination_count() as u64;
     let automatic_bytes = || match (share, FileSystem::of(slot.spool_dir())) {
-        (Some(share), _) => share.spool_bytes(),
-        (None, Ok(system)) if system.free_bytes < 2 * DISK_SPOOL_BYTES => {
-            Volume::new(&system, settings).spool_bytes(segment_bytes)
+        (Some(share), _) => share.divided(destinations).spool_bytes(),
+        (None, Ok(system)) if system.free_bytes / destinations < 2 * DISK_SPOOL_BYTES => {
+            Volume::new(&system, settings).divided(destinations).spool_bytes(segment_bytes)
         }
         (None, _ample_or_unknown) => DISK_SPOOL_BYTES,
     };
@@ -169,7 +184,8 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
 pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
     let automatic = || match FileSystem::of(root) {
         Ok(system) if system.is_tmpfs() => {
-            Share::in_place(&system, memory::limit_bytes(), 1).spool_bytes()
+            let destinations = settings.destination_count() as u64;
+            Share::in_place(&system, memory::limit_bytes(), 1).divided(destinations).spool_bytes()
         }
         Ok(system) if system.total_bytes > 0 => DISK_SPOOL_BYTES.min(system.total_bytes / 4 * 3),
         Ok(_) | Err(_) => DISK_SPOOL_BYTES,
@@ -195,6 +211,13 @@ impl Volume {
         let occupied_bytes = Roots::of(settings).bytes_beside(InstanceId([0; 16]));
         let available_bytes = system.free_bytes.saturating_add(occupied_bytes);
         Self { total_bytes: system.total_bytes, available_bytes }
+    }
+
+    fn divided(self, parts: u64) -> Self {
+        Self {
+            total_bytes: self.total_bytes / parts,
+            available_bytes: self.available_bytes / parts,
+        }
     }
 
     /// The automatic quota on a disk. A quarter is left for dead letters and for other files.
@@ -232,6 +255,14 @@ impl Share {
             free_bytes: if is_limited { system.free_bytes } else { u64::MAX },
             limit_bytes: limit_bytes.unwrap_or(u64::MAX),
             slots: slots.max(1),
+        }
+    }
+
+    fn divided(self, parts: u64) -> Self {
+        Self {
+            total_bytes: self.total_bytes / parts,
+            limit_bytes: self.limit_bytes / parts,
+            ..self
         }
     }
 

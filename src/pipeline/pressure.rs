@@ -14,7 +14,7 @@ use crate::config::SpoolFull;
 use crate::links::handover::Handover;
 use crate::links::notifier::Notifier;
 use crate::pipeline::headroom::Headroom;
-use crate::ring::{StreamSet, Streams};
+use crate::ring::StreamSet;
 use crate::slots::Roots;
 use crate::spool;
 use crate::spool::CommitError;
@@ -38,7 +38,7 @@ const OTHERS_INTERVAL: Duration = Duration::from_millis(100);
 /// Under `spool.full=drop_oldest` the spool fills and has room again many times a second.
 const ROOM_FOR: Duration = Duration::from_secs(1);
 
-/// See the module's head.
+/// Applies the backpressure policy of one spool.
 pub(crate) struct Pressure {
     own: InstanceId,
     roots: Roots,
@@ -162,14 +162,14 @@ impl Pressure {
         &mut self,
         writer: &spool::Writer,
         handover: &Handover,
-        streams: &Streams,
+        topics: impl FnOnce() -> Vec<String>,
     ) -> StreamSet {
         if self.drops_oldest() || !(self.is_tight(writer) || self.only_urgent) {
             self.headroom.clear();
             handover.set_compaction_wanted(false);
             return StreamSet::NONE;
         }
-        let topics = streams.topics();
+        let topics = topics();
         let loads = handover.topic_loads();
         let limited = self.headroom.limit(&loads, &topics);
         // While every topic flows, segments are released soon and copying them is wasted.

@@ -10,15 +10,25 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The recovery of the orphans that a scan finds.
 pub(crate) struct Recovery {
-    /// `None` if there are no orphans, and no threads to look for them.
-    pub(super) shared: Option<Shared>,
+    /// The destinations that have orphans, or threads to look for them.
+    pub(super) destinations: Vec<Shared>,
 }
 
 impl Recovery {
     /// Waits while recovery makes progress, because a program that never runs for long would
     /// otherwise never get to it. Returns whether no orphan remains.
     pub(crate) fn wait(&self, deadline: Duration) -> bool {
-        let Some(Shared { counters, clock, handover, .. }) = &self.shared else { return true };
+        let Some(clock) = self.destinations.first().map(|shared| shared.clock) else { return true };
+        let start = clock.moment();
+        let wait = |shared: &Shared| {
+            Self::wait_for(shared, deadline.saturating_sub(clock.moment().since(start)))
+        };
+        self.destinations.iter().filter(|shared| !wait(shared)).count() == 0
+    }
+
+    /// Like [`Recovery::wait`], for one destination.
+    pub(super) fn wait_for(shared: &Shared, deadline: Duration) -> bool {
+        let Shared { counters, clock, handover, .. } = shared;
         let start = clock.moment();
         let (mut last, mut moved_at) = (None, start);
         loop {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::common::ids::{InstanceId, Moment, StreamId};
 use crate::common::loss;
 use crate::common::refused::{self, Refused};
+use crate::pipeline::assembly::Shared;
 use crate::record::{Record, Severity};
 use crate::ring::{Arena, Refusal, Slice};
 use crate::stats::Counters;
@@ -50,33 +51,35 @@ fn push(slice: &mut Slice, refused: &Refused, reporter: InstanceId, ticks: u64) 
 /// The refusals that a dead process did not report.
 pub(super) struct Unreported {
     arena: Arc<Arena>,
+    destination: usize,
     totals: Vec<(Refusal, u64)>,
     /// How many calls no earlier report covers.
     pub(super) count: u64,
 }
 
 impl Unreported {
-    pub(super) fn of(arena: &Arc<Arena>) -> Self {
+    pub(super) fn of(arena: &Arc<Arena>, destination: usize) -> Self {
         let (mut totals, mut count) = (Vec::new(), 0u64);
         for (reason, total) in reasons().map(|reason| (reason, arena.refused(reason))) {
-            let new = total.saturating_sub(arena.reported_refusals(reason));
+            let new = total.saturating_sub(arena.progress(destination).reported_refusals(reason));
             totals.extend((new > 0).then_some((reason, total)));
             count = count.saturating_add(new);
         }
-        Self { arena: arena.clone(), totals, count }
+        Self { arena: arena.clone(), destination, totals, count }
     }
 
     /// Appends the reports for the spool of `reporter`, unless they are committed.
     pub(super) fn report(&self, slice: &mut Slice, reporter: InstanceId, ticks: u64) {
         for &(reason, total) in &self.totals {
-            let (instance, reason) = (self.arena.instance(), reason.name().to_owned());
+            let (instance, reason) =
+                (self.arena.routes()[self.destination].instance, reason.name().to_owned());
             push(slice, &Refused { instance, reason, total }, reporter, ticks);
         }
     }
 
     pub(super) fn note_committed(&mut self) {
         for (reason, total) in self.totals.drain(..) {
-            self.arena.store_reported_refusals(reason, total);
+            self.arena.progress(self.destination).store_reported_refusals(reason, total);
         }
     }
 }
@@ -95,6 +98,7 @@ struct Count {
 pub(super) struct Reporter {
     /// The first arena: another may have taken its place.
     arena: Arc<Arena>,
+    destination: usize,
     counters: Arc<Counters>,
     counts: [Count; Refusal::ALL.len()],
     looked_at: Option<Moment>,
@@ -103,9 +107,10 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    pub(super) fn new(arena: Arc<Arena>, counters: Arc<Counters>) -> Self {
+    pub(super) fn new(arena: Arc<Arena>, shared: &Shared) -> Self {
+        let (destination, counters) = (shared.destination, shared.counters.clone());
         let (counts, uncommitted) = Default::default();
-        Self { arena, counters, counts, looked_at: None, uncommitted }
+        Self { arena, destination, counters, counts, looked_at: None, uncommitted }
     }
 
     /// Reads the counters, if that is due. During `close` only its flushes do, because nothing
@@ -129,7 +134,8 @@ impl Reporter {
             if seen < count.seen {
                 count.before = count.before.saturating_add(std::mem::take(&mut count.seen));
             }
-            count.is_due |= seen > count.seen.max(arena.reported_refusals(reason));
+            let reported = arena.progress(self.destination).reported_refusals(reason);
+            count.is_due |= seen > count.seen.max(reported);
             count.seen = seen;
         }
     }
@@ -140,7 +146,8 @@ impl Reporter {
 
     /// Fills an empty slice, whose first record will have the number `first_record`.
     pub(super) fn report(&mut self, slice: &mut Slice, first_record: u64, ticks: u64, now: Moment) {
-        let (instance, mut reports) = (self.arena.instance(), self.counters.refusal_reports.lock());
+        let instance = self.arena.routes()[self.destination].instance;
+        let mut reports = self.counters.refusal_reports.lock();
         for (reason, count) in Refusal::ALL.into_iter().zip(&mut self.counts) {
             if std::mem::take(&mut count.is_due) {
                 let number = first_record + u64::from(slice.records());
@@ -163,7 +170,7 @@ impl Reporter {
     ) -> u64 {
         let count = self.uncommitted.partition_point(|(number, ..)| *number < next_record);
         for (_, reason, total) in self.uncommitted.drain(..count).filter(|_| is_in_file()) {
-            self.arena.current().store_reported_refusals(reason, total);
+            self.arena.current().progress(self.destination).store_reported_refusals(reason, total);
         }
         count as u64
     }

@@ -155,6 +155,10 @@ impl Relay {
         refusals: Refusals,
         on_progress: impl Fn() + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
+        if !settings.destinations.is_empty() {
+            let refuse = StartError::io("forward to several destinations");
+            return Err(refuse(std::io::ErrorKind::Unsupported.into()));
+        }
         pipeline::check_places(&settings)?;
         let spool_dir = settings.spool.dir.as_deref();
         let ring_dir = settings.ring.dir.as_deref().or(spool_dir);

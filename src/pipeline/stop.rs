@@ -1,18 +1,20 @@
-//! The end of a pipeline, and the waiting that leads to it.
+//! Flushes, and the shutdown of a pipeline.
 //!
-//! Nothing here holds a lock while it waits: others may flush and look at the figures meanwhile.
+//! Nothing here waits with a lock held, so others can flush and read the statistics meanwhile.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::common::clock::Clock;
 use crate::links::gate::Gate;
+use crate::links::handover::Source;
 use crate::pipeline::account::Account;
-use crate::pipeline::assembly::Shared;
+use crate::pipeline::batcher::Batcher;
 use crate::pipeline::recovery::Recovery;
 use crate::pipeline::threads::BatcherThread;
 use crate::pipeline::threads::Ended;
-use crate::ring::Registry;
 use crate::sender::Sender;
+use crate::spool;
 use crate::stats::monitor::Check;
 use crate::sys::signals;
 
@@ -21,51 +23,59 @@ use crate::sys::signals;
 /// the end of the process.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// A flush that was asked for.
+/// A pending flush.
 pub(crate) struct FlushRequest {
-    gate: Arc<Gate>,
-    /// None where nothing was ever logged.
-    number: Option<u64>,
+    clock: Clock,
+    /// The request number at each destination that has something to flush.
+    parts: Vec<(Arc<Gate>, u64)>,
 }
 
 impl FlushRequest {
-    /// Asks for everything accepted so far to be sealed; the batcher is to be woken behind it.
-    pub(super) fn new(gate: &Arc<Gate>) -> Self {
-        Self { gate: gate.clone(), number: Some(gate.request()) }
+    pub(super) fn new(clock: Clock) -> Self {
+        Self { clock, parts: Vec::new() }
     }
 
-    /// There is nothing to seal.
-    pub(super) fn of_nothing(gate: &Arc<Gate>) -> Self {
-        Self { gate: gate.clone(), number: None }
+    /// Asks a destination to seal everything accepted so far. Its batcher must be woken next.
+    pub(super) fn add(&mut self, gate: &Arc<Gate>) {
+        self.parts.push((gate.clone(), gate.request()));
     }
 
-    /// Waits until everything accepted before the request is acknowledged or accounted for; false
-    /// where `deadline` passes first.
+    /// Waits until everything accepted before the request is acknowledged or accounted for.
+    /// Returns false if `deadline` passes first.
     pub(crate) fn wait(&self, deadline: Duration) -> bool {
-        self.number.is_none_or(|number| self.gate.wait(number, deadline))
+        let (clock, start) = (self.clock, self.clock.moment());
+        self.parts.iter().all(|(gate, number)| {
+            gate.wait(*number, deadline.saturating_sub(clock.moment().since(start)))
+        })
     }
 
     /// Returns whether the pipeline has stopped, so that the result can no longer change.
     pub(crate) fn is_final(&self) -> bool {
-        self.gate.is_closed()
+        self.parts.iter().all(|(gate, _)| gate.is_closed())
     }
 }
 
 /// A pipeline that takes no more records.
 pub(crate) struct Stopping {
-    pub(super) threads: (Ended<BatcherThread>, Ended<Sender>),
-    pub(super) registry: Arc<Registry>,
-    pub(super) shared: Shared,
+    pub(super) destinations: Vec<StoppingDestination>,
+    pub(super) main: Account,
+}
+
+pub(super) struct StoppingDestination {
+    pub(super) batcher: Ended<BatcherThread>,
+    pub(super) sender: Ended<Sender>,
     pub(super) account: Account,
+    /// Whether all of its records are acknowledged or accounted for.
+    pub(super) is_resolved: bool,
 }
 
 impl Stopping {
-    /// Commits what was accepted, waits for it until `deadline`, ends the threads.
+    /// Commits what was accepted, waits for its delivery until `deadline`, and ends the threads.
     ///
-    /// True where everything of this run was acknowledged or accounted for; the slot is gone then.
-    /// Then the event callback is told what is left, and never called again.
+    /// Returns whether every destination has resolved all records of this run. The slots of those
+    /// that have are removed. The event callback gets the queued events and is never called again.
     pub(crate) fn finish(self, deadline: Duration) -> bool {
-        let (clock, notifier) = (self.shared.clock, self.shared.notifier.clone());
+        let (clock, notifier) = (self.main.shared.clock, self.main.shared.notifier.clone());
         let start = clock.moment();
         let is_resolved = self.end(deadline, true);
         notifier.stop(deadline.saturating_sub(clock.moment().since(start)));
@@ -75,84 +85,114 @@ impl Stopping {
     /// Like [`Stopping::finish`], after the exit flush has waited for recovery. It leaves the
     /// callbacks alone, because their runtime or their data may be gone.
     pub(super) fn finish_at_exit(self, deadline: Duration) {
-        self.account.warnings.use_stderr();
+        self.main.warnings.use_stderr();
         self.end(deadline, false);
     }
 
-    fn end(self, deadline: Duration, awaits_recovery: bool) -> bool {
-        // The last account of the spool is stored on the host's thread.
+    fn end(mut self, deadline: Duration, awaits_recovery: bool) -> bool {
+        // The last ledger is stored on the host's thread.
         let _held_back = signals::hold_back_file_size();
-        let (gate, account) = (self.shared.gate.clone(), self.account.clone());
-        let is_resolved = self.end_threads(deadline, awaits_recovery);
-        gate.close(is_resolved);
-        account.warn(Check::Final { has_backlog: true });
-        is_resolved
+        let clock = self.main.shared.clock;
+        let start = clock.moment();
+        let rest = &|| deadline.saturating_sub(clock.moment().since(start));
+        self.flush(rest, awaits_recovery);
+        for StoppingDestination { account, batcher, .. } in &self.destinations {
+            account.shared.handover.stop_batcher();
+            batcher.wake();
+        }
+        let ended = Vec::from_iter(self.destinations.into_iter().map(|destination| {
+            let (account, is_resolved) = (destination.account.clone(), destination.is_resolved);
+            (account, is_resolved, destination.join(rest))
+        }));
+        // A thread that hangs may still use the arena.
+        if ended.iter().all(|(.., own)| own.is_some()) {
+            self.main.arena.release();
+        }
+        let mut is_complete = true;
+        for (account, is_resolved, own) in ended {
+            let is_resolved = own.is_some_and(remove_drained) && is_resolved;
+            account.shared.gate.close(is_resolved);
+            account.warn(Check::Final { has_backlog: true });
+            is_complete &= is_resolved;
+        }
+        is_complete
     }
 
-    fn end_threads(self, deadline: Duration, awaits_recovery: bool) -> bool {
-        let (batcher, sender) = self.threads;
-        let arena = self.registry.arena();
-        let start = self.shared.clock.moment();
-        // Without threads nothing is ever resolved: there is nothing, or it stays in the slot.
-        let runs = matches!(batcher, Ended::Running(_));
-        let flush = || {
-            let request = FlushRequest::new(&self.shared.gate);
-            batcher.wake();
-            request
-        };
-        let mut is_resolved = if runs { flush().wait(deadline) } else { !arena.has_rings() };
-        if runs && is_resolved && awaits_recovery {
-            let rest = deadline.saturating_sub(self.shared.clock.moment().since(start));
-            Recovery { shared: Some(self.shared.clone()) }.wait(rest);
-            // What was given up on the way there is reported in-band; the batcher may have begun
-            // to, behind what was waited for.
-            let rest = deadline.saturating_sub(self.shared.clock.moment().since(start));
-            is_resolved = flush().wait(rest);
+    /// Flushes all destinations concurrently, so that one that is down costs the others no time.
+    fn flush(&mut self, rest: &dyn Fn() -> Duration, awaits_recovery: bool) {
+        let has_rings = self.main.arena.current().has_rings();
+        let requests = Vec::from_iter(self.destinations.iter().map(|it| it.request_flush()));
+        for (destination, request) in self.destinations.iter_mut().zip(requests) {
+            // Without threads, any records stay in the slot.
+            destination.is_resolved = request.map_or(!has_rings, |request| request.wait(rest()));
         }
-        self.shared.handover.stop_batcher();
-        batcher.wake();
-        let rest = || deadline.saturating_sub(self.shared.clock.moment().since(start)) + GRACE;
-        let ended = batcher.join_within(rest());
-        let Some((batcher, mut notice)) = ended.and_then(|thread| thread.batcher) else {
-            self.shared.handover.stop_sender();
-            self.shared.sender.wake();
-            return false;
-        };
-        let (mut writer, is_empty) = batcher.into_writer();
-        if !is_empty {
-            // Nobody commits here any more. What cannot be synced the reader writes to another
-            // file.
-            let _ = writer.sync_rest();
+        for destination in self.destinations.iter_mut().filter(|it| it.is_resolved) {
+            if awaits_recovery && destination.runs() && !rest().is_zero() {
+                Recovery::wait_for(&destination.account.shared, rest());
+                // Losses during the flush are reported by records that it did not cover.
+                destination.is_resolved =
+                    destination.request_flush().is_some_and(|it| it.wait(rest()));
+            }
         }
-        let writer = is_empty.then_some(writer);
-        self.shared.handover.stop_sender();
-        self.shared.sender.wake();
-        let sender = sender.join_within(rest());
-        // Adopted meanwhile, and not with the sender yet: for others, however long a logger keeps
-        // the rest of us in memory.
-        drop(self.shared.handover.take());
-        let Some(sender) = sender else { return false };
+    }
+}
+
+impl StoppingDestination {
+    fn runs(&self) -> bool {
+        matches!(self.batcher, Ended::Running(_))
+    }
+
+    fn request_flush(&self) -> Option<FlushRequest> {
+        let mut request = self.runs().then(|| FlushRequest::new(self.account.shared.clock))?;
+        request.add(&self.account.shared.gate);
+        self.batcher.wake();
+        Some(request)
+    }
+
+    /// Joins the threads and returns the slot, or `None` if one of them hangs.
+    fn join(self, rest: &dyn Fn() -> Duration) -> Option<Source> {
+        let (runs, shared) = (self.runs(), &self.account.shared);
+        let ended = self.batcher.join_within(rest() + GRACE).and_then(|thread| thread.batcher);
+        let ended = ended.map(|(batcher, notice)| (last_writer(batcher), notice));
+        shared.handover.stop_sender();
+        shared.sender.wake();
+        let (writer, mut notice) = ended?;
+        let sender = self.sender.join_within(rest() + GRACE);
+        // Unlocks orphans that the sender has not taken, however long a logger keeps us in memory.
+        drop(shared.handover.take());
+        let sender = sender?;
         if runs {
-            // The last word, for whoever has opened it.
             notice.write(None);
         }
-        let Some(mut own) = sender.into_own() else { return false };
-        let is_accounted = is_resolved && !self.shared.handover.losses().is_news();
-        if is_accounted
+        let mut own = sender.into_own()?;
+        if self.is_resolved
+            && !shared.handover.losses().is_news()
             && own.reader.is_drained()
             && let Some(writer) = &writer
         {
-            // Losses were reported, too. Where the disk takes no ledger, this alone tells it.
-            arena.store_ended(writer.next_record(), own.reader.ended_records().doubtful);
+            // If the disk takes no ledger, only this tells recovery that nothing is missing.
+            let progress = self.account.arena.current().progress(shared.destination);
+            progress.store_ended(writer.next_record(), own.reader.ended_records().doubtful);
         }
-        self.account.arena.release();
-        // Counted as damaged by us, left for the next process: more waiting would not help.
-        let is_doubtful = own.reader.is_doubtful();
         own.writer = writer;
-        match own.remove_drained() {
-            Ok(is_gone) => (is_gone || is_doubtful) && is_resolved,
-            // Everything is resolved; what could not be removed is removed by the next process.
-            Err(_kept) => is_resolved,
-        }
+        Some(own)
     }
+}
+
+/// Returns the spool's writer, or `None` if records remain in the rings and the slot must stay.
+fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
+    let (mut writer, is_empty) = batcher.into_writer();
+    if !is_empty {
+        // The reader copies what cannot be synced to another file.
+        let _ = writer.sync_rest();
+    }
+    is_empty.then_some(writer)
+}
+
+/// Removes a slot if it is drained. Returns false if undelivered records keep it.
+fn remove_drained(own: Source) -> bool {
+    // These are counted as damaged and left for the next process: waiting would not help.
+    let is_doubtful = own.reader.is_doubtful();
+    // The next process removes the files that stay after an error.
+    own.remove_drained().ok().is_none_or(|is_gone| is_gone || is_doubtful)
 }

@@ -20,7 +20,6 @@ use crate::pipeline::account::Notice;
 use crate::pipeline::adoption::Adoption;
 use crate::pipeline::assembly::Shared;
 use crate::pipeline::batcher::Batcher;
-use crate::ring::registry::Starter;
 use crate::sender::Sender;
 use crate::stats::Counters;
 use crate::sys::fork;
@@ -42,7 +41,7 @@ pub(crate) struct BatcherThread {
     adoption: Adoption,
 }
 
-/// See the module's head.
+/// The batcher and sender threads of one destination.
 pub(crate) struct Threads {
     state: AtomicU8,
     retry_at: AtomicU64,
@@ -146,12 +145,6 @@ impl Threads {
         started
     }
 
-    /// [`Threads::start`], for whoever hands out rings.
-    pub(crate) fn starter(self: &Arc<Self>) -> Starter {
-        let threads = self.clone();
-        Box::new(move || threads.start().is_ok())
-    }
-
     /// Ends a sleep of the batcher: for a flush, never for a record.
     pub(crate) fn wake_batcher(&self) {
         if let Some(thread) = &*self.batcher.handle.lock() {
@@ -189,7 +182,6 @@ impl Threads {
     fn start_both(&self) -> io::Result<()> {
         self.sender.start("logdrive-send", &self.counters, Sender::run)?;
         self.batcher.start(self.batcher_name, &self.counters, BatcherThread::run)?;
-        // Last: after a failure all are tried again, and this must not be started twice.
         self.notifier.start()
     }
 }

@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::common::ids::DESTINATIONS_MAX;
 use crate::common::warning::{Warning, WarningKind, WarningSink};
 use crate::config::ClientSettings;
+use crate::pipeline::assembly::Shared;
 use crate::stats::monitor::{Check, Monitor};
 use crate::stats::{Counters, Health};
 use crate::sys::mutex::Mutex;
@@ -31,7 +32,8 @@ pub(crate) struct Warnings {
 
 struct State {
     sink: WarningSink,
-    monitor: Monitor,
+    /// By destination.
+    monitors: [Monitor; DESTINATIONS_MAX],
     pending: VecDeque<Warning>,
     is_dispatching: bool,
     dispatcher: Option<ThreadId>,
@@ -45,7 +47,7 @@ impl Warnings {
         let kind = WarningKind::Configuration;
         let state = Mutex::new(State {
             sink: settings.warning_sink.clone(),
-            monitor: Monitor::default(),
+            monitors: Default::default(),
             pending: ignored.map(|message| Warning { kind, count: 0, message }).collect(),
             is_dispatching: false,
             dispatcher: None,
@@ -54,12 +56,26 @@ impl Warnings {
         Arc::new(Self { is_enabled: settings.warnings, counters, state })
     }
 
-    /// Issues the warnings that are due. A final check waits until they are written.
-    pub(super) fn check(self: &Arc<Self>, health: &Health, now: Moment, check: Check) {
+    /// Queues a warning for the next check.
+    pub(super) fn add(&self, kind: WarningKind, message: String) {
+        if self.is_enabled {
+            self.state.lock().pending.push_back(Warning { kind, count: 0, message });
+        }
+    }
+
+    /// Issues a destination's warnings that are due. A final check waits until they are written.
+    pub(super) fn check(self: &Arc<Self>, of: &Shared, health: &Health, check: Check) {
         let mut state = self.state.lock();
         if self.is_enabled && (state.pending.len() < PENDING_MAX || check != Check::Periodic) {
-            let due = state.monitor.check(health, now, check);
-            state.pending.extend(due);
+            for mut warning in
+                state.monitors[of.destination].check(health, of.clock.moment(), check)
+            {
+                // A refused call concerns all destinations.
+                if warning.kind != WarningKind::Refused {
+                    warning.message = of.settings.labelled(&warning.message);
+                }
+                state.pending.push_back(warning);
+            }
         }
         self.notify(&mut state);
         if check != Check::Periodic

@@ -5,7 +5,7 @@
 //! in private memory.
 
 use std::io;
-use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
@@ -19,11 +19,11 @@ use std::thread::Thread;
 
 use thiserror::Error;
 
+use crate::common::ids::DESTINATIONS_MAX;
 use crate::common::ids::InstanceId;
 use crate::common::ids::RingId;
 use crate::common::ids::StreamId;
 use crate::record::Severity;
-use crate::record::redact;
 use crate::record::site;
 use crate::record::statement;
 use crate::ring::layout;
@@ -37,11 +37,13 @@ use crate::sys::file_id::FileId;
 use crate::sys::mapping::Mapping;
 use crate::sys::set_once::SetOnce;
 
+mod destinations;
 mod growth;
 mod sites;
 mod streams;
 mod succession;
 
+pub(crate) use crate::ring::arena::destinations::Route;
 use crate::ring::arena::growth::Prefix;
 pub(crate) use crate::ring::arena::streams::{StreamSet, Streams};
 
@@ -74,9 +76,9 @@ pub enum OpenError {
     },
 }
 
-/// See the module's head.
+/// The memory of a client's rings.
 ///
-/// In this order: what every call reads lies in one cache line, and nothing in it changes often.
+/// The fields that every call reads come first. They share a cache line and rarely change.
 #[repr(C, align(64))]
 pub struct Arena {
     /// Longer records go the slow way: `record_bytes_max`, or 0 while a stream is limited.
@@ -107,12 +109,12 @@ pub struct Arena {
     streams: Arc<Streams>,
     is_copy: bool,
     consumer_sleeps: AtomicBool,
-    consumer_thread: OnceLock<Thread>,
+    consumer_threads: [OnceLock<Thread>; DESTINATIONS_MAX],
     /// Counted outside the mapping, because these calls race with [`Arena::release`].
     refused_as_closed: AtomicU64,
     released: SetOnce<Released>,
-    /// A private copy of the `redact` option, for the successor of an arena whose file is lost.
-    redact: SetOnce<String>,
+    /// A private copy, for the successor of an arena whose file is lost.
+    routes: Vec<Route>,
 }
 
 /// The metrics that the mapping held when it was released.
@@ -149,17 +151,31 @@ impl Arena {
         options: &Options,
         map: impl FnOnce(u64) -> io::Result<Mapping>,
     ) -> io::Result<Self> {
+        Self::create_for(&[Route::plain(instance)], options, map)
+    }
+
+    /// Like [`Arena::create`], for one or more destinations.
+    pub(crate) fn create_for(
+        routes: &[Route],
+        options: &Options,
+        map: impl FnOnce(u64) -> io::Result<Mapping>,
+    ) -> io::Result<Self> {
+        let instance = routes.first().ok_or(io::ErrorKind::InvalidInput)?.instance;
+        let sections = if routes.len() > 1 { routes.len() as u16 } else { 0 };
         let chunks = u32::try_from(options.bytes / layout::CHUNK_BYTES).unwrap_or(u32::MAX);
         let chunk_count = chunks.clamp(CHUNKS_MIN, layout::CHUNKS_MAX);
         // Each ring that is in use has a chunk.
         let ring_count = options.threads_max.min(chunk_count);
         let file = FileId::default();
-        let description = Description { instance, ring_count, chunk_count, file };
+        let description = Description { instance, ring_count, chunk_count, file, sections };
         let mapping = map(description.arena_bytes() as u64)?;
         let description = Description { file: mapping.file_id(), ..description };
-        let arena = Self::over(Memory::new(mapping), description, options);
+        let arena = Self::over(Memory::new(mapping), description, options, routes.to_vec());
         if arena.is_sparse() {
             arena.allocate_start()?;
+        }
+        for (index, route) in routes.iter().enumerate() {
+            route.write(&arena.memory, &description, index);
         }
         arena.memory.write(layout::DESCRIPTION_AT, &description.encode());
         arena.memory.word(layout::MAGIC_AT).store_release(layout::MAGIC);
@@ -180,20 +196,31 @@ impl Arena {
             .first_chunk::<{ layout::DESCRIPTION_BYTES }>()
             .and_then(Description::decode)
             .ok_or(OpenError::Header)?;
-        let has_sites = memory.word(layout::MAGIC_AT).load_acquire() == layout::MAGIC;
+        let has_sites = !layout::OLDER_MAGICS.contains(&memory.word(layout::MAGIC_AT).load_own());
+        if !has_sites && description.sections > 0 {
+            return Err(OpenError::Header);
+        }
         let expected = if has_sites { description.arena_bytes() } else { description.sites_at() };
         let actual = memory.len();
         if expected > actual {
             return Err(OpenError::Truncated { expected, actual });
         }
         let streams = Arc::new(Streams::read(&memory));
-        let mut arena = Self { streams, ..Self::over(memory, description, options) };
+        let routes = (0..description.sections.max(1).into())
+            .map(|index| Route::read(&memory, &description, index).ok_or(OpenError::Header))
+            .collect::<Result<_, _>>()?;
+        let mut arena = Self { streams, ..Self::over(memory, description, options, routes) };
         arena.is_copy = description.file != file;
         *arena.rings_used.get_mut() = (arena.allocated(Prefix::Rings) / layout::RING_BYTES) as u32;
         Ok(arena)
     }
 
-    fn over(memory: Memory, description: Description, options: &Options) -> Self {
+    fn over(
+        memory: Memory,
+        description: Description,
+        options: &Options,
+        routes: Vec<Route>,
+    ) -> Self {
         let mut arena = Self {
             memory,
             description,
@@ -213,10 +240,10 @@ impl Arena {
             streams: Arc::new(Streams::new()),
             is_copy: false,
             consumer_sleeps: AtomicBool::new(false),
-            consumer_thread: OnceLock::new(),
+            consumer_threads: Default::default(),
             refused_as_closed: AtomicU64::new(0),
             released: SetOnce::new(),
-            redact: SetOnce::new(),
+            routes,
         };
         let count = description.chunk_count;
         let floor_max = arena.floor(Severity::Info, count);
@@ -240,6 +267,11 @@ impl Arena {
         self.description.file == FileId::default()
     }
 
+    /// Whether `path` is a name of its file.
+    pub(crate) fn is_at(&self, path: &Path) -> bool {
+        FileId::at(path) == Some(self.description.file)
+    }
+
     /// Bytes of the mapping.
     pub fn bytes(&self) -> usize {
         self.memory.len()
@@ -261,16 +293,6 @@ impl Arena {
         if reason == Refusal::Closed { count.saturating_add(closed) } else { count }
     }
 
-    /// How many of the records refused for `reason` need no further report.
-    pub(crate) fn reported_refusals(&self, reason: Refusal) -> u64 {
-        self.memory.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).load_acquire()
-    }
-
-    /// Stores [`Arena::reported_refusals`].
-    pub(crate) fn store_reported_refusals(&self, reason: Refusal, count: u64) {
-        self.memory.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).store_release(count);
-    }
-
     /// Frees the memory of a closed arena and its successors, once the consumer has stopped.
     ///
     /// Threads that logged hold the arena until they exit, which in a server may be never.
@@ -282,21 +304,6 @@ impl Arena {
         if let Some(next) = self.successor.get() {
             next.release();
         }
-    }
-
-    /// Stores the `redact` option. Must precede the first record.
-    pub(crate) fn store_redact(&self, list: &str) {
-        if self.redact.set(Box::new(list.to_owned())).is_ok() {
-            self.memory.write(layout::REDACT_AT, list.as_bytes());
-        }
-    }
-
-    /// Returns the `redact` option of the process that created the arena.
-    pub(crate) fn stored_redact(&self) -> Option<String> {
-        let mut list = Vec::new();
-        self.memory.read(layout::REDACT_AT, redact::LIST_BYTES_MAX, &mut list);
-        list.retain(|byte| *byte != 0);
-        (!list.is_empty()).then(|| String::from_utf8_lossy(&list).into_owned())
     }
 
     fn refused_in_mapping(&self, reason: Refusal) -> u64 {
@@ -355,10 +362,11 @@ impl Arena {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// Names the thread that [`Arena::wake_consumer`] wakes; the first call counts.
+    /// Adds a thread to those that [`Arena::wake_consumer`] wakes, one per destination.
     pub fn set_consumer_thread(&self, thread: Thread) {
-        // A thread that goes on after a panic is the same one.
-        let _same = self.consumer_thread.set(thread);
+        let is_its =
+            |slot: &OnceLock<Thread>| slot.get_or_init(|| thread.clone()).id() == thread.id();
+        let _has_slot = self.consumer_threads.iter().any(is_its);
     }
 
     /// Wakes the consumer if it sleeps: at most one futex call per sleep.
@@ -368,9 +376,8 @@ impl Arena {
         // Relaxed, both: ordered by the fence. The load keeps the cache line shared.
         if self.consumer_sleeps.load(Ordering::Relaxed)
             && self.consumer_sleeps.swap(false, Ordering::Relaxed)
-            && let Some(thread) = self.consumer_thread.get()
         {
-            thread.unpark();
+            self.consumer_threads.iter().map_while(OnceLock::get).for_each(Thread::unpark);
         }
     }
 
@@ -573,35 +580,6 @@ impl Arena {
         None
     }
 
-    /// Records below `next_record` have their numbers; only the consumer calls it, before it
-    /// releases their space.
-    pub fn store_numbered(&self, next_record: u64) {
-        self.memory.word(layout::NUMBERED_AT).store_release(next_record);
-    }
-
-    /// Records below this were numbered, whether the spool still has them or not.
-    pub fn numbered(&self) -> u64 {
-        self.memory.word(layout::NUMBERED_AT).load_acquire()
-    }
-
-    /// Records below `record` have ended, but maybe those of `doubtful`, which only grows; only the
-    /// sender calls it.
-    pub fn store_ended(&self, record: u64, doubtful: Range<u64>) {
-        // The first range is empty until its end is there, and nothing of a range is below `record`
-        // before both are.
-        self.memory.word(layout::DOUBTFUL_AT).store_release(doubtful.start);
-        self.memory.word(layout::DOUBTFUL_AT + 8).store_release(doubtful.end);
-        self.memory.word(layout::ENDED_AT).store_release(record);
-    }
-
-    /// Records below this were delivered, or given up with their loss reported; and among them,
-    /// those that may not.
-    pub fn ended(&self) -> (u64, Range<u64>) {
-        let word = |at| self.memory.word(at).load_acquire();
-        let before = word(layout::ENDED_AT);
-        (before, word(layout::DOUBTFUL_AT)..word(layout::DOUBTFUL_AT + 8))
-    }
-
     /// Stores a time anchor for recovery; only the consumer calls it.
     pub fn store_time_anchor(&self, anchor: TimeAnchor) {
         let word = |slot: usize, index: usize| {
@@ -631,5 +609,6 @@ impl Arena {
 
 fn has_magic(memory: &Memory) -> bool {
     let magic = memory.word(layout::MAGIC_AT).load_acquire();
-    magic == layout::MAGIC || layout::OLDER_MAGICS.contains(&magic)
+    [layout::MAGIC, layout::PREVIOUS_MAGIC].contains(&magic)
+        || layout::OLDER_MAGICS.contains(&magic)
 }

@@ -1,14 +1,12 @@
-//! The consumer's half of all rings: copies records out, gives their space back once committed.
+//! The consumer's half of all rings: copies records out, and frees their space once committed.
 //!
-//! Owns the read positions (private) and the consumer's words of each ring (mapped). One thread's.
+//! Each destination has its own read positions. Space is freed when all of them have committed it.
 //!
-//! It works on a living arena and, after [`Consumer::adopt`], on that of a left slot. Nothing there
-//! is trusted: a chain that does not add up is skipped to the ring's tail and counted as damage.
+//! [`Consumer::adopt`] reads the arena of a dead process. Nothing there is trusted: a broken chain
+//! is skipped to the ring's tail and counted as damage.
 //!
-//! Another arena may take the place of one whose file is gone: truncated, or without a name that
-//! anybody would find after a crash. In the first case the old one's bytes are lost. In the second
-//! it is whole, and calls under way may still publish there. Invariant: what a thread logged there
-//! comes before what it logs in the next one.
+//! An arena whose file was truncated or removed is replaced. A removed one is still intact, and
+//! calls in progress may publish there, so it is drained before its successor.
 
 use std::mem;
 use std::sync::Arc;
@@ -17,6 +15,7 @@ use crate::common::ids::RingId;
 use crate::common::ids::SourceId;
 use crate::common::ids::SourcePosition;
 use crate::ring::arena::Arena;
+use crate::ring::arena::Route;
 use crate::ring::layout;
 use crate::ring::layout::kind;
 use crate::ring::layout::state;
@@ -60,56 +59,86 @@ struct Former {
     quiet_looks: u32,
 }
 
-/// See the module's head.
-pub struct Consumer {
-    arena: Arc<Arena>,
+/// The read state of one destination.
+#[derive(Clone, Default)]
+struct Reader {
     reads: Vec<ReadState>,
     /// What was counted ahead of the read positions.
     ahead: Vec<Ahead>,
     /// The ring that is drained first next time.
     turn: u32,
-    /// Whether turns are taken: not in a left slot.
-    ///
-    /// There each slice is a function of the positions alone. So whoever adopts the same bytes,
-    /// however often interrupted, gives each record the same number.
-    takes_turns: bool,
     /// How far each ring was published at the last mark.
     mark: Vec<u64>,
-    /// Arenas that nobody begins to log to any more.
+}
+
+/// Reads all rings of an arena, for the destination that was selected last.
+pub struct Consumer {
+    arena: Arc<Arena>,
+    destination: usize,
+    /// The state of `destination`.
+    reader: Reader,
+    /// The state of the other destinations, by index.
+    others: Vec<Reader>,
+    /// False in recovery, which does not rotate the first ring. Each slice then depends only on the
+    /// positions, so an interrupted recovery gives each record the same number again.
+    is_live: bool,
+    /// Replaced arenas that calls in progress may still write to.
     former: Vec<Former>,
 }
 
 impl Consumer {
     /// The consumer of a living arena. There must be only one.
     pub fn new(arena: Arc<Arena>) -> Self {
-        Self {
-            arena,
-            reads: Vec::new(),
-            ahead: Vec::new(),
-            turn: 0,
-            takes_turns: true,
-            mark: Vec::new(),
-            former: Vec::new(),
-        }
+        let (reader, others) = (Reader::default(), vec![Reader::default(); arena.routes().len()]);
+        Self { arena, destination: 0, reader, others, is_live: true, former: Vec::new() }
     }
 
-    /// The consumer of a left slot's arena, whose spool names the positions `committed`.
+    /// The consumer of an orphan's arena, whose spool has the positions `committed`.
     ///
-    /// What lies below them was committed, although the ring may not have been told (I3).
+    /// Records below them are committed, even if the ring has not released them (I3).
     pub fn adopt(arena: Arc<Arena>, committed: &[SourcePosition]) -> Self {
-        let mut consumer = Self { takes_turns: false, ..Self::new(arena) };
+        Self::adopt_for(arena, 0, committed)
+    }
+
+    /// Like [`Consumer::adopt`], for any of the arena's destinations.
+    pub(crate) fn adopt_for(
+        arena: Arc<Arena>,
+        destination: usize,
+        committed: &[SourcePosition],
+    ) -> Self {
+        let mut consumer = Self { destination, is_live: false, ..Self::new(arena.clone()) };
         consumer.grow();
-        for (index, read) in consumer.reads.iter_mut().enumerate() {
-            let ring = RingId(index as u32);
-            read.position = consumer.arena.ring_word(ring, layout::RING_RELEASED_AT).load_acquire();
+        for (ring, read) in (0..).map(RingId).zip(&mut consumer.reader.reads) {
+            read.position = arena.ring_word(ring, layout::RING_RELEASED_AT).load_acquire();
+            if arena.is_shared() {
+                let own = arena.progress(destination).committed(ring);
+                read.position = read.position.max(own.load_acquire());
+            }
             read.sealed = read.position;
         }
         for (ring, position) in SourcePosition::of_source(committed, SourceId::RINGS) {
-            if let Some(read) = consumer.reads.get_mut(ring as usize) {
+            if let Some(read) = consumer.reader.reads.get_mut(ring as usize) {
                 read.position = read.position.max(position);
             }
         }
         consumer
+    }
+
+    /// Makes the following calls act for this destination.
+    pub(crate) fn select(&mut self, destination: usize) {
+        mem::swap(&mut self.reader, &mut self.others[self.destination]);
+        mem::swap(&mut self.reader, &mut self.others[destination]);
+        self.destination = destination;
+        self.former.iter_mut().for_each(|former| former.consumer.select(destination));
+    }
+
+    fn readers(&mut self) -> impl Iterator<Item = &mut Reader> {
+        std::iter::once(&mut self.reader).chain(&mut self.others)
+    }
+
+    /// The destination's filter, if it may get only some of the records.
+    fn filter(&self) -> Option<&Route> {
+        self.arena.routes().get(self.destination).filter(|_| self.arena.is_shared())
     }
 
     /// The arena that it reads.
@@ -131,21 +160,24 @@ impl Consumer {
     /// As [`Consumer::drain`], of each ring what lies below its one of `tails`.
     fn drain_below(&mut self, slice: &mut Slice, limits: Limits, tails: Option<&[u64]>) -> bool {
         self.grow();
-        let rings = self.reads.len() as u32;
+        let rings = self.reader.reads.len() as u32;
+        // Bounds the work where the filter keeps the slice from filling.
+        let mut skipped_bytes = 0;
         loop {
             let mut more = false;
             let mut progress = false;
             for step in 0..rings {
-                let ring = RingId((self.turn + step) % rings);
-                let before = self.reads[ring.0 as usize].position;
+                let ring = RingId((self.reader.turn + step) % rings);
+                let before = self.reader.reads[ring.0 as usize].position;
                 let tail = self.arena.ring_word(ring, layout::RING_TAIL_AT).load_acquire();
                 let tail = tail.min(bound_of(ring, tails));
                 if tail <= before {
                     continue;
                 }
-                if slice.bytes() >= limits.bytes || slice.records >= limits.records {
-                    if self.takes_turns {
-                        self.turn = ring.0;
+                let bytes = slice.bytes().max(skipped_bytes);
+                if bytes >= limits.bytes || slice.records >= limits.records {
+                    if self.is_live {
+                        self.reader.turn = ring.0;
                     }
                     return true;
                 }
@@ -160,12 +192,17 @@ impl Consumer {
                     slice.truncate(known);
                     drained = Err(Damaged);
                 }
-                if drained.is_err() {
-                    let at = self.reads[ring.0 as usize].position;
-                    slice.damaged_bytes += tail - at;
-                    self.reads[ring.0 as usize].position = tail;
+                if let Some(route) = self.filter() {
+                    let copied_bytes = slice.bytes();
+                    slice.select(known, route);
+                    skipped_bytes += copied_bytes - slice.bytes();
                 }
-                let after = self.reads[ring.0 as usize].position;
+                if drained.is_err() {
+                    let at = self.reader.reads[ring.0 as usize].position;
+                    slice.damaged_bytes += tail - at;
+                    self.reader.reads[ring.0 as usize].position = tail;
+                }
+                let after = self.reader.reads[ring.0 as usize].position;
                 progress |= after > before;
                 more |= after < tail;
             }
@@ -178,7 +215,7 @@ impl Consumer {
     /// Notes in `slice` how far each ring was read since the last seal: the group that holds the
     /// slice's records names these positions in its commit.
     pub fn seal(&mut self, slice: &mut Slice) {
-        for (index, read) in self.reads.iter_mut().enumerate() {
+        for (index, read) in self.reader.reads.iter_mut().enumerate() {
             if read.position > read.sealed {
                 read.sealed = read.position;
                 let ring = RingId(index as u32);
@@ -187,10 +224,27 @@ impl Consumer {
         }
     }
 
-    /// Gives back the space below `positions`, which a committed group names.
+    /// Releases everything that was read, without a commit.
+    pub(crate) fn release_read(&mut self) {
+        let mut read = Slice::default();
+        self.seal(&mut read);
+        self.release(read.positions());
+    }
+
+    /// Notes that `positions` are committed, and frees what no destination needs any more.
     pub fn release(&mut self, positions: &[SourcePosition]) {
-        for (ring, position) in SourcePosition::of_source(positions, SourceId::RINGS) {
+        for (ring, mut position) in SourcePosition::of_source(positions, SourceId::RINGS) {
             let ring = RingId(ring);
+            if self.arena.is_shared() {
+                let own = self.arena.progress(self.destination).committed(ring);
+                own.store_release(own.load_own().max(position));
+                if !self.is_live {
+                    // Other processes may be recovering the other destinations.
+                    continue;
+                }
+                let all = self.arena.all_progress().map(|it| it.committed(ring).load_own());
+                position = all.min().unwrap_or(0);
+            }
             let released = self.arena.ring_word(ring, layout::RING_RELEASED_AT);
             // A position below it is one of an arena that was replaced.
             if position > released.load_own() {
@@ -205,7 +259,7 @@ impl Consumer {
     /// To be called also where nothing was committed since. A thread may end behind the last
     /// commit, and without its ring there may never be another one.
     pub fn reclaim_closed(&mut self) {
-        for index in 0..self.reads.len() {
+        for index in 0..self.reader.reads.len() {
             let ring = RingId(index as u32);
             let entry = self.arena.ring_word(ring, layout::RING_STATE_AT);
             if entry.load_acquire() != state::CLOSED {
@@ -222,13 +276,13 @@ impl Consumer {
 
     /// Remembers how far each ring is published now.
     pub fn mark(&mut self) {
-        self.mark = self.tails();
+        self.reader.mark = self.tails();
         self.former.iter_mut().for_each(Former::mark);
     }
 
     /// Whether everything that was published at the last mark was drained, or is lost.
     pub fn has_reached_mark(&self) -> bool {
-        let mut marked = self.reads.iter().zip(&self.mark);
+        let mut marked = self.reader.reads.iter().zip(&self.reader.mark);
         (self.arena.is_lost() || marked.all(|(read, tail)| read.position >= *tail))
             && self.former.iter().all(Former::has_reached_mark)
     }
@@ -242,17 +296,17 @@ impl Consumer {
     /// Records that are published and not drained. In a damaged ring those before the damage.
     pub fn waiting_records(&mut self) -> u64 {
         self.grow();
-        self.ahead.resize(self.reads.len(), Ahead::default());
+        self.reader.ahead.resize(self.reader.reads.len(), Ahead::default());
         let mut waiting = 0;
-        for index in 0..self.reads.len() {
-            let (read, mut ahead) = (self.reads[index], self.ahead[index]);
+        for index in 0..self.reader.reads.len() {
+            let (read, mut ahead) = (self.reader.reads[index], self.reader.ahead[index]);
             // Where nothing was counted the ring may have changed hands meanwhile.
             if ahead.from != read.position || ahead.records == 0 {
                 ahead = Ahead { from: read.position, next: read, records: 0 };
             }
             // What is damaged is counted as such when it is drained; here it only ends the count.
             let _ends_there = self.count_on(RingId(index as u32), &mut ahead);
-            self.ahead[index] = ahead;
+            self.reader.ahead[index] = ahead;
             waiting += ahead.records;
         }
         waiting
@@ -260,14 +314,17 @@ impl Consumer {
 
     /// Goes on with `next`, which is new, in the place of an arena whose bytes are lost.
     pub fn replace_lost_arena(&mut self, next: Arena) {
-        for read in &mut self.reads {
-            let position = read.position.next_multiple_of(PAYLOAD);
-            *read = ReadState { position, chunk: None, sealed: position };
+        let mut starts = vec![ReadState::default(); self.reader.reads.len()];
+        for reader in self.readers() {
+            for (start, read) in starts.iter_mut().zip(&reader.reads) {
+                let position = read.position.next_multiple_of(PAYLOAD).max(start.position);
+                *start = ReadState { position, chunk: None, sealed: position };
+            }
         }
-        self.ahead.clear();
-        // It is of positions that are gone.
-        self.mark.clear();
-        self.arena = self.arena.replace(next, self.reads.iter().map(|read| read.position));
+        for reader in self.readers() {
+            *reader = Reader { reads: starts.clone(), ..Reader::default() };
+        }
+        self.arena = self.arena.replace(next, starts.iter().map(|start| start.position));
     }
 
     /// Goes on with `next`, which is new, in the place of an arena that is whole, but has no file.
@@ -279,11 +336,11 @@ impl Consumer {
         // All that was read is released there at the first look, whatever became of it, and none of
         // it has a number. So whoever finds the file, where only its name is out of our reach,
         // finds it empty.
-        let read = |read: &ReadState| ReadState { sealed: 0, ..*read };
-        let reads = self.reads.iter().map(read).collect();
-        let mark = mem::take(&mut self.mark);
-        let consumer = Consumer { reads, mark, ..Self::new(self.arena.clone()) };
-        self.arena.store_numbered(0);
+        let (destination, reader, others) =
+            (self.destination, self.reader.clone(), self.others.clone());
+        let mut consumer = Self { destination, reader, others, ..Self::new(self.arena.clone()) };
+        consumer.readers().flat_map(|reader| &mut reader.reads).for_each(|read| read.sealed = 0);
+        self.arena.all_progress().for_each(|progress| progress.store_numbered(0));
         next.count_refused_as(&self.arena);
         self.replace_lost_arena(next);
         self.former.push(Former { consumer, quiet_looks: 0 });
@@ -292,11 +349,12 @@ impl Consumer {
     fn tails(&mut self) -> Vec<u64> {
         self.grow();
         let tail = |ring| self.arena.ring_word(RingId(ring), layout::RING_TAIL_AT).load_acquire();
-        (0..self.reads.len() as u32).map(tail).collect()
+        (0..self.reader.reads.len() as u32).map(tail).collect()
     }
 
     fn grow(&mut self) {
-        self.reads.resize(self.arena.rings_used() as usize, ReadState::default());
+        let rings = self.arena.rings_used() as usize;
+        self.readers().for_each(|reader| reader.reads.resize(rings, ReadState::default()));
     }
 
     /// Copies frames of one ring from its read position up to `tail` or the limits.
@@ -307,11 +365,11 @@ impl Consumer {
         slice: &mut Slice,
         limits: Limits,
     ) -> Result<(), Damaged> {
-        while self.reads[ring.0 as usize].position < tail
+        while self.reader.reads[ring.0 as usize].position < tail
             && slice.bytes() < limits.bytes
             && slice.records < limits.records
         {
-            let position = self.reads[ring.0 as usize].position;
+            let position = self.reader.reads[ring.0 as usize].position;
             let chunk = self.chunk_of(ring, position)?;
             let offset = (position % PAYLOAD) as usize;
             let run = (tail - position).min(PAYLOAD - offset as u64) as usize;
@@ -319,7 +377,7 @@ impl Consumer {
             let at = self.arena.description().chunk_at(chunk) + layout::CHUNK_HEADER_BYTES + offset;
             self.arena.memory().read(at, run, &mut slice.bytes);
             let walked = slice.walk(start, limits)?;
-            self.reads[ring.0 as usize].position += walked.consumed as u64;
+            self.reader.reads[ring.0 as usize].position += walked.consumed as u64;
             if walked.starts_fragments {
                 self.drain_fragments(ring, tail, slice)?;
             }
@@ -360,7 +418,7 @@ impl Consumer {
         slice.bytes.extend_from_slice(&[0; layout::FRAME_HEAD_BYTES]);
         let start = slice.bytes.len();
         loop {
-            let position = self.reads[ring.0 as usize].position;
+            let position = self.reader.reads[ring.0 as usize].position;
             if position >= tail {
                 return Err(Damaged);
             }
@@ -379,7 +437,7 @@ impl Consumer {
                 return Err(Damaged);
             }
             self.arena.memory().read(at + layout::FRAME_HEAD_BYTES, bytes, &mut slice.bytes);
-            self.reads[ring.0 as usize].position += frame;
+            self.reader.reads[ring.0 as usize].position += frame;
             if part == kind::LAST {
                 return Ok(());
             }
@@ -389,9 +447,9 @@ impl Consumer {
 
     /// The chunk that holds `position`, found by following the chain from the last one read.
     fn chunk_of(&mut self, ring: RingId, position: u64) -> Result<u32, Damaged> {
-        let known = self.reads[ring.0 as usize].chunk;
+        let known = self.reader.reads[ring.0 as usize].chunk;
         let found = self.find_chunk(ring, known, position)?;
-        self.reads[ring.0 as usize].chunk = Some(found);
+        self.reader.reads[ring.0 as usize].chunk = Some(found);
         Ok(found.0)
     }
 
@@ -464,7 +522,11 @@ impl Consumer {
                 return Err(Damaged);
             }
             match part {
-                kind::WHOLE | kind::FIRST => ahead.records += 1,
+                kind::WHOLE | kind::FIRST => {
+                    let head = self.arena.memory().word(at + layout::FRAME_HEAD_BYTES);
+                    let is_selected = |route: &Route| route.selects(head.load_own().to_le());
+                    ahead.records += u64::from(bytes == 0 || self.filter().is_none_or(is_selected));
+                }
                 kind::MIDDLE | kind::LAST | kind::PAD => {}
                 _damaged => return Err(Damaged),
             }
@@ -477,19 +539,20 @@ impl Consumer {
     /// one is the producer's.
     fn free_chunks_below(&mut self, ring: RingId, position: u64) {
         let Ok(mut first) = self.first_chunk(ring) else { return };
-        let head_word = self.arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT);
-        head_word.store_release(u64::from(first.0) + 1);
+        let store_head = |arena: &Arena, chunk: u32| {
+            arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT).store_release(u64::from(chunk) + 1);
+        };
+        store_head(&self.arena, first.0);
         // A link alone does not say that the producer has left: it may have linked ahead, and a
         // chunk may be full to its last byte. A position beyond the end does: those bytes lie in
         // the next one.
         while position.div_ceil(PAYLOAD) > first.1.saturating_add(1)
             && let Ok(next) = self.chunk_behind(ring, first)
         {
-            let read = &mut self.reads[ring.0 as usize];
-            if read.chunk == Some(first) {
-                read.chunk = None;
+            for read in self.readers().filter_map(|it| it.reads.get_mut(ring.0 as usize)) {
+                read.chunk.take_if(|chunk| *chunk == first);
             }
-            head_word.store_release(u64::from(next.0) + 1);
+            store_head(&self.arena, next.0);
             self.arena.pool().give(first.0);
             first = next;
         }
@@ -511,10 +574,12 @@ impl Consumer {
         // Released first: a tail that lies behind it means an empty ring to whoever adopts it.
         word(layout::RING_RELEASED_AT).store_release(position);
         word(layout::RING_TAIL_AT).store_release(position);
-        self.reads[ring.0 as usize] = ReadState { position, chunk: None, sealed: position };
         // Last: from here on a thread may claim the entry.
         word(layout::RING_STATE_AT).store_release(state::FREE);
         self.arena.note_freed_ring();
+        for read in self.readers().filter_map(|it| it.reads.get_mut(ring.0 as usize)) {
+            *read = ReadState { position, chunk: None, sealed: position };
+        }
     }
 }
 
@@ -524,9 +589,7 @@ impl Former {
         let before = slice.records();
         let more = self.consumer.drain(slice, limits);
         // No group names positions of this arena: nobody will ever adopt it.
-        let mut read = Slice::default();
-        self.consumer.seal(&mut read);
-        self.consumer.release(read.positions());
+        self.consumer.release_read();
         self.consumer.reclaim_closed();
         self.quiet_looks =
             if slice.records() > before { 0 } else { QUIET_LOOKS.min(self.quiet_looks + 1) };

@@ -3,9 +3,10 @@
 //!
 //! ```text
 //! header (4096) | streams (64 x 256) | rings (count x 256) | chunks (count x 16384), page-aligned
-//! | call-site descriptors
+//! | call-site descriptors | a section per destination, if there are several
 //! ```
 
+use crate::common::ids::DESTINATIONS_MAX;
 use crate::common::ids::InstanceId;
 use crate::common::ids::RingId;
 pub(crate) use crate::common::ids::STREAMS_MAX;
@@ -14,7 +15,9 @@ use crate::record::site::TABLE_BYTES_MAX;
 use crate::sys::file_id::FileId;
 
 /// First eight bytes of an arena. A version that does not know them sets the arena aside unchanged.
-pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"LDRING03");
+pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"LDRING04");
+/// The same without context sections in its records.
+pub(crate) const PREVIOUS_MAGIC: u64 = u64::from_le_bytes(*b"LDRING03");
 /// Earlier formats, which have neither descriptors nor typed attributes and are read the same way.
 pub(crate) const OLDER_MAGICS: [u64; 2] =
     [u64::from_le_bytes(*b"LDRING01"), u64::from_le_bytes(*b"LDRING02")];
@@ -56,6 +59,21 @@ pub(crate) const SITES_ALLOCATED_AT: usize = 1992;
 /// is unset. Written before the first record.
 pub(crate) const REDACT_AT: usize = 2048;
 const _: () = assert!(REDACT_AT + crate::record::redact::LIST_BYTES_MAX <= HEADER_BYTES);
+
+/// A destination's section starts with a page like the header, of which it uses
+/// [`REPORTED_REFUSALS_AT`], [`NUMBERED_AT`], [`ENDED_AT`], [`DOUBTFUL_AT`] and [`REDACT_AT`].
+/// This is the offset of its instance ID.
+pub(crate) const SECTION_INSTANCE_AT: usize = 0;
+/// One byte: the destination's level plus 1, or 0 if it follows the client's.
+pub(crate) const SECTION_LEVEL_AT: usize = 16;
+/// The name of its slots, padded with zeros.
+pub(crate) const SECTION_NAME_AT: usize = 1024;
+/// The topic of its first stream, padded with zeros.
+pub(crate) const SECTION_TOPIC_AT: usize = 1280;
+/// Bytes of each of these two.
+pub(crate) const SECTION_TEXT_BYTES: usize = 256;
+/// One word per ring: the position below which the destination has committed it.
+pub(crate) const SECTION_COMMITTED_AT: usize = HEADER_BYTES;
 
 /// Bytes of a stream's entry: u64 length, name.
 pub(crate) const STREAM_BYTES: usize = 256;
@@ -158,6 +176,9 @@ pub(crate) struct Description {
     pub chunk_count: u32,
     /// The file that it was made in: in any other one it is a copy.
     pub file: FileId,
+    /// The number of destinations, or 0 if there is only one. Stored in the upper half of the
+    /// version, so that a release without sections sets the arena aside.
+    pub sections: u16,
 }
 
 impl Description {
@@ -165,6 +186,7 @@ impl Description {
     pub(crate) fn encode(&self) -> [u8; DESCRIPTION_BYTES] {
         let mut bytes = [0; DESCRIPTION_BYTES];
         bytes[4..8].copy_from_slice(&VERSION.to_le_bytes());
+        bytes[6..8].copy_from_slice(&self.sections.to_le_bytes());
         bytes[8..24].copy_from_slice(&self.instance.0);
         bytes[24..28].copy_from_slice(&self.ring_count.to_le_bytes());
         bytes[28..32].copy_from_slice(&self.chunk_count.to_le_bytes());
@@ -180,14 +202,16 @@ impl Description {
         let word = |at: usize| {
             u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
         };
-        if word(0) != fold(&bytes[4..]) || word(4) != VERSION || word(28) > CHUNKS_MAX {
+        let (version, sections) = (word(4) & 0xffff, (word(4) >> 16) as u16);
+        let is_bounded = word(28) <= CHUNKS_MAX && usize::from(sections) <= DESTINATIONS_MAX;
+        if word(0) != fold(&bytes[4..]) || version != VERSION || !is_bounded {
             return None;
         }
         let (mut instance, mut file) = ([0; 16], [0; 16]);
         instance.copy_from_slice(&bytes[8..24]);
         file.copy_from_slice(&bytes[32..48]);
         let (instance, file) = (InstanceId(instance), FileId(file));
-        Some(Self { instance, ring_count: word(24), chunk_count: word(28), file })
+        Some(Self { instance, ring_count: word(24), chunk_count: word(28), file, sections })
     }
 
     /// Offset of a ring's entry.
@@ -221,9 +245,19 @@ impl Description {
         bytes.next_multiple_of(4096).min(TABLE_BYTES_MAX)
     }
 
+    /// Offset of a destination's section, or of the header if there are no sections.
+    pub(crate) fn section_at(&self, destination: usize) -> usize {
+        if self.sections == 0 { 0 } else { self.end_of_sections(destination) }
+    }
+
+    fn end_of_sections(&self, count: usize) -> usize {
+        let bytes = (SECTION_COMMITTED_AT + self.ring_count as usize * 8).next_multiple_of(4096);
+        self.sites_at() + self.sites_bytes() + count * bytes
+    }
+
     /// Bytes of the whole arena.
     pub(crate) fn arena_bytes(&self) -> usize {
-        self.sites_at() + self.sites_bytes()
+        self.end_of_sections(self.sections.into())
     }
 }
 
@@ -240,7 +274,8 @@ mod tests {
     #[test]
     fn golden_description() {
         let (instance, file) = (InstanceId([0x11; 16]), FileId([0x22; 16]));
-        let description = Description { instance, ring_count: 2, chunk_count: 3, file };
+        let description =
+            Description { instance, ring_count: 2, chunk_count: 3, file, sections: 0 };
         let bytes = description.encode();
         assert_eq!(Description::decode(&bytes), Some(description));
         let mut expected = [0u8; DESCRIPTION_BYTES];
@@ -253,6 +288,11 @@ mod tests {
         assert_eq!(bytes, expected);
         assert_eq!(description.chunks_at(), 24_576);
         assert_eq!(description.arena_bytes(), 24_576 + 3 * 16_384 + 4096);
+        let shared = Description { sections: 3, ..description };
+        assert_eq!(shared.encode()[4..8], [2, 0, 3, 0]);
+        assert_eq!(Description::decode(&shared.encode()), Some(shared));
+        assert_eq!(shared.section_at(1), description.arena_bytes() + 8192);
+        assert_eq!(shared.arena_bytes(), description.arena_bytes() + 3 * 8192);
         for at in 0..DESCRIPTION_BYTES {
             let mut damaged = bytes;
             damaged[at] ^= 1;

@@ -31,7 +31,7 @@ pub(crate) mod slice;
 
 pub use arena::Arena;
 pub use arena::Options;
-pub(crate) use arena::{StreamSet, Streams};
+pub(crate) use arena::{Route, StreamSet, Streams};
 pub use consumer::Consumer;
 pub use producer::Producer;
 pub(crate) use producer::Refusal;

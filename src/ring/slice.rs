@@ -11,8 +11,10 @@ use std::collections::binary_heap::PeekMut;
 
 use crate::common::ids::RingId;
 use crate::common::ids::SourcePosition;
+use crate::common::ids::StreamId;
 use crate::record;
 use crate::record::Record;
+use crate::ring::arena::Route;
 use crate::ring::layout;
 use crate::ring::layout::kind;
 
@@ -35,7 +37,7 @@ pub(super) struct Walked {
     pub starts_fragments: bool,
 }
 
-/// See the module's head.
+/// Records that were drained together, and the source positions that they cover.
 #[derive(Debug, Default)]
 pub struct Slice {
     pub(super) bytes: Vec<u8>,
@@ -78,6 +80,30 @@ impl Slice {
         if records == 0 {
             self.oldest_ticks = None;
         }
+    }
+
+    /// Of the records that were appended since `known`, keeps those that `route` selects, and
+    /// clears their [`StreamId::BELOW_LEVEL`].
+    pub(super) fn select(&mut self, known: (usize, u32), route: &Route) {
+        let (mut at, mut end, mut records) = (known.0, known.0, known.1);
+        while let Some(head) = self.bytes[at..].first_chunk() {
+            let (_, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
+            let (record, next) = (at + head.len(), at + head.len() + layout::aligned(bytes));
+            // A record without a head is kept, and becomes a placeholder.
+            let is_selected = self.bytes[record..next].first_chunk_mut().is_none_or(|head| {
+                let word = u64::from_le_bytes(*head);
+                *head = (word & !(u64::from(StreamId::BELOW_LEVEL) << 16)).to_le_bytes();
+                route.selects(word)
+            });
+            if is_selected {
+                if end < at {
+                    self.bytes.copy_within(at..next, end);
+                }
+                (end, records) = (end + next - at, records + 1);
+            }
+            at = next;
+        }
+        self.truncate((end, records));
     }
 
     /// Walks the frames copied to `bytes[start..]`, keeps whole ones, cuts off the rest.

@@ -140,7 +140,7 @@ fn a_new_arena_has_its_own_magic_and_older_ones_open_without_a_descriptor_table(
     let map = |bytes| Mapping::create(&path, bytes);
     let arena = Arena::create(InstanceId([7; 16]), &options, map).unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
-    assert!(bytes.starts_with(b"LDRING03"));
+    assert!(bytes.starts_with(b"LDRING04"));
     bytes.truncate(arena.description().sites_at());
     drop(arena);
     for (version, table_bytes) in [(b'1', Some(0)), (b'2', Some(0)), (b'3', None), (b'4', None)] {
@@ -585,5 +585,68 @@ proptest! {
         consumer.drain(&mut slice, LIMITS);
         collect(&slice, &mut drained);
         prop_assert_eq!(accepted, drained);
+    }
+}
+
+/// Three destinations read, commit and crash at their own pace, while threads come and go.
+#[test]
+fn each_destination_of_a_shared_arena_gets_its_records_once() {
+    use crate::ring::Route;
+    let levels = [None, Some(Severity::Debug), Some(Severity::Error)];
+    let routes = Vec::from_iter((0..).zip(levels).map(|(index, level)| Route {
+        instance: InstanceId([index; 16]),
+        name: format!("name-{index}"),
+        topic: format!("topic-{index}"),
+        level,
+        redact: level.map(|level| level.to_string()),
+    }));
+    let options =
+        Options { bytes: 1 << 19, threads_max: 4, reserve_percent: 0, record_bytes_max: 1 << 16 };
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("arena");
+    let arena =
+        Arc::new(Arena::create_for(&routes, &options, |it| Mapping::create(&path, it)).unwrap());
+    let (mut consumer, mut producer) = (Consumer::new(arena.clone()), None);
+    let (mut expected, mut found) = ([const { Vec::new() }; 3], [const { Vec::new() }; 3]);
+    let take = |consumer: &mut Consumer, records, found: &mut Vec<u64>| {
+        let mut slice = Slice::default();
+        consumer.drain(&mut slice, Limits { bytes: usize::MAX, records });
+        let views = slice.encoded_records().map(|it| crate::record::RecordView::parse(it).unwrap());
+        found.extend(views.inspect(|view| assert_eq!(view.stream.0, 0)).map(|view| view.ticks));
+        consumer.release_read();
+    };
+    let mut state = 1u64;
+    let mut random = |below: u64| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (state >> 33) % below
+    };
+    for ticks in 0..5_000 {
+        producer = producer.filter(|_| random(50) > 0).or_else(|| Producer::claim(arena.clone()));
+        let severity = Severity::ALL[1 + random(5) as usize];
+        let stream = StreamId(if severity == Severity::Debug { StreamId::BELOW_LEVEL } else { 0 });
+        let body = vec![0; [10, 1_000, 20_000][random(3) as usize]];
+        let record =
+            Record { severity, stream, ticks, key: None, attributes: &[], body: &body[..] };
+        if producer.as_mut().is_some_and(|producer| producer.push(&record).is_ok()) {
+            let wants = levels.map(|level| severity >= level.unwrap_or(Severity::Info));
+            (0..3).filter(|index| wants[*index]).for_each(|index| expected[index].push(ticks));
+        }
+        let index = random(3) as usize;
+        consumer.select(index);
+        take(&mut consumer, 1 + random(8) as u32, &mut found[index]);
+        consumer.reclaim_closed();
+    }
+    for index in [1, 0, 2] {
+        let orphan = Arc::new(Arena::open(Mapping::open(&path).unwrap(), &options).unwrap());
+        assert_eq!(orphan.routes(), routes);
+        take(&mut Consumer::adopt_for(orphan, index, &[]), u32::MAX, &mut found[index]);
+        found[index].sort_unstable();
+        assert!(expected[index].len() > 1_000, "space was reused");
+        assert_eq!(found[index], expected[index]);
+    }
+    let (bytes, at) = (std::fs::read(&path).unwrap(), arena.description().section_at(2));
+    assert_eq!(bytes[at..at + 17], [[2; 16].as_slice(), &[5]].concat());
+    for (offset, text) in [(1024, "name-2\0"), (1280, "topic-2\0"), (2048, "ERROR\0")] {
+        assert!(bytes[at + offset..].starts_with(text.as_bytes()), "{text}");
     }
 }

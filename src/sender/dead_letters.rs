@@ -55,15 +55,9 @@ pub(crate) enum KeepError {
         "the dead letter quota is exhausted ({used} of {bytes_max} bytes); replay them or raise \
          dead_letters.bytes_max"
     )]
-    Full {
-        used: u64,
-        bytes_max: u64,
-    },
+    Full { used: u64, bytes_max: u64 },
     #[error("cannot write {}: {source}", path.display())]
-    Io {
-        path: PathBuf,
-        source: io::Error,
-    },
+    Io { path: PathBuf, source: io::Error },
 }
 
 /// The segment of one partition, and the offset of the next record in it.

@@ -116,8 +116,8 @@ const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 pub(crate) struct Parts {
     /// The spool of this process.
     pub own: Source,
-    /// The rings of this process. A relay has none.
-    pub arena: Option<Arc<Arena>>,
+    /// The rings of this process, and this destination's index in them. A relay has none.
+    pub arena: Option<(Arc<Arena>, usize)>,
     pub placement: Arc<Placement>,
     pub settings: Arc<Settings>,
     pub world: Box<dyn World>,
@@ -145,7 +145,7 @@ pub(crate) struct Sender {
     cx: Context,
     compactor: Compactor,
     dead_letters: DeadLetters,
-    arena: Option<Arc<Arena>>,
+    arena: Option<(Arc<Arena>, usize)>,
     gate: Arc<Gate>,
     handover: Arc<Handover>,
     counters: Arc<Counters>,
@@ -408,10 +408,10 @@ impl Sender {
     /// include its records.
     fn report(&mut self) {
         self.announce();
-        if let Some(arena) = &self.arena {
+        if let Some((arena, destination)) = &self.arena {
             // After a crash, this shows which records of in-memory segments were not lost.
             let Ended { before, doubtful } = self.cx.backlog.own().reader.ended_records();
-            arena.current().store_ended(before, doubtful);
+            arena.current().progress(*destination).store_ended(before, doubtful);
         }
         let (stats, blocked) = (self.stats(), self.router.blocked(&self.cx));
         let is_outage = !self.cx.lanes.connections().any(|connection| connection.is_open)

@@ -30,6 +30,9 @@ use crate::sys::lock::LOCK_FILE;
 pub(crate) const SLOTS_DIR: &str = "@slots";
 /// How the files beside the slots begin whose times say when somebody looked for left slots.
 pub(crate) const LOOKED_PREFIX: &str = "looked-";
+/// Followed by a client's `name`: an empty file beside the slots of each of its destinations, if it
+/// has several.
+const CLIENT_PREFIX: &str = "client-";
 /// One line: where the slot's records are meant to go (see `config::Destination`).
 ///
 /// Written once, in both directories.
@@ -93,11 +96,25 @@ fn remove_unused_above(slot_dir: &Path) {
     }
 }
 
-/// Removes what says when somebody looked, where there is nothing else to look at.
+/// The file in `folder` that marks its slots as those of one of several destinations of `client`.
+pub(super) fn client_mark(folder: &Path, client: &str) -> PathBuf {
+    folder.join(format!("{CLIENT_PREFIX}{client}"))
+}
+
+/// The client that the slots in `folder` are marked with.
+pub(super) fn marked_client(folder: &Path) -> Option<String> {
+    let mut entries = fs::read_dir(folder).ok()?.flatten();
+    entries.find_map(|it| Some(it.file_name().to_str()?.strip_prefix(CLIENT_PREFIX)?.to_owned()))
+}
+
+/// Removes the marker files from a directory that has no slots.
 fn remove_last_marks(dir: &Path) {
     let entries = || fs::read_dir(dir).into_iter().flatten().flatten();
-    let is_mark =
-        |e: fs::DirEntry| e.file_name().as_encoded_bytes().starts_with(LOOKED_PREFIX.as_bytes());
+    let is_mark = |entry: fs::DirEntry| {
+        let has_prefix =
+            |it: &&str| entry.file_name().as_encoded_bytes().starts_with(it.as_bytes());
+        [LOOKED_PREFIX, CLIENT_PREFIX].iter().any(has_prefix)
+    };
     if entries().all(is_mark) {
         // One that somebody has just written keeps the directory for the next one who closes.
         entries().for_each(|mark| drop(fs::remove_file(mark.path())));

@@ -19,6 +19,7 @@ use crate::slots::files::SPOOL_DIR_FILE;
 use crate::slots::files::UNREADABLE_ARENA_FILE;
 use crate::slots::files::application_dir;
 use crate::slots::files::instances_in;
+use crate::slots::files::marked_client;
 use crate::slots::files::read_names;
 use crate::sys::lock::SlotLock;
 use crate::sys::process;
@@ -39,6 +40,8 @@ pub(crate) enum Owner {
 pub(crate) struct FoundSlot {
     /// The application's name.
     pub name: String,
+    /// The name of the client, if this is one of its several destinations.
+    pub client: Option<String>,
     /// Whose slot it is, or was.
     pub instance: InstanceId,
     /// The directory of the spool.
@@ -104,7 +107,7 @@ pub(crate) fn find_by_rings(root: &Path, seen_as_root: &Path) -> io::Result<Vec<
 
 fn roots_of(ring: &Path, spool: &Path, name: String) -> Roots {
     let (ring, spool) = (ring.to_owned(), spool.to_owned());
-    Roots { ring, spool, name, adopter: None, is_addressed: true }
+    Roots { ring, spool, name, adopter: None, is_addressed: true, client: None }
 }
 
 /// The spool root of which `dir` is a part: the directory of a name, of its slots, or of a slot.
@@ -135,6 +138,7 @@ fn look_at(roots: &Roots, instance: InstanceId) -> FoundSlot {
     };
     FoundSlot {
         name: roots.name.clone(),
+        client: spool_dir.parent().filter(|_| roots.is_addressed).and_then(marked_client),
         instance,
         destination: roots.destination(instance),
         arena_bytes: bytes(ARENA_FILE),

@@ -27,6 +27,7 @@ use crate::slots::files::SLOTS_DIR;
 use crate::slots::files::SPOOL_DIR_FILE;
 use crate::slots::files::UNREADABLE_ARENA_FILE;
 use crate::slots::files::application_dir;
+use crate::slots::files::client_mark;
 use crate::slots::files::holds_slot_files;
 use crate::slots::files::instances_in;
 use crate::slots::files::is_empty_but_for_the_lock;
@@ -80,6 +81,8 @@ pub(crate) struct Roots {
     /// Whether slots lie where they name their destination, and not where the first release put
     /// them.
     pub(super) is_addressed: bool,
+    /// The client's name, if these are the roots of one of several destinations.
+    pub(super) client: Option<String>,
 }
 
 impl Roots {
@@ -90,14 +93,15 @@ impl Roots {
         let absolute = |dir: &Path| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
         let ring = ring_dir.map_or_else(default_root, absolute);
         let spool = spool_dir.map_or_else(|| ring.clone(), absolute);
-        Self { ring, spool, name: name.to_owned(), adopter: None, is_addressed: true }
+        Self { ring, spool, name: name.to_owned(), adopter: None, is_addressed: true, client: None }
     }
 
     /// Those of a client with these settings.
     pub(crate) fn of(settings: &Settings) -> Self {
         let (ring, spool) = (&settings.ring, &settings.spool);
         let roots = Self::new(ring.dir.as_deref(), spool.dir.as_deref(), &settings.client.name);
-        roots.of_adopter(Adopter::new(settings))
+        let client = settings.role.as_ref().map(|role| role.client.clone());
+        Self { client, ..roots }.of_adopter(Adopter::new(settings))
     }
 
     /// The same for a client that sends somewhere.
@@ -169,6 +173,7 @@ impl Roots {
         let mut slot = Slot {
             instance,
             destination: destination.cloned(),
+            client: self.client.clone(),
             ring_dir: self.ring_dir(instance),
             spool_dir: self.spool_dir(instance),
             owner: process::token(),
@@ -204,6 +209,7 @@ impl Roots {
         Some(Slot {
             instance,
             destination,
+            client: None,
             ring_dir,
             spool_dir,
             owner: own,
@@ -251,6 +257,35 @@ impl Roots {
             listed.any(|instance| roots.is_unlocked_slot(instance) && is_ours(instance))
                 || roots.lost_rings().into_iter().any(is_ours)
         })
+    }
+
+    /// The names with orphans of additional destinations that `client` once had and has no more.
+    pub(crate) fn removed_destinations(&self, client: &Settings) -> Vec<String> {
+        let (prefix, mut removed) = (format!("{}-", self.name), Vec::new());
+        let is_orphan = |dir: &Path| {
+            let names = read_names(&dir.join(SLOT_FILE));
+            let names = names.or_else(|_| read_names(&dir.join(SPOOL_DIR_FILE)));
+            names.is_ok_and(|(_, owner)| !process::runs(&owner))
+                && !SlotLock::probe(dir).unwrap_or(true)
+        };
+        for root in [&self.ring].into_iter().chain((self.spool != self.ring).then_some(&self.spool))
+        {
+            for entry in fs::read_dir(root).into_iter().flatten().flatten() {
+                let (name, folder) = (entry.file_name(), entry.path().join(SLOTS_DIR));
+                let name = name.to_string_lossy().into_owned();
+                if name.starts_with(&prefix)
+                    && !removed.contains(&name)
+                    && client.destinations.iter().all(|it| it.client.name != name)
+                    && client_mark(&folder, &self.name).exists()
+                    && instances_in(&folder)
+                        .iter()
+                        .any(|it| is_orphan(&folder.join(it.to_string())))
+                {
+                    removed.push(name);
+                }
+            }
+        }
+        removed
     }
 
     /// Whether a slot still has its arena, where we would put it.

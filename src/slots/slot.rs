@@ -21,6 +21,7 @@ use crate::slots::files::SLOT_FILE;
 use crate::slots::files::SPOOL_DIR_FILE;
 use crate::slots::files::UNREADABLE_ARENA_FILE;
 use crate::slots::files::application_dir;
+use crate::slots::files::client_mark;
 use crate::slots::files::names;
 use crate::slots::files::overwrite;
 use crate::slots::files::read_positions;
@@ -42,12 +43,14 @@ use crate::sys::process;
 /// Of a spool's directory while it is made: nobody takes that for a slot.
 pub(super) const UNFINISHED_EXTENSION: &str = "new";
 
-/// See the module's head. Its locks are released when it is dropped.
+/// A slot that this process owns. Its locks are released when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Slot {
     pub(super) instance: InstanceId,
     /// None where nobody knows: a slot of the first release.
     pub(super) destination: Option<Destination>,
+    /// The client's name, if it has several destinations.
+    pub(super) client: Option<String>,
     pub(super) ring_dir: PathBuf,
     pub(super) spool_dir: PathBuf,
     pub(super) owner: String,
@@ -120,6 +123,7 @@ impl Slot {
     pub(super) fn make_ring_dir(&mut self) -> io::Result<()> {
         file::create_private_directory(&self.ring_dir)?;
         let lock = SlotLock::acquire(&self.ring_dir)?.ok_or(io::ErrorKind::NotFound)?;
+        self.mark_client(&self.ring_dir)?;
         write_destination(&self.ring_dir, self.destination.as_ref())?;
         fs::write(self.ring_dir.join(SPOOL_DIR_FILE), names(&self.spool_dir, &self.owner))?;
         self.ring_lock = Some(lock);
@@ -132,11 +136,20 @@ impl Slot {
         file::create_private_directory(&fresh)?;
         // First the lock: whoever removes what was left unfinished holds it to the end.
         let lock = SlotLock::acquire(&fresh)?.ok_or(io::ErrorKind::NotFound)?;
+        self.mark_client(&fresh)?;
         write_destination(&fresh, self.destination.as_ref())?;
         write_slot_file(&fresh, &self.ring_dir, &self.owner)?;
         fs::rename(&fresh, &self.spool_dir)?;
         self.spool_locks.push(lock);
         Ok(())
+    }
+
+    /// Called once `slot_dir` exists, which keeps other processes from removing the mark.
+    fn mark_client(&self, slot_dir: &Path) -> io::Result<()> {
+        let Some((folder, client)) = slot_dir.parent().zip(self.client.as_ref()) else {
+            return Ok(());
+        };
+        fs::write(client_mark(folder, client), "")
     }
 
     fn unfinished_dir(&self) -> PathBuf {

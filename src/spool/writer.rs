@@ -106,6 +106,7 @@ impl Writer {
         }
     }
 
+    /// The state of the disk, for the statistics.
     pub fn condition(&self) -> Arc<Condition> {
         Arc::clone(self.shared.condition())
     }

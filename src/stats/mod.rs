@@ -90,6 +90,8 @@ pub struct BatchCounters {
     pub dead_letters_lost: Counter,
     /// Panics of our threads that were caught.
     pub panics: Counter,
+    /// 1 while the slot lacks its link to a shared arena, so that recovery would miss the rings.
+    pub arena_unlinked: Counter,
 }
 
 /// Why a slot is left: it was meant for another destination.

@@ -18,6 +18,7 @@ mod closing;
 mod clusters;
 mod contract;
 mod dead_letters;
+mod destinations;
 mod events;
 mod full_disk;
 mod heirs;

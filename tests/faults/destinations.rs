@@ -1,13 +1,19 @@
-//! Two destinations of one name, as a program has them that logs to two URLs: both are killed, and
-//! whoever comes next finds what both left.
+//! Several destinations: of two clients with one name, and of one client.
+
+use std::time::Duration;
+
+use logdrive::Client;
+use logdrive::internals::sys::faults::Point;
 
 use crate::delivered::Delivered;
+use crate::file_output;
 use crate::row::Row;
 use crate::support::ReceiverProcess;
 use crate::support::application::Application;
 use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::site::Site;
+use crate::support::wait;
 
 /// Without compression little is logged between two looks of the test.
 const OPTIONS: &str = "name=shop&spool.full=block&ring.full=block&ring.bytes_max=1MiB\
@@ -51,4 +57,61 @@ fn two_destinations_of_one_name() {
         row.complete(1);
     }
     row.finish("each at its own", &tally);
+}
+
+/// Opens a client and waits until it has recovered the orphans of destination `name`.
+fn recover(url: &str, name: Option<&str>) -> Client {
+    let heir = Client::open(url).unwrap();
+    wait::until("the orphans are delivered", || {
+        let sender = name.map_or(heir.stats(), |it| heir.destination_stats(it).unwrap()).sender;
+        sender.adoption_done && sender.adopted_slots == 0 && sender.stored == 0
+    });
+    heir
+}
+
+/// A file and a receiver take turns as the main destination. The file is judged without
+/// deduplication, and before the receiver comes up.
+#[test]
+fn two_destinations_with_one_down() {
+    const POINTS: [Point; 3] = [Point::GroupCommitted, Point::RingsReleased, Point::GroupPublished];
+    let row = Row::begin("38", "two destinations with one down, killed", 6, 1_000);
+    let mut tally = Tally::default();
+    for run in 0..row.runs() {
+        let (site, mut random, address) = (Site::new(), row.random(run), lasting_address());
+        let (dir, is_file_main) = (site.memory_file("logs"), run % 2 == 0);
+        let mut urls =
+            [format!("file://{}/app.log", dir.display()), format!("receivers://{address}/t")];
+        urls.rotate_left(usize::from(!is_file_main));
+        let alone = format!(
+            "{}?name=shop&ring.dir={}&ring.bytes_max=1MiB&ring.full=block&codec=none&linger=1ms\
+             &warnings=false",
+            urls[0],
+            site.ring_dir().display()
+        );
+        let url = format!("{alone}&destination.second={}", urls[1]);
+        let witness = site.memory_file("witness");
+        // Both together stay below the quota, at which the oldest records would be dropped.
+        let mut first = Application::start(0, &url, &witness, Some(100));
+        first.wait_for(1 + random.below(400));
+        let mut accepted = vec![first.kill()];
+        let point = POINTS[random.below(3) as usize].name();
+        let crash = format!("{point}:{}", 1 + random.below(3));
+        let environment = [("LOGDRIVE_CRASH_AT", crash.as_str())];
+        let mut second = Application::start_with(1, &url, &witness, Some(100), &environment);
+        assert_eq!(second.ended_by_signal(), Some(9), "{crash}");
+        accepted.push(second.kill());
+        if is_file_main && random.below(2) == 0 {
+            // A run without the second destination must leave its records alone.
+            site.drain(&alone);
+        }
+        let heir = recover(&url, (!is_file_main).then_some("second"));
+        tally += file_output::judge(&dir, &accepted);
+        let _unreachable = heir.close(Duration::ZERO);
+        let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
+        recover(&url, is_file_main.then_some("second")).close(wait::PATIENCE).unwrap();
+        tally += Delivered::read(&[site.receiver_dir(0)], "t").judge(&accepted, 0);
+        assert_eq!(site.files_left(), [""; 0].map(std::path::PathBuf::from));
+        row.complete(1);
+    }
+    row.finish("each record at both", &tally);
 }

@@ -30,7 +30,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     paths
 }
 
-fn judge(dir: &Path, accepted: &[Accepted]) -> Tally {
+pub fn judge(dir: &Path, accepted: &[Accepted]) -> Tally {
     let mut oracle = Oracle::default();
     for path in files(dir) {
         let mut bytes = fs::read(&path).unwrap();

@@ -41,7 +41,7 @@ impl Client {
         }
         for (name, value) in options.into_iter().flatten() {
             let name = name.extract::<String>()?;
-            config.set(option_named(&name), &option_text(&name, &value)?).map_err(raise)?;
+            config.set(&option_named(&name), &option_text(&name, &value)?).map_err(raise)?;
         }
         config.load_environment(std::env::vars_os()).map_err(raise)?;
         let client = LazyClient::open(config).map_err(|error| exception(py, &error))?;
@@ -121,9 +121,13 @@ impl Client {
 }
 
 /// The option that a keyword means: with `_` where the option has a dot, as in the environment.
-fn option_named(keyword: &str) -> &str {
+fn option_named(keyword: &str) -> String {
+    if let Some(rest) = keyword.strip_prefix("destination_") {
+        let (name, option) = rest.split_once('_').unwrap_or((rest, "url"));
+        return format!("destination.{name}.{}", option_named(option));
+    }
     let meant = OPTIONS.iter().find(|option| option.name.replace('.', "_") == keyword);
-    meant.map_or(keyword, |option| option.name)
+    meant.map_or(keyword, |option| option.name).to_owned()
 }
 
 /// An option's value as the text that the table reads.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::error::Error;
-use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -34,7 +33,8 @@ use crate::common::stdio;
 ///
 /// Sends every orphaned spool to URL, whatever its original destination, then removes it. Records
 /// keep their topics. Skips the spools of running processes. Records spooled for a TLS destination
-/// are sent unencrypted only with --set adoption.insecure_cleartext=true.
+/// are sent unencrypted only with --set adoption.insecure_cleartext=true. Of a client with
+/// several destinations, sends only the spools for URL, unless --name selects another.
 ///
 /// Exits with 0 if everything was acknowledged, 1 if records were dropped, are unreadable or remain
 /// in the spool, and 2 on a usage or startup error.
@@ -46,6 +46,9 @@ pub(crate) struct Arguments {
     dir: PathBuf,
     #[command(flatten)]
     target: Target,
+    /// Drain only the spools with this name, as `logdrive spool` shows it.
+    #[arg(long)]
+    name: Option<String>,
     /// Stop after this time, such as 30s. Undelivered records stay spooled [default: no limit].
     #[arg(long, value_name = "DURATION", value_parser = delivery::parse_duration)]
     deadline: Option<Duration>,
@@ -68,7 +71,9 @@ struct SlotsJson {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
-    let slots_before = spool::slots_in(&arguments.dir)?;
+    let is_selected = |slot: &FoundSlot| arguments.name.as_ref().is_none_or(|it| *it == slot.name);
+    let mut slots_before = spool::slots_in(&arguments.dir)?;
+    slots_before.retain(is_selected);
     let left_alone = name_left_alone(&slots_before);
     let mut left_slots = BTreeMap::new();
     for slot in slots_before.iter().filter(|slot| slot.owner == Owner::Dead) {
@@ -78,7 +83,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let config = arguments.target.config(&target::SHIP, Some(&arguments.dir))?;
     let configs: Vec<Config> = left_slots
         .keys()
-        .map(|name| of_name(&config, name, &slots_before))
+        .map(|name| of_name(&config, name, &slots_before, arguments.name.is_some()))
         .collect::<Result<_, _>>()?;
     let is_stopping = delivery::stop_flag()?;
     let clock = Clock::start();
@@ -91,7 +96,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
             Delivery::start(Client::start(config)?, None, is_stopping.clone()).within(time_left);
         summary.add(delivery.finish());
     }
-    let undrained = name_undrained(&arguments.dir, &Adopter::new(&config.settings()?))?;
+    let mut slots_after = slots::find(&arguments.dir)?;
+    slots_after.retain(is_selected);
+    let undrained = name_undrained(&slots_after, &Adopter::new(&config.settings()?))?;
     // A deadline may end it before all slots were opened: what their files hold counts.
     summary.stored = summary.stored.max(undrained.records);
     let slots: u64 = left_slots.values().sum();
@@ -113,13 +120,22 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
 
 /// For the slots of one name: whatever they were meant for goes to our URL now, unless that was
 /// another request path or tenant.
-fn of_name(config: &Config, name: &str, slots: &[FoundSlot]) -> Result<Config, ConfigError> {
+///
+/// One of several destinations is redirected only if it `is_named`. The others hold copies of its
+/// records, and may redact more.
+fn of_name(
+    config: &Config,
+    name: &str,
+    slots: &[FoundSlot],
+    is_named: bool,
+) -> Result<Config, ConfigError> {
     let mut config = config.clone();
     config.set("name", name)?;
     let of_name = slots.iter().filter(|slot| slot.name == name && slot.owner == Owner::Dead);
     let settings = config.settings()?;
     let own = Destination::of(&settings);
     let destinations = of_name
+        .filter(|slot| is_named || slot.client.is_none())
         .filter_map(|slot| slot.destination.as_ref())
         .filter(|destination| !is_other_route(destination, &own));
     let named = settings.spool.adoption_former_hosts.iter();
@@ -141,9 +157,9 @@ struct Undrained {
 }
 
 /// Tells which slots still hold something.
-fn name_undrained(dir: &Path, adopter: &Adopter) -> Result<Undrained, Box<dyn Error>> {
+fn name_undrained(slots: &[FoundSlot], adopter: &Adopter) -> Result<Undrained, Box<dyn Error>> {
     let mut undrained = Undrained::default();
-    for slot in slots::find(dir)?.iter().filter(|slot| slot.owner == Owner::Dead) {
+    for slot in slots.iter().filter(|slot| slot.owner == Owner::Dead) {
         let view = inspect::spool::read(&slot.spool_dir, slot.instance)?;
         let has_rings = slot.arena_bytes.or(slot.unreadable_arena_bytes).is_some();
         if view.batches > 0 || has_rings || !view.problems.is_empty() {
@@ -168,6 +184,12 @@ fn why_undrained(slot: &FoundSlot, adopter: &Adopter) -> String {
              adoption.former_hosts={}",
             left.places().join(",")
         );
+    }
+    if let Some(left) = slot.destination.as_ref().filter(|_| slot.client.is_some())
+        && !adopter.takes(left)
+        && !adopter.is_downgrade(left)
+    {
+        return format!(" for {left}; to send them here, add --name {}", slot.name);
     }
     let bared = slot.destination.as_ref().filter(|destination| adopter.is_downgrade(destination));
     match (bared, slot.unreadable_arena_bytes) {

@@ -15,6 +15,7 @@ use std::time::Duration;
 use crate::Client;
 use crate::Code;
 use crate::Severity;
+use crate::cli::summary::Summary;
 use crate::record::HEAD_BYTES;
 
 use crate::cli::Outcome;
@@ -73,13 +74,14 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
-    let mut config = arguments.target.config(&target::SHIP, arguments.spool.as_deref())?;
+    let mut config =
+        arguments.target.config_with_destinations(&target::SHIP, arguments.spool.as_deref())?;
     config.make_stream_private();
     // Opened before anything starts: where no file can be, that is a usage error.
     let mut opened = Opened::of(&arguments.files)?;
     let client = Client::start(&config)?;
     let is_stopping = delivery::stop_flag()?;
-    let mut delivery = Delivery::start(client, arguments.deadline, is_stopping.clone());
+    let mut delivery = Delivery::start(client.clone(), arguments.deadline, is_stopping.clone());
     let record_bytes_max = config.settings()?.ring.record_bytes_max;
     let pieces = input::read(std::mem::take(&mut opened.inputs), is_stopping)?;
     let is_whole = Shipper::new(&mut delivery, record_bytes_max).ship(&pieces);
@@ -98,7 +100,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     if has_given_up {
         stdio::remark(format_args!("logdrive: {cause}; not read: {unread} bytes of the files"));
     }
-    let is_good = is_whole && opened.is_whole && !has_given_up;
+    let mut is_good = is_whole && opened.is_whole && !has_given_up;
+    for (name, _) in config.additional_destinations()? {
+        let stats = client.destination_stats(name).unwrap_or_default();
+        let summary = Summary::of(&stats, summary.seconds);
+        stdio::remark(format_args!("destination {name}: {}", summary.text()));
+        is_good &= matches!(summary.outcome(), Outcome::Good);
+    }
     Ok(if is_good { summary.outcome() } else { Outcome::Bad })
 }
 

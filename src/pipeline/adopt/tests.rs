@@ -36,7 +36,7 @@ impl Owner {
         let config = Config::from_url("receivers://localhost:1/t?codec=none&ring.bytes_max=1MiB");
         let settings = Arc::new(config.unwrap().settings().unwrap());
         let slot = roots.create().unwrap();
-        let (arena, _) = prepare::make_arena(&slot, &settings).unwrap();
+        let (arena, _) = prepare::make_arena(&slot, &settings, &[]).unwrap();
         let arena = Arc::new(arena);
         arena.add_stream("t");
         let spool_options = prepare::spool_options(&slot, &settings);
@@ -75,7 +75,7 @@ impl Owner {
         }
         self.next_record += group.records;
         self.tickets += 1;
-        self.arena.store_numbered(self.next_record);
+        self.arena.progress(0).store_numbered(self.next_record);
         self.consumer.release(group.positions());
         self.consumer.reclaim_closed();
         self.writer.publish();
@@ -157,7 +157,7 @@ fn what_was_delivered_from_memory_is_not_sent_again_and_what_is_behind_it_is_fou
         owner.drain(false);
         log(&mut producer, 10..20, bytes);
         owner.drain(true);
-        owner.arena.store_ended(20, 0..0);
+        owner.arena.progress(0).store_ended(20, 0..0);
         log(&mut producer, 20..30, bytes);
         drop(producer);
         let expected = (0..10).chain(20..30).collect();

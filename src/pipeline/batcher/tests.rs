@@ -83,20 +83,13 @@ impl Process {
         let settings = Arc::new(Config::from_url(&url).unwrap().settings().unwrap());
         let placement = prepare::placement(&settings);
         let encoder = Encoder::new(settings.clone(), placement.clone(), None).unwrap();
-        let made = Stores::make(roots, &settings, |slot| prepare::make_arena(slot, &settings));
+        let made = Stores::make(roots, &settings, |slot| prepare::make_arena(slot, &settings, &[]));
         let (stores, (arena, ring)) = made.unwrap();
         let arena = Arc::new(arena);
         arena.add_stream("t");
         let shared = stores.share(settings, Clock::start(), placement, Gate::default());
-        let rings = Rings::new(
-            arena.clone(),
-            ring,
-            stores.slot.arena_path(),
-            shared.clock,
-            shared.handover.clone(),
-            shared.sender.clone(),
-            shared.notifier.clone(),
-        );
+        let destinations = vec![(shared.clone(), stores.slot.arena_path())];
+        let rings = Rings::open(arena.clone(), ring, shared.clock, destinations).remove(0);
         let policy = shared.settings.spool.full;
         let notifier = shared.notifier.clone();
         let pressure = Pressure::new(

@@ -1,17 +1,16 @@
-//! Source 0: the rings that log calls write to.
+//! Source 0: the rings that log calls write to. The batchers of all destinations take turns here.
 //!
-//! Owns the arena's file: what recovery reads in its header, and another file in its place when
-//! somebody truncated, wiped or removed it in use. Then the pipeline goes on, with the same
-//! instance and spool.
-//!
-//! What was in a truncated file is lost. A removed one is whole, but no process would find it after
-//! a crash. Producers find the new arena by the old one (`ring::arena::succession`).
+//! Also maintains the arena's file. If that is truncated, wiped or removed, a new arena replaces
+//! it, and the pipeline keeps its instances and spools. The records in a truncated file are lost. A
+//! removed one is intact, but recovery would not find it. Producers find the new arena through the
+//! old one (`ring::arena::succession`).
 
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::MutexGuard;
 use std::thread;
 use std::time::Duration;
 
@@ -20,9 +19,8 @@ use crate::common::clock::Clock;
 use crate::common::event::Event;
 use crate::common::ids::Moment;
 use crate::common::ids::SourcePosition;
-use crate::links::handover::Handover;
 use crate::links::handover::Moved;
-use crate::links::notifier::Notifier;
+use crate::pipeline::assembly::Shared;
 use crate::pipeline::intake::Intake;
 use crate::pipeline::intake::spare::{MARGIN_CHUNKS_MAX, RecentPeak};
 use crate::pipeline::prepare;
@@ -37,70 +35,109 @@ use crate::slots;
 use crate::sys::allocate;
 use crate::sys::file::open_own_file;
 use crate::sys::mapping::Mapping;
-use crate::transport::Waker;
+use crate::sys::mutex::Mutex;
 
 /// How often the time anchor in the arena is renewed, and its file looked for.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// Lost arenas of one client that are replaced: each keeps its addresses until the client is gone.
 const REPLACEMENTS_MAX: u32 = 64;
 
-/// See the module's head.
+/// One destination's access to the rings.
 pub(crate) struct Rings {
-    consumer: Consumer,
-    /// How arenas are cut.
-    options: ring::Options,
+    state: Arc<Mutex<State>>,
+    destination: usize,
+}
+
+/// What is known about one destination.
+struct Destination {
+    shared: Shared,
+    /// Its slot's name for the arena.
     path: PathBuf,
+    /// Record numbers below this are used.
+    next_record: u64,
+    /// Sealed slices that are not committed yet.
+    uncommitted: u32,
+    /// Free chunks when it last drained the rings.
+    free_before: u32,
+    /// Whether producers are to wake its batcher.
+    is_asleep: bool,
+    /// The streams of which it admits only the given severity and above.
+    limit: (StreamSet, Severity),
+}
+
+struct State {
+    consumer: Consumer,
+    destinations: Vec<Destination>,
+    options: ring::Options,
     /// Whether arena files are sparse, as the first was.
     is_sparse: bool,
     replacements_left: u32,
-    /// Records below this have their numbers.
-    next_record: u64,
-    /// Free chunks when the rings were last drained.
-    free_before: u32,
     peak: RecentPeak,
-    /// Whether producers are told to wake the batcher.
-    is_asleep: bool,
     clock: Clock,
     calibration: Calibration,
-    /// None before the first look at an arena.
+    /// `None` before the first check of an arena.
     looked_at: Option<Moment>,
-    handover: Arc<Handover>,
-    sender: Waker,
-    notifier: Notifier,
 }
 
 impl Rings {
-    /// The rings in `arena`, which was cut by `options` and is to have a file at `path`.
-    pub(crate) fn new(
+    /// Returns one per destination, given with the path of the arena in its slot. The arena's file
+    /// must be at one of these paths, and is linked to the others.
+    pub(crate) fn open(
         arena: Arc<Arena>,
         options: ring::Options,
-        path: PathBuf,
         clock: Clock,
-        handover: Arc<Handover>,
-        sender: Waker,
-        notifier: Notifier,
-    ) -> Self {
-        Self {
+        destinations: Vec<(Shared, PathBuf)>,
+    ) -> Vec<Self> {
+        let count = destinations.len();
+        let destinations = destinations.into_iter().map(|(shared, path)| Destination {
+            shared,
+            path,
+            next_record: 0,
+            uncommitted: 0,
+            free_before: 0,
+            is_asleep: false,
+            limit: (StreamSet::NONE, Severity::Warn),
+        });
+        let state = State {
             is_sparse: arena.is_sparse(),
             consumer: Consumer::new(arena),
+            destinations: destinations.collect(),
             options,
-            path,
             replacements_left: REPLACEMENTS_MAX,
-            next_record: 0,
-            free_before: 0,
             peak: RecentPeak::default(),
-            is_asleep: false,
             clock,
             calibration: clock.calibrate(),
             looked_at: None,
-            handover,
-            sender,
-            notifier,
-        }
+        };
+        state.link(state.arena());
+        let state = Arc::new(Mutex::new(state));
+        (0..count).map(|destination| Self { state: state.clone(), destination }).collect()
     }
 
+    fn lock(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        state.consumer.select(self.destination);
+        state
+    }
+}
+
+impl State {
     fn arena(&self) -> &Arc<Arena> {
         self.consumer.arena()
+    }
+
+    /// Links a shared arena into the slots that lack it. Returns whether any slot has it.
+    fn link(&self, arena: &Arena) -> bool {
+        if !arena.is_shared() {
+            return false;
+        }
+        let source = self.destinations.iter().find(|it| arena.is_at(&it.path));
+        for Destination { path, shared, .. } in &self.destinations {
+            let link = |source: &Destination| fs::hard_link(&source.path, path).is_ok();
+            let is_linked = arena.is_at(path) || source.is_some_and(link);
+            shared.counters.batch.arena_unlinked.set((!is_linked).into());
+        }
+        source.is_some()
     }
 
     /// Goes on with another arena where this one's bytes are lost.
@@ -113,13 +150,16 @@ impl Rings {
         }
         let Some(left) = self.replacements_left.checked_sub(1) else { return self.arena().close() };
         self.replacements_left = left;
-        // What is left of the lost file would keep its memory as long as it is mapped. Not cut:
-        // threads still write there, and leave with a last word.
-        let _wiped = open_own_file(&self.path).and_then(|lost| allocate::give_back(&lost));
-        // Where its name cannot be removed, the next one is in private memory.
-        let _gone = fs::remove_file(&self.path);
-        let private = |_| Arena::create(self.arena().instance(), &self.options, Mapping::anonymous);
-        match self.create_successor().or_else(private) {
+        for Destination { path, .. } in &self.destinations {
+            // The lost file would keep its memory while it is mapped. It is not truncated, because
+            // threads still write there.
+            let _wiped = open_own_file(path).and_then(|lost| allocate::give_back(&lost));
+            // If the name stays, the next arena is in private memory.
+            let _gone = fs::remove_file(path);
+        }
+        let private =
+            |_| Arena::create_for(self.arena().routes(), &self.options, Mapping::anonymous);
+        match self.create_successor(&self.destinations[0].path).or_else(private) {
             Ok(next) => {
                 self.begin_arena(&next);
                 self.consumer.replace_lost_arena(next);
@@ -133,27 +173,28 @@ impl Rings {
     /// systemd-logind removes all that a user has in `/dev/shm` when that user logs out. The sender
     /// makes the slot's directories, since it has their locks; then comes the arena.
     fn replace_nameless_arena(&mut self) {
-        if !self.arena().has_lost_its_name(&self.path) {
+        let is_nameless = |it: &&Destination| self.arena().has_lost_its_name(&it.path);
+        let nameless = Vec::from_iter(self.destinations.iter().filter(is_nameless));
+        for Destination { shared, .. } in &nameless {
+            shared.handover.want_place();
+            shared.sender.wake();
+        }
+        if nameless.is_empty() || self.link(self.arena()) {
             return;
         }
-        self.handover.want_place();
-        self.sender.wake();
-        let has_place = self.path.parent().is_some_and(slots::is_made);
-        if self.arena().is_closed() || self.replacements_left == 0 || !has_place {
-            return;
-        }
+        let placed = nameless.iter().find(|it| it.path.parent().is_some_and(slots::is_made));
+        let placed = placed.filter(|_| !self.arena().is_closed() && self.replacements_left > 0);
         // Without room there the old one stays: its records are delivered as long as we live.
-        if let Ok(next) = self.create_successor() {
+        if let Some(Ok(next)) = placed.map(|it| self.create_successor(&it.path)) {
             self.replacements_left -= 1;
             self.begin_arena(&next);
             self.consumer.replace_nameless_arena(next);
         }
     }
 
-    fn create_successor(&self) -> io::Result<Arena> {
-        let instance = self.arena().instance();
-        let prepare = Arena::allocate_directory;
-        prepare::create_arena(&self.path, instance, &self.options, self.is_sparse, prepare)
+    fn create_successor(&self, path: &Path) -> io::Result<Arena> {
+        let (routes, prepare) = (self.arena().routes(), Arena::allocate_directory);
+        prepare::create_arena(path, routes, &self.options, self.is_sparse, prepare)
     }
 
     /// Keeps memory ready, so that calls neither allocate nor take page faults.
@@ -167,10 +208,13 @@ impl Rings {
     }
 
     fn begin_arena(&mut self, next: &Arena) {
-        next.store_numbered(self.next_record);
+        self.link(next);
+        for (progress, destination) in next.all_progress().zip(&self.destinations) {
+            progress.store_numbered(destination.next_record);
+            // The sender stores in the new arena what has ended.
+            destination.shared.sender.wake();
+        }
         self.looked_at = None;
-        // The new header is to say what has ended.
-        self.sender.wake();
     }
 
     fn store_time_anchor(&mut self) {
@@ -181,9 +225,38 @@ impl Rings {
 
     fn tell_private_memory(&self) {
         if self.arena().is_private() {
-            let slot_dir = self.path.parent().unwrap_or(&self.path);
+            let Destination { path, shared, .. } = &self.destinations[0];
+            let slot_dir = path.parent().unwrap_or(path);
             let root = slots::root_above(slot_dir).unwrap_or(slot_dir);
-            self.notifier.notify(Event::PromiseWeaker { text: private_memory_text(root) });
+            shared.notifier.notify(Event::PromiseWeaker { text: private_memory_text(root) });
+        }
+    }
+
+    /// Refuses what any destination refuses.
+    fn apply_limits(&self) {
+        let limits = self.destinations.iter().map(|it| it.limit);
+        let limits = limits.filter(|(streams, _)| *streams != StreamSet::NONE);
+        let (limited, from) = limits
+            .reduce(|all, next| (all.0.union(next.0), all.1.max(next.1)))
+            .unwrap_or((StreamSet::NONE, Severity::Warn));
+        self.arena().admit_only_urgent(limited, from);
+        self.arena().accept_statements(limited == StreamSet::NONE);
+    }
+
+    fn maintain(&mut self, now: Moment) {
+        self.replace_lost_arena();
+        self.consumer.reclaim_closed();
+        self.apply_limits();
+        self.resize(now);
+        if self.looked_at.is_none_or(|at| now.since(at) >= LOOK_INTERVAL) {
+            if self.looked_at.replace(now).is_none() {
+                self.tell_private_memory();
+            }
+            self.store_time_anchor();
+            self.replace_nameless_arena();
+            let path = &self.destinations[0].path;
+            let is_limited = self.arena().is_sparse() && prepare::is_left_to_others(path);
+            self.arena().allow_growth(!is_limited);
         }
     }
 }
@@ -199,65 +272,69 @@ fn private_memory_text(root: &Path) -> String {
 
 impl Intake for Rings {
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
-        if std::mem::take(&mut self.is_asleep) {
-            self.arena().set_consumer_sleeps(false, 0);
+        let State { consumer, destinations, .. } = &mut *self.lock();
+        if std::mem::take(&mut destinations[self.destination].is_asleep)
+            && destinations.iter().all(|it| !it.is_asleep)
+        {
+            consumer.arena().set_consumer_sleeps(false, 0);
         }
-        self.free_before = self.arena().free_chunks();
-        self.consumer.drain(slice, limits)
+        let own = &mut destinations[self.destination];
+        own.free_before = consumer.arena().free_chunks();
+        let more = consumer.drain(slice, limits);
+        if consumer.arena().is_shared() && slice.is_empty() && own.uncommitted == 0 {
+            // All of it was for other destinations, so no commit will release it.
+            consumer.release_read();
+        }
+        more
     }
 
     fn seal(&mut self, slice: &mut Slice) {
-        self.consumer.seal(slice);
+        let mut state = self.lock();
+        state.destinations[self.destination].uncommitted += 1;
+        state.consumer.seal(slice);
     }
 
     fn release(&mut self, positions: &[SourcePosition], next_record: u64) {
-        self.next_record = next_record;
-        // First: what a crash takes with the memory it was in can be counted then.
-        self.arena().store_numbered(next_record);
-        self.peak.record(self.arena().used_chunks());
-        self.consumer.release(positions);
+        let State { consumer, destinations, peak, .. } = &mut *self.lock();
+        let own = &mut destinations[self.destination];
+        (own.next_record, own.uncommitted) = (next_record, own.uncommitted.saturating_sub(1));
+        // First, so that recovery can count the records that a crash takes from memory.
+        consumer.arena().progress(self.destination).store_numbered(next_record);
+        peak.record(consumer.arena().used_chunks());
+        consumer.release(positions);
     }
 
     fn mark(&mut self) {
-        self.consumer.mark();
+        self.lock().consumer.mark();
     }
 
     fn has_reached_mark(&self) -> bool {
-        self.consumer.has_reached_mark()
+        self.lock().consumer.has_reached_mark()
     }
 
     fn waiting_records(&mut self) -> u64 {
-        self.consumer.waiting_records()
+        self.lock().consumer.waiting_records()
     }
 
     fn used_share(&self) -> f64 {
-        self.arena().used_share()
+        self.lock().arena().used_share()
     }
 
     fn tend(&mut self, now: Moment, limited: StreamSet, from: Severity) {
-        self.replace_lost_arena();
-        self.consumer.reclaim_closed();
-        self.arena().admit_only_urgent(limited, from);
-        self.arena().accept_statements(limited == StreamSet::NONE);
-        self.resize(now);
-        if self.looked_at.is_none_or(|at| now.since(at) >= LOOK_INTERVAL) {
-            if self.looked_at.replace(now).is_none() {
-                self.tell_private_memory();
-            }
-            self.store_time_anchor();
-            self.replace_nameless_arena();
-            let is_limited = self.arena().is_sparse() && prepare::is_left_to_others(&self.path);
-            self.arena().allow_growth(!is_limited);
-        }
+        let mut state = self.lock();
+        state.destinations[self.destination].limit = (limited, from);
+        state.maintain(now);
     }
 
     fn may_sleep(&mut self) -> bool {
-        self.is_asleep = true;
-        self.arena().set_consumer_thread(thread::current());
-        self.arena().set_consumer_sleeps(true, self.free_before)
+        let State { consumer, destinations, .. } = &mut *self.lock();
+        let own = &mut destinations[self.destination];
+        own.is_asleep = true;
+        consumer.arena().set_consumer_thread(thread::current());
+        consumer.arena().set_consumer_sleeps(true, own.free_before)
     }
 
     fn move_to(&mut self, moved: &Moved) {
-        self.path.clone_from(&moved.arena_path);
+        self.lock().destinations[self.destination].path.clone_from(&moved.arena_path);
     }
 }

@@ -41,6 +41,10 @@ impl Arena {
             self.memory.allocate(at, PREFIX_STEP_BYTES)?;
             self.memory.word(word).store_release(PREFIX_STEP_BYTES as u64);
         }
+        if self.is_shared() {
+            let at = self.description.section_at(0);
+            self.memory.allocate(at, self.description.arena_bytes() - at)?;
+        }
         self.allocate_for_rings(1).then_some(()).ok_or_else(|| io::ErrorKind::StorageFull.into())
     }
 

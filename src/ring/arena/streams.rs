@@ -29,12 +29,16 @@ impl StreamSet {
         Self(members.fold(0, |bits, id| bits | 1 << id))
     }
 
+    pub(crate) fn union(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
     pub(crate) fn contains(self, stream: StreamId) -> bool {
         self.0.wrapping_shr(stream.0.into()) & 1 == 1
     }
 }
 
-/// See the module's head.
+/// The topic of each stream.
 pub struct Streams {
     names: [SetOnce<String>; layout::STREAMS_MAX],
     /// Serialises what writes to the mapping, and which mapping that is.

@@ -34,7 +34,9 @@ impl Arena {
         for reason in Refusal::ALL {
             let slot = layout::REFUSED_WITHOUT_RING_AT + reason as usize * 8;
             self.memory.word(slot).store_release(other.refused(reason));
-            self.store_reported_refusals(reason, other.reported_refusals(reason));
+            for (new, old) in self.all_progress().zip(other.all_progress()) {
+                new.store_reported_refusals(reason, old.reported_refusals(reason));
+            }
         }
     }
 
@@ -72,9 +74,6 @@ impl Arena {
         *next.unchecked_bytes_max.get_mut() = self.unchecked_bytes_max();
         *next.statement_bytes_max.get_mut() = self.statement_bytes_max();
         *next.rings_freed.get_mut() = self.rings_freed() + 1;
-        if let Some(list) = self.redact.get() {
-            next.store_redact(list);
-        }
         next.streams = self.streams.clone();
         let next = Arc::new(next);
         self.streams.move_to(&next.memory, || {

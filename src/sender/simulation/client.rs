@@ -93,6 +93,7 @@ impl Client {
         let (writer, reader) = spool::create(slot.spool_dir(), instance, &options).unwrap();
         let (poller, counters) = (Poller::new().unwrap(), Arc::<Counters>::default());
         let shared = Shared {
+            destination: 0,
             instance,
             settings: settings.clone(),
             clock: Clock::start(),

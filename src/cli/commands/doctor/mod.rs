@@ -12,6 +12,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -114,10 +115,28 @@ impl Findings {
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let url = arguments.url.clone();
     let target = Target::new(url.unwrap_or(NOWHERE.to_owned()), arguments.set.clone());
-    let config = target.config(&DEFAULTS, None)?;
-    let settings = config.settings()?;
+    let config = target.config_with_destinations(&DEFAULTS, None)?;
     let mut findings = Findings::default();
     look_at_clock(&mut findings);
+    let mut is_stopping = None;
+    let additional = config.additional_destinations()?;
+    let main = (if additional.is_empty() { "" } else { "main" }, config.main_destination());
+    for (name, config) in [main].into_iter().chain(additional) {
+        if !name.is_empty() {
+            findings.text.push_str(&format!("\ndestination {name}\n"));
+        }
+        findings.append(check_destination(config, arguments, &mut is_stopping)?);
+    }
+    stdio::print(&findings.text)?;
+    Ok(if findings.is_ill { Outcome::Bad } else { Outcome::Good })
+}
+
+fn check_destination(
+    config: Config,
+    arguments: &Arguments,
+    is_stopping: &mut Option<Arc<AtomicBool>>,
+) -> Result<Findings, Box<dyn Error>> {
+    let (settings, mut findings) = (config.settings()?, Findings::default());
     look_at_places(&mut findings, &settings);
     if let Some(place) = &settings.local.place {
         local::check(&mut findings, place);
@@ -139,14 +158,17 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         true => vec![Ok(config)],
         false => findings.doubted.iter().map(|host| config.for_host(host.clone())).collect(),
     };
-    let is_stopping = delivery::stop_flag()?;
+    // Until a client has files to delete, a signal may simply end the command.
+    let is_stopping = match is_stopping {
+        Some(flag) => flag,
+        None => is_stopping.insert(delivery::stop_flag()?),
+    };
     for config in configs {
-        if let Err(error) = check_client(&mut findings, config?, arguments, &is_stopping) {
+        if let Err(error) = check_client(&mut findings, config?, arguments, is_stopping) {
             findings.bad(format!("cannot open a client: {error}"));
         }
     }
-    stdio::print(&findings.text)?;
-    Ok(if findings.is_ill { Outcome::Bad } else { Outcome::Good })
+    Ok(findings)
 }
 
 /// Whether `name` is that of a client that this command has opened.

@@ -1,0 +1,159 @@
+//! What an arena stores about each destination that reads it.
+//!
+//! The words of a single destination are in the header. With several, each has a *section* at the
+//! end of the arena, and the slot of each has a hard link to the arena's file. Recovery then writes
+//! only to its own section, so the slots can be recovered in any order, or concurrently.
+
+use std::ops::Range;
+use std::sync::atomic::AtomicU64;
+
+use crate::common::ids::{InstanceId, RingId, StreamId};
+use crate::record::{Severity, redact};
+use crate::ring::arena::Arena;
+use crate::ring::layout::{self, Description};
+use crate::ring::position::Word;
+use crate::ring::producer::Refusal;
+use crate::ring::raw::Memory;
+
+/// What recovery must know to treat a destination's records as their process would have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Route {
+    pub instance: InstanceId,
+    /// The name that its slots are stored under. Not stored for a single destination.
+    pub name: String,
+    /// The topic of the first stream. Not stored for a single destination.
+    pub topic: String,
+    /// `None` if it follows the client's level.
+    pub level: Option<Severity>,
+    /// The `redact` option.
+    pub redact: Option<String>,
+}
+
+impl Route {
+    /// A single destination without redaction.
+    pub(super) fn plain(instance: InstanceId) -> Self {
+        Self { instance, name: String::new(), topic: String::new(), level: None, redact: None }
+    }
+
+    /// Whether the destination gets the record that starts with the little-endian word `head`.
+    #[inline]
+    pub(in crate::ring) fn selects(&self, head: u64) -> bool {
+        match self.level {
+            Some(level) => head as u8 >= level as u8,
+            None => (head >> 16) as u16 & StreamId::BELOW_LEVEL == 0,
+        }
+    }
+
+    pub(super) fn write(&self, memory: &Memory, description: &Description, index: usize) {
+        let at = description.section_at(index);
+        memory.write(at + layout::REDACT_AT, self.redact.as_deref().unwrap_or("").as_bytes());
+        if description.sections > 0 {
+            memory.write(at + layout::SECTION_INSTANCE_AT, &self.instance.0);
+            let level = self.level.map_or(0, |level| level as u8 + 1);
+            memory.write(at + layout::SECTION_LEVEL_AT, &[level]);
+            memory.write(at + layout::SECTION_NAME_AT, self.name.as_bytes());
+            memory.write(at + layout::SECTION_TOPIC_AT, self.topic.as_bytes());
+        }
+    }
+
+    /// Returns `None` if the section is corrupt.
+    pub(super) fn read(memory: &Memory, description: &Description, index: usize) -> Option<Self> {
+        let bytes = |at: usize, length| {
+            let mut bytes = Vec::new();
+            memory.read(description.section_at(index) + at, length, &mut bytes);
+            bytes
+        };
+        let text = |at, length| String::from_utf8_lossy(&bytes(at, length)).replace('\0', "");
+        let redact = text(layout::REDACT_AT, redact::LIST_BYTES_MAX);
+        let redact = (!redact.is_empty()).then_some(redact);
+        if description.sections == 0 {
+            return Some(Self { redact, ..Self::plain(description.instance) });
+        }
+        let level = match bytes(layout::SECTION_LEVEL_AT, 1).first()?.checked_sub(1) {
+            Some(number) => Some(Severity::from_number(number)?),
+            None => None,
+        };
+        Some(Self {
+            instance: InstanceId(*bytes(layout::SECTION_INSTANCE_AT, 16).first_chunk()?),
+            name: text(layout::SECTION_NAME_AT, layout::SECTION_TEXT_BYTES),
+            topic: text(layout::SECTION_TOPIC_AT, layout::SECTION_TEXT_BYTES),
+            level,
+            redact,
+        })
+    }
+}
+
+/// How far one destination has processed an arena's records.
+#[derive(Clone, Copy)]
+pub(crate) struct Progress<'a> {
+    memory: &'a Memory,
+    at: usize,
+}
+
+impl Arena {
+    /// The destinations, the main one first. There is at least one.
+    pub(crate) fn routes(&self) -> &[Route] {
+        &self.routes
+    }
+
+    /// Whether several destinations read it.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.description.sections > 0
+    }
+
+    /// The words of the destination with this index in [`Arena::routes`].
+    pub(crate) fn progress(&self, destination: usize) -> Progress<'_> {
+        Progress { memory: &self.memory, at: self.description.section_at(destination) }
+    }
+
+    /// The words of every destination.
+    pub(crate) fn all_progress(&self) -> impl Iterator<Item = Progress<'_>> {
+        (0..self.routes.len()).map(|destination| self.progress(destination))
+    }
+}
+
+impl<'a> Progress<'a> {
+    fn word(self, at: usize) -> &'a AtomicU64 {
+        self.memory.word(self.at + at)
+    }
+
+    /// The position below which a ring is committed. Only a shared arena has this word.
+    pub(in crate::ring) fn committed(self, ring: RingId) -> &'a AtomicU64 {
+        self.word(layout::SECTION_COMMITTED_AT + ring.0 as usize * 8)
+    }
+
+    /// How many of the records refused for `reason` need no further report.
+    pub(crate) fn reported_refusals(self, reason: Refusal) -> u64 {
+        self.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).load_acquire()
+    }
+
+    pub(crate) fn store_reported_refusals(self, reason: Refusal, count: u64) {
+        self.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).store_release(count);
+    }
+
+    /// Record numbers below this are used, even if the spool has lost their records.
+    pub(crate) fn numbered(self) -> u64 {
+        self.word(layout::NUMBERED_AT).load_acquire()
+    }
+
+    /// Called by the batcher, before it releases the records' space.
+    pub(crate) fn store_numbered(self, next_record: u64) {
+        self.word(layout::NUMBERED_AT).store_release(next_record);
+    }
+
+    /// The number below which records are delivered or reported as lost, and the range of possible
+    /// exceptions.
+    pub(crate) fn ended(self) -> (u64, Range<u64>) {
+        let word = |at| self.word(at).load_acquire();
+        let before = word(layout::ENDED_AT);
+        (before, word(layout::DOUBTFUL_AT)..word(layout::DOUBTFUL_AT + 8))
+    }
+
+    /// Called by the sender. `doubtful` may only grow.
+    pub(crate) fn store_ended(self, record: u64, doubtful: Range<u64>) {
+        // In this order, a crash never leaves a doubtful record below `record` outside the range.
+        self.word(layout::DOUBTFUL_AT).store_release(doubtful.start);
+        self.word(layout::DOUBTFUL_AT + 8).store_release(doubtful.end);
+        self.word(layout::ENDED_AT).store_release(record);
+    }
+}
