@@ -9,6 +9,7 @@
 use pyo3::prelude::*;
 
 mod attributes;
+mod bound;
 mod client;
 mod errors;
 mod lazy;

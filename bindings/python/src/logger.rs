@@ -12,12 +12,14 @@ use pyo3::exceptions::PyTypeError;
 use pyo3::exceptions::PyValueError;
 use pyo3::intern;
 use pyo3::prelude::*;
+use pyo3::types::PyBytes;
 use pyo3::types::PyDict;
 use pyo3::types::PyString;
 use pyo3::types::PyTuple;
 use pyo3::{PyTraverseError, PyVisit};
 
 use crate::attributes::Attributes;
+use crate::bound::BoundFields;
 use crate::lazy::LazyClient;
 use crate::text::{Defects, Text};
 use crate::{shapes, stats, trace};
@@ -39,12 +41,14 @@ pub(crate) struct Logger {
     owner: Option<Py<PyAny>>,
     /// Set for the loggers of framework adapters.
     truncates: bool,
+    bound: BoundFields,
     native: SetOnce<logdrive_core::Logger>,
 }
 
 impl Logger {
     pub(crate) fn new(client: Arc<LazyClient>, stream: Option<String>) -> Self {
-        Self { client, stream, owner: None, truncates: false, native: SetOnce::new() }
+        let (bound, native) = (BoundFields::default(), SetOnce::new());
+        Self { client, stream, owner: None, truncates: false, bound, native }
     }
 
     pub(crate) fn owned_by(self, owner: Py<PyAny>) -> Self {
@@ -67,6 +71,12 @@ impl Logger {
         let Some(native) = self.native.get().or_else(|| self.resolve()) else {
             return Err(self.client.count_refused());
         };
+        let merged;
+        let mut record = record;
+        if !self.bound.is_empty() {
+            merged = self.bound.merged(record.fields);
+            record.fields = merged.fields();
+        }
         let is_plain =
             key.is_none() && record.fields.is_empty() && record.time.is_none() && !self.truncates;
         let call = || match is_plain {
@@ -84,7 +94,7 @@ impl Logger {
         text: &[u8],
         keywords: &Bound<'_, PyDict>,
     ) -> Option<Result<(), Code>> {
-        let native = self.native.get().filter(|_| !self.truncates)?;
+        let native = self.native.get().filter(|_| !self.truncates && self.bound.is_empty())?;
         shapes::with_values(text, keywords, self.client.sends_types(), |id, values| {
             let call = || native.log_registered(severity, id, values);
             if self.client.waits_for_room() { keywords.py().detach(call) } else { call() }
@@ -102,6 +112,15 @@ impl Logger {
         // Where another thread was faster, its logger is as good.
         let _same = self.native.set(Box::new(native));
         self.native.get()
+    }
+
+    /// Returns a logger for `stream` with these attributes in addition to the bound ones.
+    fn derive(slf: &Bound<'_, Self>, stream: Option<String>, fields: Fields<'_>) -> Self {
+        let parent = slf.get();
+        let owner = parent.owner.as_ref().map_or(slf.as_any(), |owner| owner.bind(slf.py()));
+        let (truncates, bound) = (parent.truncates, parent.bound.with(fields));
+        let logger = Self { truncates, bound, ..Self::new(parent.client.clone(), stream) };
+        logger.owned_by(owner.clone().unbind())
     }
 
     /// Logs `positional[message_at]`, formatted with the arguments that follow it.
@@ -381,6 +400,35 @@ impl Logger {
         self.log_call(severity, Some(&*required(arguments, 1, "key")?), (arguments, 2), attributes)
     }
 
+    /// Returns a logger that adds these attributes to every record.
+    ///
+    /// The values are converted now. A call's own attribute, or a later `bind`, replaces one of the
+    /// same name.
+    #[pyo3(signature = (**attributes))]
+    fn bind(slf: &Bound<'_, Self>, attributes: Option<&Bound<'_, PyDict>>) -> PyResult<Self> {
+        let Self { client, stream, .. } = slf.get();
+        let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
+        let mut defects = Defects::default();
+        if let Some(keywords) = attributes {
+            Attributes::new(&mut buffer, &mut defects, client.sends_types(), None)
+                .put_keywords(keywords)?;
+        }
+        if let Some(error) = defects.value {
+            client.tolerate(slf.py(), *error)?;
+        }
+        Ok(Self::derive(slf, stream.clone(), buffer.fields()))
+    }
+
+    /// Unpickles a bound logger.
+    fn _bind_encoded(
+        slf: &Bound<'_, Self>,
+        stream: Option<String>,
+        fields: &[u8],
+    ) -> PyResult<Self> {
+        let malformed = || PyValueError::new_err("the pickled attributes are malformed");
+        Ok(Self::derive(slf, stream, Fields::parse(fields).ok_or_else(malformed)?))
+    }
+
     /// Waits up to `timeout` seconds (default: `close.deadline`) for acknowledgements.
     ///
     /// Returns False on timeout, or if accepted records were dropped since the previous flush.
@@ -408,14 +456,19 @@ impl Logger {
 
     /// Returns a logger for the same stream that truncates oversized records.
     pub(crate) fn _truncating(&self) -> Self {
-        Self { truncates: true, ..Self::new(self.client.clone(), self.stream.clone()) }
+        let bound = self.bound.clone();
+        Self { truncates: true, bound, ..Self::new(self.client.clone(), self.stream.clone()) }
     }
 
-    /// Pickles a stream as its client and name.
-    fn __reduce__(&self, py: Python<'_>) -> PyResult<(Py<PyAny>, (Option<&str>,))> {
-        let unowned = || PyTypeError::new_err("only clients and their streams can be pickled");
-        let stream = self.owner.as_ref().ok_or_else(unowned)?.getattr(py, "stream")?;
-        Ok((stream, (self.stream.as_deref(),)))
+    /// Pickles a logger as its client, stream and bound attributes.
+    fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<(Py<PyAny>, Bound<'py, PyTuple>)> {
+        let unowned = || PyTypeError::new_err("only clients and their loggers can be pickled");
+        let (owner, stream) = (self.owner.as_ref().ok_or_else(unowned)?, self.stream.as_deref());
+        if self.bound.is_empty() {
+            return Ok((owner.getattr(py, "stream")?, (stream,).into_pyobject(py)?));
+        }
+        let fields = PyBytes::new(py, self.bound.fields().as_bytes());
+        Ok((owner.getattr(py, "_bind_encoded")?, (stream, fields).into_pyobject(py)?))
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {

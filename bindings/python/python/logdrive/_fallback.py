@@ -14,8 +14,9 @@ import os
 import re
 import sys
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from datetime import datetime, timezone
+from types import MappingProxyType
 from typing import Any
 from urllib.parse import parse_qs
 
@@ -50,6 +51,7 @@ class Logger:
     _client: Client
     _topic: str
     _sends_types = False
+    _bound: Mapping[str, str] = MappingProxyType({})
 
     def log(self, level: int | str, message: object, /, *arguments: object, **attributes: Any) -> bool:
         return self.log_keyed(level, None, message, *arguments, **attributes)
@@ -88,6 +90,13 @@ class Logger:
         self._print(severity, text, attributes, None if key is None else _formatting.text(key))
         return self._client._failure is None
 
+    def bind(self, /, **attributes: Any) -> Logger:
+        if isinstance(attributes.get("extra"), dict):
+            attributes.update(attributes.pop("extra"))
+        logger = self._client.stream(self._topic)
+        logger._bound = {**self._bound, **{name: _formatting.text(value) for name, value in attributes.items()}}
+        return logger
+
     def is_enabled(self, level: int | str) -> bool:
         return _severity(level) >= self._client._level
 
@@ -121,6 +130,7 @@ class Logger:
         """Writes one line, followed by any stack traces."""
         self._client._count += 1
         text = self._redact(text)
+        attributes = {**self._bound, **attributes}
         values = {
             name: _formatting.REDACTED if self._is_redacted(name) else self._redact(_formatting.text(value))
             for name, value in zip(map(_formatting.text, attributes), attributes.values(), strict=True)

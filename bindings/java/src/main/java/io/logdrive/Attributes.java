@@ -132,11 +132,9 @@ public final class Attributes {
 
   /** Appends the message and the key, so that one array crosses JNI, and removes them again. */
   Code log(Logger logger, Severity severity, String key, CharSequence text, byte[] binary, int offset, int length) {
-    Fields out = hasDecimals && !logger.sendsTypes() ? fields.untyped(decimalTexts) : fields;
+    Fields out = fieldsFor(logger);
     int before = out.length;
-    if (omitted > 0) {
-      out.endString(out.begin("attributes.omitted"), Integer.toString(omitted));
-    }
+    appendOmitted(out);
     int fieldsEnd = out.length;
     if (text == null) {
       out.append(binary, offset, length);
@@ -150,6 +148,26 @@ public final class Attributes {
     int keyLength = key == null ? Native.NO_KEY : out.length - textEnd;
     out.length = before;
     return logger.write(severity, epochNanos, out.bytes, 0, fieldsEnd, textEnd - fieldsEnd, keyLength);
+  }
+
+  /** Returns {@code bound} with these attributes added. */
+  BoundFields addTo(BoundFields bound, Logger logger) {
+    Fields out = fieldsFor(logger);
+    int before = out.length;
+    appendOmitted(out);
+    BoundFields merged = bound.with(out);
+    out.length = before;
+    return merged;
+  }
+
+  private Fields fieldsFor(Logger logger) {
+    return hasDecimals && !logger.sendsTypes() ? fields.untyped(decimalTexts) : fields;
+  }
+
+  private void appendOmitted(Fields out) {
+    if (omitted > 0) {
+      out.endString(out.begin("attributes.omitted"), Integer.toString(omitted));
+    }
   }
 
   private void putDecimal(int field, Object number) {

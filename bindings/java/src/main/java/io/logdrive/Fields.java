@@ -85,7 +85,26 @@ final class Fields extends Utf8Buffer {
   }
 
   int valueStart(int field) {
-    return field + HEAD_BYTES + (bytes[field] & 0xff | (bytes[field + 1] & 0xff) << 8);
+    return field + HEAD_BYTES + unsignedShort(bytes, field);
+  }
+
+  /** Returns the offset of the field that follows. */
+  static int next(byte[] bytes, int field) {
+    int word = unsignedShort(bytes, field + 2) | unsignedShort(bytes, field + 4) << Short.SIZE;
+    return field + HEAD_BYTES + unsignedShort(bytes, field) + valueLength(word);
+  }
+
+  static boolean haveSameName(byte[] bytes, int field, byte[] otherBytes, int other) {
+    int length = unsignedShort(bytes, field);
+    boolean isSame = length == unsignedShort(otherBytes, other);
+    for (int at = HEAD_BYTES; isSame && at < HEAD_BYTES + length; at++) {
+      isSame = bytes[field + at] == otherBytes[other + at];
+    }
+    return isSame;
+  }
+
+  private static int unsignedShort(byte[] bytes, int at) {
+    return bytes[at] & 0xff | (bytes[at + 1] & 0xff) << 8;
   }
 
   private void putInt(int at, int value) {

@@ -16,7 +16,14 @@ public final class Logger {
   /** Null for the topic of the URL. */
   private final String topic;
 
+  private final BoundFields bound;
+
   Logger(Client client, long handle, String topic) {
+    this(client, handle, topic, BoundFields.NONE);
+  }
+
+  private Logger(Client client, long handle, String topic, BoundFields bound) {
+    this.bound = bound;
     this.topic = topic;
     this.client = client;
     this.handle = handle;
@@ -28,6 +35,30 @@ public final class Logger {
    */
   public Attributes attributes() {
     return new Attributes(client.nestedBytesMax, !client.sendsTypes);
+  }
+
+  /**
+   * Returns a logger that adds these attributes to every record. They are copied now. A call's own
+   * attribute, or a later {@code with}, replaces one of the same name. It needs no closing.
+   */
+  public Logger with(Attributes attributes) {
+    return attributes == null ? this : new Logger(client, handle, topic, attributes.addTo(bound, this));
+  }
+
+  /**
+   * Like {@link #with(Attributes)}, with alternating names and values: {@code with("user", 7)}. A
+   * last name without a value gets null.
+   */
+  public Logger with(Object... namesAndValues) {
+    return namesAndValues == null ? this : with(attributesOf(namesAndValues));
+  }
+
+  private Attributes attributesOf(Object[] namesAndValues) {
+    Attributes attributes = attributes();
+    for (int at = 0; at < namesAndValues.length; at += 2) {
+      attributes.put(Texts.of(namesAndValues[at]), at + 1 < namesAndValues.length ? namesAndValues[at + 1] : null);
+    }
+    return attributes;
   }
 
   boolean sendsTypes() {
@@ -115,11 +146,7 @@ public final class Logger {
     if (severity.ordinal() < client.level) {
       return client.whenDisabled;
     }
-    Attributes attributes = attributes();
-    for (int at = 0; at < namesAndValues.length; at += 2) {
-      attributes.put(Texts.of(namesAndValues[at]), namesAndValues[at + 1]);
-    }
-    return attributes.log(this, severity, key, text, null, 0, 0);
+    return attributesOf(namesAndValues).log(this, severity, key, text, null, 0, 0);
   }
 
   /** Logs at TRACE. */
@@ -167,6 +194,22 @@ public final class Logger {
     if ((offset | fieldsLength | textLength) < 0 || end > bytes.length) {
       return Code.INVALID_ARGUMENT;
     }
+    if (bound == BoundFields.NONE) {
+      return send(severity, epochNanos, bytes, offset, fieldsLength, textLength, keyLength);
+    }
+    int length = (int) end - offset;
+    byte[] merged;
+    try {
+      merged = bound.prependTo(bytes, offset, fieldsLength, length);
+    } catch (IndexOutOfBoundsException changedByAnotherThread) {
+      countInvalid();
+      return Code.INVALID_ARGUMENT;
+    }
+    return send(severity, epochNanos, merged, 0, fieldsLength + merged.length - length, textLength, keyLength);
+  }
+
+  private Code send(
+      Severity severity, long epochNanos, byte[] bytes, int offset, int fieldsLength, int textLength, int keyLength) {
     if (handle == 0) {
       client.fallback.log(LoggedRecord.unpack(severity, topic, bytes, offset, fieldsLength, textLength, keyLength));
       return client.whenDisabled;

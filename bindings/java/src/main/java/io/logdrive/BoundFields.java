@@ -1,0 +1,46 @@
+package io.logdrive;
+
+import java.util.Arrays;
+
+/** The encoded attributes of {@link Logger#with}. Immutable. */
+final class BoundFields {
+  static final BoundFields NONE = new BoundFields(new byte[0]);
+
+  private final byte[] encoded;
+
+  private BoundFields(byte[] encoded) {
+    this.encoded = encoded;
+  }
+
+  /** Returns these fields and the newer ones, which replace those of the same name. */
+  BoundFields with(Fields newer) {
+    return new BoundFields(prependTo(newer.bytes, 0, newer.length, newer.length));
+  }
+
+  /**
+   * Copies the {@code length} bytes of a record that starts with {@code fieldsLength} bytes of
+   * fields, and puts the bound fields that it lacks in front.
+   */
+  byte[] prependTo(byte[] record, int offset, int fieldsLength, int length) {
+    byte[] merged = new byte[encoded.length + length];
+    int end = 0;
+    for (int field = 0, next; field < encoded.length; field = next) {
+      next = Fields.next(encoded, field);
+      if (!isReplaced(field, record, offset, offset + fieldsLength)) {
+        System.arraycopy(encoded, field, merged, end, next - field);
+        end += next - field;
+      }
+    }
+    System.arraycopy(record, offset, merged, end, length);
+    return end == encoded.length ? merged : Arrays.copyOf(merged, end + length);
+  }
+
+  private boolean isReplaced(int field, byte[] record, int start, int end) {
+    for (int other = start; other < end; other = Fields.next(record, other)) {
+      if (Fields.haveSameName(encoded, field, record, other)) {
+        return true;
+      }
+    }
+    return false;
+  }
+}
