@@ -1,10 +1,11 @@
-//! Whether everything that was logged is in the receivers' directories, all taken together.
+//! Checks that a set of receiver directories holds every record that was logged.
 //!
-//! Record numbers of an instance run from 0 without holes (I11), so a hole that no loss record
-//! explains is a loss. What was never received at an instance's end cannot be seen from here.
+//! An instance numbers its records consecutively from 0 (I11), so a gap that no loss report
+//! explains is a loss. Records missing after the last received one cannot be detected.
 //!
-//! In live directories a hole may only be late, since batches overtake each other and files are not
-//! listed at one instant. So what is appended during the check may fill holes, but adds no others.
+//! In live directories a gap may be temporary, because batches overtake each other and files are
+//! not listed atomically. Data appended during the check may therefore fill gaps, but never adds
+//! new ones.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -30,77 +31,79 @@ use crate::log_files::Found;
 use crate::log_files::StoredBatch;
 use crate::log_files::layout;
 
-/// What is wrong at one place of a file.
+/// A damaged byte range of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
     /// The file.
     pub path: PathBuf,
-    /// Where in it.
+    /// The byte position at which the range starts.
     pub position: u64,
-    /// How many bytes.
+    /// The length of the range.
     pub bytes: u64,
-    /// What is wrong.
+    /// A description of the damage.
     pub problem: String,
 }
 
-/// The account of one instance.
+/// The verification result for one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceAccount {
-    /// The process's run.
+    /// The instance ID.
     pub instance: InstanceId,
-    /// Batches, repeats included.
+    /// The number of batches, including duplicates.
     pub batches: u64,
-    /// Records, each counted once, without reports of refused calls.
+    /// The number of distinct records, excluding reports of refused log calls.
     pub records: u64,
-    /// Records received again.
+    /// The number of duplicate records.
     pub duplicates: u64,
-    /// Records that loss records explain, and that were not received.
+    /// The number of records that were reported as lost and not received.
     pub lost: u64,
-    /// Those by the cause that was reported.
+    /// The lost records by reported cause.
     pub causes: Vec<(Cause, u64)>,
-    /// Records that are not there, and that a receiver has deleted as too old, or never had.
+    /// The number of absent records in the range that retention has deleted. Some of them may never
+    /// have arrived.
     pub deleted: u64,
-    /// Records that nothing explains.
+    /// The number of absent records that neither a loss report nor retention explains.
     pub missing: u64,
-    /// Where those are.
+    /// The record number ranges of the missing records.
     pub gaps: Vec<Range<u64>>,
-    /// How many records it logged in all, if that was said: without it nobody can tell what is
-    /// missing at the end.
+    /// The total number of records that the instance logged, if the caller supplied it. Without it,
+    /// records missing at the end cannot be detected.
     pub expected: Option<u64>,
-    /// Records that are there beyond that number.
+    /// The number of records found in excess of `expected`.
     pub beyond: u64,
 }
 
-/// The account of several directories.
+/// The verification result for a set of directories.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
     /// Segment files read.
     pub files: u64,
-    /// Good batches, repeats included.
+    /// The number of valid batches, including duplicates.
     pub batches: u64,
-    /// Records in them, repeats included, without reports of refused calls.
+    /// The number of records, including duplicates but excluding reports of refused log calls.
     pub records: u64,
-    /// Bytes of them.
+    /// The total size of the valid batches.
     pub bytes: u64,
-    /// What is damaged, including records that share a number but differ in contents.
+    /// Damaged ranges, including records that share a number but differ in contents.
     pub damaged: Vec<Damage>,
-    /// Torn ends of last segments, as a crash or a write under way leaves them: never acknowledged.
+    /// Incomplete batches at the end of active segments, caused by a crash or a write in progress.
+    /// They were never acknowledged.
     pub torn: Vec<Damage>,
-    /// What restarts cut off as torn and keep beside the segments: never acknowledged, unless the
-    /// disk damaged the very last batch of a file.
+    /// The `.torn` files that hold what recovery truncated. Their contents were never acknowledged,
+    /// unless the disk damaged the last batch of a segment.
     pub set_aside: Vec<Damage>,
-    /// By instance.
+    /// The result for each instance.
     pub instances: Vec<InstanceAccount>,
-    /// Batches without our identity, repeats included.
+    /// The number of batches from other producers than logdrive, including duplicates.
     pub foreign_batches: u64,
-    /// Records in them, repeats left out.
+    /// The number of records in foreign batches, excluding duplicates.
     pub foreign_records: u64,
-    /// Exact repeats among them, by producer id, epoch, sequences and CRC.
+    /// The number of foreign batches that repeat another's producer ID, epoch, sequences and CRC.
     pub foreign_duplicates: u64,
 }
 
 impl Account {
-    /// Reads all of `dirs`.
+    /// Verifies all segments in `dirs`.
     ///
     /// # Errors
     /// When a directory or file cannot be read.
@@ -108,7 +111,7 @@ impl Account {
         Self::expecting(dirs, &[])
     }
 
-    /// As [`Account::of`]; `expected` says of instances how many records they logged in all.
+    /// Like [`Account::of`], with the total number of records that some instances logged.
     ///
     /// # Errors
     /// When a directory or file cannot be read.
@@ -119,7 +122,7 @@ impl Account {
         Self::watched(dirs, expected, |_read, _all| {})
     }
 
-    /// As [`Account::expecting`]; `watch` is told how many bytes were read, and of how many.
+    /// Like [`Account::expecting`], and calls `watch` with the bytes read so far and the total.
     ///
     /// # Errors
     /// When a directory or file cannot be read.
@@ -131,8 +134,10 @@ impl Account {
         Self::awaiting(dirs, expected, watch, |_has_grown| false).map(|(account, _)| account)
     }
 
-    /// As [`Account::watched`]. While records are missing, `wait` is told whether the files have
-    /// grown, and returns whether to look for them again. Also returns the reported refusals.
+    /// Like [`Account::watched`], and also returns the reported counts of refused log calls.
+    ///
+    /// While records are missing, `wait` is called with whether the files have grown. It returns
+    /// whether to read the appended data and check again.
     pub(crate) fn awaiting(
         dirs: &[PathBuf],
         expected: &[(InstanceId, u64)],
@@ -168,7 +173,8 @@ impl Account {
         builder.instances.values_mut().for_each(Received::fix_end);
         let mut has_grown = None;
         loop {
-            // After the files, because retention writes this list before it deletes one.
+            // Read the list of deletions after the files, because retention updates it before it
+            // deletes a file.
             let instances = builder.instance_accounts(&deleted_ends(dirs)?);
             let is_whole = instances.iter().all(|instance| instance.missing == 0);
             if is_whole || has_grown.is_some_and(|has_grown| !wait(has_grown)) {
@@ -187,18 +193,18 @@ impl Account {
         self.batches > 0 && self.damaged.is_empty() && self.missing() == 0 && !is_beyond
     }
 
-    /// Records that were lost and reported, over all instances.
+    /// Returns the number of records reported as lost, over all instances.
     pub fn lost(&self) -> u64 {
         self.instances.iter().map(|instance| instance.lost).sum()
     }
 
-    /// Records that nothing explains, over all instances.
+    /// Returns the number of records missing without explanation, over all instances.
     pub fn missing(&self) -> u64 {
         self.instances.iter().map(|instance| instance.missing).sum()
     }
 }
 
-/// By path: each file that was read, and the end of its last batch.
+/// Maps the path of each file read to its listing and the end position of its last batch.
 type Positions = HashMap<PathBuf, (ListedFile, u64)>;
 
 fn end_of(found: &Found<'_>) -> Option<u64> {
@@ -208,7 +214,7 @@ fn end_of(found: &Found<'_>) -> Option<u64> {
     }
 }
 
-/// Up to which record number retention has deleted each instance's records.
+/// Returns, for each instance, the record number below which retention has deleted records.
 fn deleted_ends(dirs: &[PathBuf]) -> Result<BTreeMap<[u8; 16], u64>, SourceError> {
     let mut ends = BTreeMap::<_, u64>::new();
     for dir in dirs {
@@ -238,7 +244,7 @@ struct Received {
     batches: u64,
     received: Ranges,
     lost: BTreeMap<Cause, Ranges>,
-    /// The numbers of its refusal reports.
+    /// The record numbers of the instance's reports of refused log calls.
     refusal_reports: BTreeSet<u64>,
     expected: Option<u64>,
     /// The number after the last record that is checked. Set once the first listing is read.
@@ -252,7 +258,7 @@ struct Builder {
     foreign: HashSet<(usize, i64, i16, i32, i32, u32)>,
     /// The highest reported total, by instance and reason.
     refused: BTreeMap<(InstanceId, String), u64>,
-    /// Of the file that is being read.
+    /// The record number spans of the file that is being read.
     spans: Spans,
     scratch: Vec<u8>,
 }
@@ -342,7 +348,7 @@ impl Builder {
                 header.producer_epoch,
                 header.base_sequence,
                 header.record_count,
-                // Sequences begin again at 0 behind 2^31 - 1, in the same epoch.
+                // Sequences wrap within an epoch, so the CRC must be part of the key.
                 header.crc,
             );
             if header.producer_id < 0 || self.foreign.insert(key) {
@@ -382,7 +388,7 @@ impl Builder {
         Ok(has_grown)
     }
 
-    /// Adds what the batch says of the records that are checked.
+    /// Adds the records and loss reports of an appended batch that fall within the checked range.
     fn add_late_batch(&mut self, batch: &StoredBatch<'_>) {
         // If it cannot be read, its records stay missing.
         let Ok(survey) = survey::survey(&batch.header, batch.body, &mut self.scratch) else {
@@ -425,7 +431,10 @@ impl Builder {
 }
 
 impl Received {
-    /// How many numbers it used. `accepted` includes only those refusal reports that it lost.
+    /// Returns how many record numbers the instance should have used.
+    ///
+    /// A refusal report takes a record number, but the client's `accepted` count includes it only
+    /// if it was lost, so the others are added here.
     fn expected_end(&self) -> Option<u64> {
         let expected = self.expected?;
         let lost = Vec::from_iter(self.lost.values().flat_map(|lost| lost.coverage().covered));

@@ -1,15 +1,15 @@
-//! Where every record of several directories is: in the order in which to print them, each once.
+//! An index of the records in several directories, in logging order and without duplicates.
 //!
-//! An index of runs, not of records: about 64 bytes per batch. Records of logdrive come by
-//! instance, in the order of its oldest record, then by record number, so that the order within a
-//! producer holds across directories. Foreign records follow, by directory, partition and offset.
+//! It indexes runs of records, at about 64 bytes per batch. Instances are ordered by their oldest
+//! record, and their records by number, so a producer's order holds across directories. Foreign
+//! records follow, by directory, partition and offset.
 
 use std::collections::HashMap;
 use std::collections::HashSet;
 use std::path::PathBuf;
 
 use crate::common::ids::InstanceId;
-use crate::inspect::repeats::ForeignBatch;
+use crate::inspect::duplicates::ForeignBatchId;
 use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source;
 use crate::inspect::source::SourceError;
@@ -19,34 +19,34 @@ use crate::inspect::survey::Owner;
 use crate::log_files::Found;
 use crate::log_files::StoredBatch;
 
-/// Consecutive records to be printed.
+/// A run of consecutive records in one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Index of the file in [`Catalogue::files`].
     pub file: usize,
-    /// Where its batch begins in the file.
+    /// The byte position of the batch in the file.
     pub position: u64,
-    /// Place of the first record in the batch.
+    /// The index of the first record in the batch.
     pub index: u32,
-    /// How many records.
+    /// The number of records.
     pub count: u32,
-    /// Whose they are.
+    /// The producer of the records.
     pub owner: Owner,
 }
 
-/// The index.
+/// The runs of records in a set of segment files.
 #[derive(Debug, Default)]
 pub struct Catalogue {
     /// The segment files.
     pub files: Vec<SourceFile>,
-    /// What to print, in order.
+    /// The runs, in output order.
     pub entries: Vec<Entry>,
-    /// Batches that cannot be read and bytes that are no batch, beyond torn ends.
+    /// The number of unreadable batches and damaged ranges, excluding torn tails.
     pub damaged: u64,
 }
 
 impl Catalogue {
-    /// Reads all of `dirs`, or what is of `topic` in them.
+    /// Indexes `dirs`, or only `topic` if it is given.
     ///
     /// # Errors
     /// When a directory or file cannot be read.
@@ -58,7 +58,7 @@ impl Catalogue {
         Self::of_snapshot(&snapshot::measure(files)?).map(|(catalogue, _)| catalogue)
     }
 
-    /// Also returns whether a file was deleted before it was read.
+    /// Builds the catalogue, and also returns whether a file was deleted before it was read.
     pub(crate) fn of_snapshot(files: &[ListedFile]) -> Result<(Self, bool), SourceError> {
         let (mut builder, mut partitions) = (Builder::default(), PartitionNumbers::default());
         let mut has_skipped = false;
@@ -81,7 +81,7 @@ impl Catalogue {
 struct Builder {
     entries: Vec<Entry>,
     oldest: HashMap<InstanceId, i64>,
-    foreign: HashSet<ForeignBatch>,
+    foreign: HashSet<ForeignBatchId>,
     damaged: u64,
     scratch: Vec<u8>,
 }
@@ -100,7 +100,7 @@ impl Builder {
                     *oldest = header.base_timestamp.min(*oldest);
                     true
                 }
-                Owner::Foreign => ForeignBatch::of(header, run.index, partition)
+                Owner::Foreign => ForeignBatchId::of(header, run.index, partition)
                     .is_none_or(|batch| self.foreign.insert(batch)),
             };
             if is_new {
@@ -112,7 +112,7 @@ impl Builder {
 
     fn finish(mut self) -> Vec<Entry> {
         let oldest = &self.oldest;
-        // Stable, so foreign entries stay in the order of the files.
+        // The sort is stable, so foreign entries stay in file order.
         self.entries.sort_by_key(|entry| match entry.owner {
             Owner::Ours { instance, first_record } => {
                 let age = oldest.get(&instance).copied().unwrap_or(i64::MAX);
@@ -120,13 +120,13 @@ impl Builder {
             }
             Owner::Foreign => (1, 0, InstanceId([0; 16]), 0),
         });
-        drop_what_came_before(&mut self.entries);
+        remove_duplicates(&mut self.entries);
         self.entries
     }
 }
 
-/// Cuts from sorted entries the records that an entry of the same instance before them has.
-fn drop_what_came_before(entries: &mut Vec<Entry>) {
+/// Trims from the sorted entries those records that an earlier entry already covers.
+fn remove_duplicates(entries: &mut Vec<Entry>) {
     let mut of: Option<InstanceId> = None;
     let mut next = 0u64;
     entries.retain_mut(|entry| {

@@ -15,7 +15,7 @@ use crate::inspect::source::SourceError;
 use crate::inspect::survey;
 use crate::log_files::Found;
 
-/// About how many numbers are compared, at 50 bytes each. Beyond that, every n-th is.
+/// The approximate limit on record numbers compared, at 50 bytes each. Above it, they are sampled.
 const COMPARED_MAX: u64 = 1 << 18;
 
 /// The lowest and highest record numbers of each instance in one file.
@@ -53,7 +53,7 @@ pub(super) fn find<'a>(
                     });
                 }
             };
-            // The first pass has listed a batch that cannot be read.
+            // The first pass has already reported unreadable batches.
             let _unreadable = survey::visit(&batch.header, batch.body, &mut scratch, compare);
         })?;
     }
@@ -67,7 +67,8 @@ fn problem(instance: InstanceId, number: u64) -> String {
     )
 }
 
-/// Covers what resending keeps. It may rewrite the timestamp and logdrive's own headers.
+/// Hashes the parts of a record that a resend preserves. A resend may rewrite the timestamp and
+/// logdrive's own headers.
 fn digest(record: &RecordView<'_>) -> u64 {
     let mut hasher = DefaultHasher::new();
     (record.key, record.value).hash(&mut hasher);

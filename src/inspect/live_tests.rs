@@ -45,7 +45,7 @@ fn number(record: &CataloguedRecord<'_>) -> u64 {
 
 struct Partition {
     dir: PathBuf,
-    /// With their record numbers, oldest first.
+    /// The segments and their record numbers, oldest first.
     segments: VecDeque<(PathBuf, Vec<u64>)>,
     file: File,
     next_offset: u64,
@@ -161,7 +161,7 @@ impl Receivers {
         segments.flat_map(|(_, numbers)| numbers).copied().collect()
     }
 
-    /// Each of `owed` was printed once, or was deleted and the reader has said so.
+    /// Checks that each record in `owed` was printed once, or was deleted and reported as skipped.
     fn check(&self, owed: &BTreeSet<u64>, printed: &[u64], has_skipped: bool) {
         let unique: BTreeSet<u64> = printed.iter().copied().collect();
         assert_eq!(unique.len(), printed.len(), "duplicates");
@@ -197,14 +197,14 @@ proptest! {
         receivers.check(&owed, &printed, has_skipped);
         for _ in 0..100 {
             if !read_step(&mut timeline, &mut printed) {
-                timeline.look_again().unwrap();
+                timeline.rescan().unwrap();
             }
             receivers.work();
         }
         receivers.finish();
         for _ in 0..2 {
             while read_step(&mut timeline, &mut printed) {}
-            timeline.look_again().unwrap();
+            timeline.rescan().unwrap();
         }
         let owed = (0..receivers.logged).filter(|it| !deleted_before.contains(it)).collect();
         receivers.check(&owed, &printed, has_skipped | timeline.take_skipped());
@@ -266,7 +266,7 @@ fn batches_that_arrive_beyond_the_look_ahead_are_followed() {
     for expected in [STORED, STORED + 300] {
         while read_step(&mut timeline, &mut printed) {}
         assert!(printed.iter().copied().eq(0..expected) && timeline.damaged() == 0);
-        timeline.look_again().unwrap();
+        timeline.rescan().unwrap();
     }
 }
 
@@ -296,7 +296,7 @@ fn a_time_range_finds_records_that_are_older_than_the_first_of_their_batch() {
     let batches = [batch(0..2, 0, |at| [900, 100][at as usize]), batch(2..3, 2, |_| 900)];
     partition.file.write_all(&batches.concat()).unwrap();
     let mut timeline = Timeline::of(&dirs, None).unwrap();
-    timeline.keep_to(0..=500);
+    timeline.restrict_to(0..=500);
     while read_step(&mut timeline, &mut printed) {}
     assert_eq!(printed, [1, 0]);
 }

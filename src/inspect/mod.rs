@@ -1,7 +1,7 @@
 //! Read-only views of stored data, used by `logdrive cat`, `verify` and `spool`.
 //!
 //! * [`source`] lists the batches in receiver directories, and [`survey`] finds their producers.
-//! * `snapshot` fixes what is read of directories that receivers are writing to.
+//! * `snapshot` lists files and their lengths, so that live directories can be read.
 //! * [`catalogue`] and [`records`] read records in logging order, without duplicates.
 //! * `timeline` reads them in time order and follows growing files.
 //! * [`account`] checks that no record is missing, and `collisions` that duplicates are equal.
@@ -12,15 +12,15 @@
 pub mod account;
 pub mod catalogue;
 mod collisions;
+pub(crate) mod duplicates;
 pub mod ranges;
 pub mod records;
-pub(crate) mod repeats;
+pub(crate) mod scanner;
 pub(crate) mod snapshot;
 pub mod source;
 pub mod spool;
 pub mod survey;
 pub(crate) mod timeline;
-pub(crate) mod unread;
 
 /// File and directory names in a receiver's directory.
 pub mod layout {

@@ -1,4 +1,4 @@
-//! Sets of record numbers as ranges: what is covered, how often, and what is missing.
+//! Sets of record numbers, stored as ranges, with their gaps and overlaps.
 
 use std::ops::Range;
 
@@ -6,29 +6,29 @@ use std::ops::Range;
 #[derive(Clone, Debug, Default)]
 pub struct Ranges(Vec<Range<u64>>);
 
-/// What ranges cover.
+/// The union of a set of ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     /// Covered numbers as disjoint, rising ranges.
     pub covered: Vec<Range<u64>>,
     /// Numbers covered, each counted once.
     pub unique: u64,
-    /// How often a number was covered beyond the first time, summed.
+    /// The number of duplicates: occurrences of a number after its first.
     pub repeated: u64,
 }
 
 impl Ranges {
-    /// Adds `count` numbers from `first`; what lies beyond 2^64 - 1 is left out.
+    /// Adds `count` numbers starting at `first`, saturating at `u64::MAX`.
     pub fn add(&mut self, first: u64, count: u64) {
         let range = first..first.saturating_add(count);
-        // Batches come in order nearly always: one range instead of millions.
+        // Batches nearly always arrive in order, so merging here avoids millions of ranges.
         match self.0.last_mut() {
             Some(last) if last.end == range.start => last.end = range.end,
             Some(_) | None => self.0.push(range),
         }
     }
 
-    /// What is covered by all that was added.
+    /// Returns the union of all ranges added.
     pub fn coverage(&self) -> Coverage {
         let mut sorted: Vec<_> = self.0.iter().filter(|range| !range.is_empty()).cloned().collect();
         sorted.sort_by_key(|range| (range.start, range.end));

@@ -1,7 +1,6 @@
-//! The records of a catalogue, one after the other.
+//! Reads the records that a catalogue lists.
 //!
-//! Owns the open files, at most `OPEN_FILES_MAX` at once, and the buffer for one decompressed
-//! batch.
+//! Memory is bounded by `OPEN_FILES_MAX` open files and one decompressed batch.
 
 use std::collections::HashMap;
 use std::collections::hash_map;
@@ -22,7 +21,7 @@ use crate::log_files::Found;
 use crate::log_files::SegmentReader;
 use crate::log_files::StoredBatch;
 
-/// Segment files open at once.
+/// The maximum number of segment files open at once.
 const OPEN_FILES_MAX: usize = 64;
 
 /// Why the records could not be read to the end.
@@ -31,13 +30,13 @@ pub enum ReadError {
     /// A file cannot be read.
     #[error(transparent)]
     Source(#[from] SourceError),
-    /// A batch is not any more where the catalogue saw it.
+    /// A batch is no longer at its indexed position.
     #[error("{0} changed while it was read")]
     Changed(PathBuf),
-    /// A batch that could be decompressed before cannot be any more.
+    /// A batch that was valid when indexed can no longer be decompressed.
     #[error(transparent)]
     Decompress(#[from] DecompressError),
-    /// A record that could be read before cannot be any more.
+    /// A record that was valid when indexed can no longer be parsed.
     #[error(transparent)]
     Record(#[from] RecordError),
 }
@@ -48,7 +47,7 @@ pub struct CataloguedRecord<'a> {
     pub file: &'a SourceFile,
     /// The run of records it belongs to.
     pub entry: &'a Entry,
-    /// Its place in that run, from 0.
+    /// The index of the record in that run.
     pub number: u32,
     /// Its offset in the partition.
     pub offset: i64,
@@ -60,7 +59,7 @@ pub struct CataloguedRecord<'a> {
 ///
 /// # Errors
 ///
-/// What `visit` returned, or a [`ReadError`].
+/// The error of `visit`, or a [`ReadError`].
 pub fn for_each<E: From<ReadError>>(
     catalogue: &Catalogue,
     visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
@@ -77,8 +76,8 @@ pub(crate) fn for_each_stored<E: From<ReadError>>(
 ) -> Result<bool, E> {
     let (mut readers, mut has_skipped) = (Readers::default(), false);
     let mut scratch = Vec::new();
-    // A batch is read once for all its entries that follow each other: hostile ones have an entry
-    // for each record.
+    // Read a batch once for all its consecutive entries, because a crafted batch can have one entry
+    // per record.
     let same_batch = |a: &Entry, b: &Entry| (a.file, a.position) == (b.file, b.position);
     for entries in catalogue.entries.chunk_by(same_batch) {
         let Entry { file: index, position, .. } = entries[0];
@@ -110,16 +109,16 @@ fn open(file: &SourceFile) -> Result<Option<SegmentReader>, SourceError> {
     SegmentReader::open(&file.path).map(Some).map_err(source::error_at(&file.path))
 }
 
-/// Files that are read at many places, by their index.
+/// A cache of open segment readers, keyed by file index.
 #[derive(Default)]
 pub struct Readers(HashMap<usize, SegmentReader>);
 
 impl Readers {
-    /// The batch that begins at `position` of `file`.
+    /// Reads the batch at `position` of `file`.
     ///
     /// # Errors
     ///
-    /// When the file cannot be read, or none begins there any more.
+    /// When the file cannot be read, or no batch starts at that position any more.
     pub fn batch(
         &mut self,
         index: usize,

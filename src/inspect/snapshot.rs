@@ -1,8 +1,8 @@
-//! The segment files of live directories at one time, and how to open them later.
+//! Snapshots of the segment files in directories that receivers are writing to.
 //!
 //! Receivers append, rotate and delete while a reader runs. A reader therefore lists the files with
-//! their lengths first, and reads no further than that. It then sees every batch that was stored
-//! before it started, ends however fast the receivers write, and can tell deletion from damage.
+//! their lengths first, and reads no further. It then sees every batch stored before it started,
+//! terminates however fast the receivers write, and can distinguish deletion from damage.
 
 use std::collections::HashMap;
 use std::fs::Metadata;
@@ -24,7 +24,7 @@ pub(crate) struct ListedFile {
     id: FileId,
 }
 
-/// Tells a file from a later one with the same name.
+/// Distinguishes a file from a later one with the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct FileId {
     device: u64,
@@ -37,7 +37,7 @@ pub(crate) fn take(dirs: &[PathBuf], topic: Option<&str>) -> Result<Vec<ListedFi
     measure(source::files(dirs, topic)?)
 }
 
-/// Notes the current length of each file, and omits those that were deleted.
+/// Records the current length of each file, and omits those that were deleted.
 pub(crate) fn measure(files: Vec<SourceFile>) -> Result<Vec<ListedFile>, SourceError> {
     let mut listed = Vec::with_capacity(files.len());
     for source in files {
@@ -62,14 +62,15 @@ impl ListedFile {
         let open = || -> io::Result<_> {
             let (mut reader, metadata) = SegmentReader::open_with_metadata(&self.source.path)?;
             reader.stop_at(self.bytes);
-            // Not by inode, since some FUSE file systems renumber their files at any time.
+            // Inodes are not compared, because some FUSE file systems renumber files at any time.
             Ok((FileId::of(&metadata).created == self.id.created).then_some(reader))
         };
         let reader = layout::unless_deleted(open()).map_err(source::error_at(&self.source.path))?;
         Ok(reader.flatten())
     }
 
-    /// Calls `visit` with everything from `position` on. Returns false if the file is gone.
+    /// Calls `visit` with each batch or damaged range from `position` on. Returns false if the file
+    /// is gone.
     pub(crate) fn walk(
         &self,
         position: u64,
@@ -84,7 +85,7 @@ impl ListedFile {
         Ok(true)
     }
 
-    /// Whether this is the file `earlier`, and still has the `position` bytes that were read of it.
+    /// Returns whether this is the same file as `earlier` and is at least `position` bytes long.
     pub(crate) fn continues(&self, earlier: &Self, position: u64) -> bool {
         self.id == earlier.id && position <= self.bytes
     }
@@ -95,7 +96,8 @@ impl ListedFile {
     }
 }
 
-/// Numbers partitions by name, so that one has the same number in all directories.
+/// Assigns numbers to partitions by name, so that a partition has the same number in every
+/// directory.
 #[derive(Default)]
 pub(crate) struct PartitionNumbers(HashMap<TopicPartition, usize>);
 

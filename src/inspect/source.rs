@@ -1,6 +1,4 @@
-//! All batches of several receivers' directories, one after the other.
-//!
-//! Owns the walk over directories, partitions and segments. Keeps one file open at a time.
+//! Lists and reads the segment files of receiver directories, one file at a time.
 
 use std::io;
 use std::path::Path;
@@ -15,9 +13,9 @@ use crate::log_files::layout::TopicPartition;
 #[derive(Debug, thiserror::Error)]
 #[error("{path}: {error}")]
 pub struct SourceError {
-    /// What was being read.
+    /// The directory or file.
     pub path: PathBuf,
-    /// What the operating system said.
+    /// The operating system error.
     #[source]
     pub error: io::Error,
 }
@@ -25,11 +23,11 @@ pub struct SourceError {
 /// One segment file of one directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceFile {
-    /// Where it is.
+    /// The path of the file.
     pub path: PathBuf,
-    /// Whose partition it is a part of.
+    /// The partition that the segment belongs to.
     pub partition: TopicPartition,
-    /// Whether no later segment follows: only there a crash leaves a torn end.
+    /// Whether this is the partition's last segment, the only one that a crash can leave torn.
     pub is_last: bool,
 }
 
@@ -58,7 +56,7 @@ pub fn files(dirs: &[PathBuf], topic: Option<&str>) -> Result<Vec<SourceFile>, S
     Ok(found)
 }
 
-/// Calls `visit` with everything that stands in `file`.
+/// Calls `visit` with each batch or damaged range in `file`.
 ///
 /// # Errors
 /// When the file cannot be read.
@@ -70,7 +68,7 @@ pub fn walk(file: &SourceFile, mut visit: impl FnMut(&Found<'_>)) -> Result<(), 
     Ok(())
 }
 
-/// Adds the path to what the operating system said.
+/// Returns a function that attaches `path` to an I/O error.
 pub fn error_at(path: &Path) -> impl FnOnce(io::Error) -> SourceError + '_ {
     move |error| SourceError { path: path.to_owned(), error }
 }

@@ -1,10 +1,9 @@
-//! What a spool's directory holds: a look at its files that takes nothing and changes nothing.
+//! Reports the backlog of a spool without locking or modifying it.
 //!
-//! Works beside a living owner, whose segments change their contents and names meanwhile: then
-//! every file is seen at one instant of its own, and one that vanishes or is recycled under our
-//! eyes is passed over. Counts what waits, by the checksums that recovery goes by; what was
-//! resolved already is not counted. Records that are still in the rings, in the arena's file, are
-//! not looked at.
+//! The owning process may be rewriting and renaming segments meanwhile. Each file is therefore read
+//! at a different instant, and one that is deleted or recycled during the read is skipped. Only
+//! unresolved records are counted, validated by the same checksums as in recovery. Records that are
+//! still in the arena's rings are not counted.
 
 mod segment;
 
@@ -25,47 +24,46 @@ use crate::spool::ledger;
 use crate::spool::send_log::{SavedBatch, SendLog};
 use crate::sys::file;
 
-/// What waits in one spool.
+/// A summary of the pending data in one spool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SpoolView {
-    /// Segment files.
+    /// The number of segment files.
     pub segments: u64,
-    /// Bytes of them; they are allocated whole.
+    /// The total size of the segment files, which are preallocated.
     pub segment_bytes: u64,
-    /// Batches that wait for an acknowledgement.
+    /// The number of unacknowledged batches.
     pub batches: u64,
-    /// Their unresolved records.
+    /// The number of unresolved records in those batches.
     pub records: u64,
-    /// Bytes that they take.
+    /// The size of those batches.
     pub bytes: u64,
-    /// Time of the oldest waiting batch's first record, milliseconds since 1970.
+    /// The timestamp of the oldest pending batch's first record, in Unix milliseconds.
     pub oldest_ms: Option<i64>,
-    /// The waiting batches that were sent at least once, or were about to be: their fate is
-    /// unknown.
+    /// Pending batches that have been assigned a sequence, and so may have reached the server.
     pub bound: Vec<Bound>,
-    /// What cannot be read, by file: the file, and what is wrong.
+    /// Each unreadable file, with a description of the problem.
     pub problems: Vec<(PathBuf, String)>,
-    /// Files that an earlier recovery set aside because it could not read them.
+    /// The number of unreadable files that an earlier recovery quarantined.
     pub quarantined: u64,
 }
 
-/// Waiting batches under one producer id: they are only ever sent again with these numbers (I4).
+/// The pending batches of one producer ID and partition. Retries reuse their sequences (I4).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct Bound {
     /// The topic.
     pub topic: String,
-    /// The partition of it.
+    /// The partition.
     pub partition: i32,
     /// Kafka's producer id.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub epoch: i16,
     /// The lowest sequence number.
     pub first_sequence: i32,
-    /// The highest one: of the last record, not of the last batch.
+    /// The sequence number of the last record of the last batch.
     pub last_sequence: i32,
-    /// Batches.
+    /// The number of batches.
     pub batches: u64,
 }
 
@@ -73,7 +71,8 @@ pub struct Bound {
 ///
 /// # Errors
 ///
-/// When the directory cannot be listed. What is wrong with a file is among the problems.
+/// When the directory cannot be listed. Errors in single files are returned in
+/// [`SpoolView::problems`].
 pub fn read(dir: &Path, instance: InstanceId) -> Result<SpoolView, SourceError> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(dir).map_err(source::error_at(dir))? {
@@ -105,11 +104,11 @@ struct Reader {
     view: SpoolView,
     bound: BTreeMap<(String, i32, i64, i16), Bound>,
     scratch: Vec<u8>,
-    /// Segments up to this number are released or replaced. Files that remain of them are outdated.
+    /// Segments up to this number were released or replaced, so any remaining files are stale.
     obsolete_through: u64,
     /// The send log's unacknowledged batches, by their first record.
     saved: BTreeMap<u64, SavedBatch>,
-    /// A record of each frame that the batches listed so far draw from.
+    /// One record number from each frame that a saved batch listed so far refers to.
     saved_frames: BTreeSet<u64>,
 }
 

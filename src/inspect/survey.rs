@@ -1,7 +1,8 @@
-//! Whose records a batch holds: by the identities in it (I11), and which losses it reports.
+//! Finds the producers of a batch's records (I11) and the losses that they report.
 //!
-//! An identity stands on the first record of a batch of ours and counts on from there; a relay may
-//! have joined several, so every record is asked. Records that no identity covers are foreign.
+//! logdrive puts an identity header on the first record of each batch, with the first record number
+//! and the count. A relay may have merged several batches, so every record is checked for one.
+//! Records that no identity covers are foreign.
 
 use crate::batch;
 use crate::batch::Codec;
@@ -16,39 +17,39 @@ use crate::common::loss;
 /// The name of the record header that reports a loss.
 pub const LOSS_NAME: &[u8] = loss::HEADER_NAME.as_bytes();
 
-/// Most bytes a batch may hold when decompressed: four times what our own producers ever put in.
+/// The maximum decompressed size of a batch: four times the limit of logdrive's producers.
 const RECORDS_BYTES_MAX: usize = 4 * batch::RECORDS_BYTES_MAX_HARD;
 
-/// Why the records of a batch cannot be read, although its CRC is good.
+/// Why the records of a batch with a valid CRC cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SurveyError {
     /// The body cannot be decompressed.
     #[error(transparent)]
     Decompress(#[from] DecompressError),
-    /// A record is malformed, or their number is not what the header says.
+    /// A record is malformed, or the record count differs from the header's.
     #[error(transparent)]
     Record(#[from] RecordError),
 }
 
-/// Consecutive records of a batch that belong together.
+/// Consecutive records of a batch that have the same producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Run {
-    /// Place of the first in the batch, from 0.
+    /// The index of the first record in the batch.
     pub index: u32,
-    /// How many.
+    /// The number of records.
     pub count: u32,
-    /// Whose they are.
+    /// The producer of the records.
     pub owner: Owner,
 }
 
-/// Whose a record is.
+/// The producer of a run of records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// Written by logdrive.
     Ours {
-        /// The process's run that wrote it.
+        /// The instance that logged the records.
         instance: InstanceId,
-        /// The number of the run's first record within that.
+        /// The record number of the run's first record.
         first_record: u64,
     },
     /// Written by another producer.
@@ -64,12 +65,12 @@ impl Owner {
     }
 }
 
-/// What a batch holds.
+/// A summary of the records in a batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
-    /// The records' owners, covering all of them in order.
+    /// Runs that cover all records, in order.
     pub runs: Vec<Run>,
-    /// The losses reported by them.
+    /// The loss reports among the records.
     pub losses: Vec<Loss>,
     /// The earliest time of a record, in milliseconds since 1970.
     pub oldest_ms: Option<i64>,
@@ -91,10 +92,10 @@ pub fn uncompressed<'a>(
     Ok(scratch)
 }
 
-/// Walks every record of a batch.
+/// Parses and summarizes the records of a batch.
 ///
 /// # Errors
-/// When a record cannot be read; then nothing is known of the batch.
+/// When any record cannot be read. No partial result is returned.
 pub fn survey(header: &Header, body: &[u8], scratch: &mut Vec<u8>) -> Result<Survey, SurveyError> {
     visit(header, body, scratch, |_record, _instance, _number| {})
 }

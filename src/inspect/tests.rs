@@ -1,4 +1,4 @@
-//! Whose records a batch holds, and in which order they are printed, on batches made by hand.
+//! Tests of record ownership and output order, on constructed batches.
 
 use std::io::Write;
 use std::path::Path;
@@ -34,8 +34,8 @@ fn identity(instance: u8, first_record: u64, record_count: u32) -> Vec<u8> {
     [&[instance; 16][..], &batch, &first_record.to_be_bytes(), &count].concat()
 }
 
-/// A stored batch as a relay may have joined it: one record for each list of headers, and the
-/// builder's own identity removed by giving each record its own first header.
+/// Builds a batch with one record for each list of headers, as a relay may have merged it. The
+/// builder's own identity header is omitted.
 fn foreign_batch(producer: (i64, i32), records: &[&[RecordHeader<'_>]]) -> Vec<u8> {
     let mut body = Vec::new();
     for (delta, headers) in (0..).zip(records) {
@@ -213,7 +213,7 @@ fn records_come_by_instance_then_number_each_once() {
     assert_eq!(duplicates, [(10, 2), (4, 2)]);
 }
 
-/// Kafka's clients go on at 0 behind sequence 2^31 - 1, in the same epoch.
+/// Kafka clients wrap from sequence 2^31 - 1 to 0 within an epoch.
 #[test]
 fn other_records_under_the_same_sequences_are_no_repeat() {
     let dir = tempfile::tempdir().unwrap();
@@ -225,7 +225,7 @@ fn other_records_under_the_same_sequences_are_no_repeat() {
     assert_eq!((account.foreign_records, account.foreign_duplicates), (2, 1));
 }
 
-/// A look at all that is there would keep the first record waiting, and have no bound.
+/// Scanning everything first would delay the first record and use unbounded memory.
 #[test]
 fn the_first_record_comes_before_all_is_read() {
     let place = tempfile::tempdir().unwrap();
@@ -245,7 +245,7 @@ fn the_first_record_comes_before_all_is_read() {
     assert!(read < all, "{read} of {all}");
 }
 
-/// Anybody can send a batch in which each record is a run of its own, in any order.
+/// A client can send a batch in which each record is a separate run, in any order.
 #[test]
 fn a_batch_is_read_once_for_all_of_its_runs() {
     let dir = tempfile::tempdir().unwrap();
@@ -257,7 +257,7 @@ fn a_batch_is_read_once_for_all_of_its_runs() {
     assert_eq!(catalogue.entries.len(), 4);
     let mut offsets = Vec::new();
     records::for_each(&catalogue, |record| {
-        // Whoever reads it again finds nothing.
+        // Empty the file, so that reading the batch again would fail.
         std::fs::write(&record.file.path, "").unwrap();
         offsets.push(record.offset);
         Ok::<_, ReadError>(())

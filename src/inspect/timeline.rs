@@ -1,13 +1,12 @@
-//! The records of several receivers' directories by time, each once, from the first one on at once.
+//! Streams the records of several receiver directories in time order, without duplicates.
 //!
-//! Two steps. What stands next in the files is looked at ahead, see `queue`: whose batch it is,
-//! where, and from when. Of that the batches whose time has come are read, see `open_batch`, and
-//! their records given out by time, so that batches which cover the same time are merged.
+//! It works in two stages. The scanner reads ahead and queues the origin, position and start time
+//! of each batch (see `queue`). When a batch reaches the front of the queue it is decompressed (see
+//! `open_batch`), and its records are merged by time with those of other open batches.
 //!
-//! Invariants: records of one process and topic come batch by batch in the order of their numbers,
-//! and by time within a batch, where one clock was read; so each thread's records keep their order.
-//! What arrived later than is looked ahead comes where it stands. Memory is bounded by named
-//! constants.
+//! The batches of one instance and topic are emitted in record number order, and the records within
+//! a batch by time, so each thread's records keep their order. A batch stored later than the
+//! read-ahead window covers is emitted out of order. Memory is bounded by the limits in `queue`.
 
 mod open_batch;
 mod queue;
@@ -20,43 +19,43 @@ use std::time::SystemTime;
 use crate::inspect::records::CataloguedRecord;
 use crate::inspect::records::ReadError;
 use crate::inspect::records::Readers;
+use crate::inspect::scanner::Scanner;
 use crate::inspect::source::SourceError;
 use crate::inspect::timeline::open_batch::OpenBatch;
 use crate::inspect::timeline::queue::Head;
+use crate::inspect::timeline::queue::MergeQueue;
 use crate::inspect::timeline::queue::Origin;
-use crate::inspect::timeline::queue::Queue;
-use crate::inspect::unread::Unread;
 use crate::log_files::Found;
 
 pub(crate) use crate::inspect::timeline::open_batch::TIME_NAME;
 
 const NANOS_PER_MILLI: i64 = 1_000_000;
-/// So far ahead of a receiver's clock may those be that stamped its records.
-const CLOCKS_DIFFER: Duration = Duration::from_secs(3600);
+/// How far a producer's clock may be ahead of the receiver's.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
 
-/// See the module's head.
+/// A time-ordered cursor over the records of several directories.
 pub(crate) struct Timeline {
-    unread: Unread,
-    queue: Queue,
+    scanner: Scanner,
+    queue: MergeQueue,
     readers: Readers,
     damaged: u64,
-    /// Whether a batch was deleted after it was looked at.
+    /// Whether a queued batch was deleted before it was opened.
     has_skipped: bool,
-    /// Batches without a record of these times are not opened, in milliseconds since 1970.
+    /// Batches with no record in this range of Unix milliseconds are not opened.
     times: RangeInclusive<i64>,
 }
 
 impl Timeline {
-    /// Of all records in `dirs`, or of those of `topic`.
+    /// Opens a timeline over `dirs`, or only over `topic` if it is given.
     ///
     /// # Errors
     ///
     /// When a directory cannot be listed.
     pub(crate) fn of(dirs: &[PathBuf], topic: Option<&str>) -> Result<Self, SourceError> {
-        let unread = Unread::of(dirs, topic)?;
-        let (queue, readers) = (Queue::default(), Readers::default());
+        let scanner = Scanner::of(dirs, topic)?;
+        let (queue, readers) = (MergeQueue::default(), Readers::default());
         Ok(Self {
-            unread,
+            scanner,
             queue,
             readers,
             damaged: 0,
@@ -65,69 +64,70 @@ impl Timeline {
         })
     }
 
-    /// Passes over files and batches that have nothing of these times, in milliseconds since 1970.
-    /// Other batches come whole.
-    pub(crate) fn keep_to(&mut self, times: RangeInclusive<i64>) {
+    /// Skips files and batches with no record in `times`, in Unix milliseconds. Other batches are
+    /// emitted whole.
+    pub(crate) fn restrict_to(&mut self, times: RangeInclusive<i64>) {
         if let Ok(since_ms) = u64::try_from(*times.start()) {
-            let since = Duration::from_millis(since_ms).saturating_sub(CLOCKS_DIFFER);
-            self.unread.pass_over_older(SystemTime::UNIX_EPOCH + since);
+            let since = Duration::from_millis(since_ms).saturating_sub(CLOCK_SKEW_MAX);
+            self.scanner.skip_older(SystemTime::UNIX_EPOCH + since);
         }
         self.times = times;
     }
 
-    /// Batches that cannot be read and bytes that are no batch, beyond torn ends, so far.
+    /// Returns the number of unreadable batches and damaged ranges so far, excluding torn tails.
     pub(crate) fn damaged(&self) -> u64 {
         self.damaged
     }
 
     /// Returns whether records were deleted before they were read, since the last call.
     pub(crate) fn take_skipped(&mut self) -> bool {
-        self.unread.take_skipped() | std::mem::take(&mut self.has_skipped)
+        self.scanner.take_skipped() | std::mem::take(&mut self.has_skipped)
     }
 
-    /// How many bytes were read, of how many.
+    /// Returns the bytes read so far and the total.
     pub(crate) fn progress(&self) -> (u64, u64) {
-        self.unread.progress()
+        self.scanner.progress()
     }
 
-    /// Looks for what has come since all records were given out.
+    /// Checks for new data. Call it after [`Timeline::read`] has returned false.
     ///
     /// # Errors
     ///
     /// When a directory or file cannot be read.
-    pub(crate) fn look_again(&mut self) -> Result<(), SourceError> {
-        // Files have grown, and other numbers.
+    pub(crate) fn rescan(&mut self) -> Result<(), SourceError> {
+        // The cached readers are stale: files have grown, and their indices change.
         self.readers = Readers::default();
-        self.unread.look_again()
+        self.scanner.rescan()
     }
 
-    /// Calls `visit` with the next records; false where none is left.
+    /// Calls `visit` with the next records. Returns false if none remain.
     ///
     /// # Errors
     ///
-    /// What `visit` returned, or why a file cannot be read.
+    /// The error of `visit`, or a [`ReadError`].
     pub(crate) fn read<E: From<ReadError>>(
         &mut self,
         visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
     ) -> Result<bool, E> {
-        self.look_ahead().map_err(ReadError::from)?;
+        self.read_ahead().map_err(ReadError::from)?;
         match self.queue.take_head() {
             None => return Ok(false),
-            Some((origin, Head::Ahead)) => self.open(origin)?,
-            Some((origin, Head::Open(batch))) => self.give_out(origin, batch, visit)?,
+            Some((origin, Head::Queued)) => self.open(origin)?,
+            Some((origin, Head::Open(batch))) => self.emit(origin, batch, visit)?,
         }
         Ok(true)
     }
 
-    /// No partition stays behind what is given out, however much of the others was looked at.
-    fn look_ahead(&mut self) -> Result<(), SourceError> {
-        while let Some(time) = self.unread.time() {
+    /// Fills the queue. Even when it is full, scanning continues until every partition has reached
+    /// the time of the next record to emit.
+    fn read_ahead(&mut self) -> Result<(), SourceError> {
+        while let Some(time) = self.scanner.time() {
             let has_come = |next| next <= time.saturating_mul(NANOS_PER_MILLI);
             if self.queue.is_full() && self.queue.next_time().is_some_and(has_come) {
                 break;
             }
-            let Self { unread, queue, damaged, times, .. } = self;
-            unread.read(|index, file, found| {
+            let Self { scanner, queue, damaged, times, .. } = self;
+            scanner.read(|index, file, found| {
                 let is_good = match found {
                     Found::Batch(batch) if batch.header.max_timestamp < *times.start() => true,
                     Found::Batch(batch) => queue.add(index, file, batch, *times.end()).is_ok(),
@@ -140,25 +140,25 @@ impl Timeline {
     }
 
     fn open(&mut self, origin: Origin) -> Result<(), ReadError> {
-        let Some(ahead) = self.queue.take_ahead(origin) else { return Ok(()) };
-        match OpenBatch::read(&mut self.readers, self.unread.files(), ahead) {
+        let Some(ahead) = self.queue.take_queued(origin) else { return Ok(()) };
+        match OpenBatch::read(&mut self.readers, self.scanner.files(), ahead) {
             Ok(Some(batch)) => {
                 self.queue.put(origin, batch);
                 return Ok(());
             }
             Ok(None) => self.has_skipped = true,
             Err(error @ ReadError::Source(_)) => return Err(error),
-            // It was good when it was looked at, so another program has changed the file.
+            // The batch was valid when it was queued, so another program changed the file.
             Err(ReadError::Changed(_) | ReadError::Decompress(_) | ReadError::Record(_)) => {
                 self.damaged += 1;
             }
         }
-        self.queue.go_on(origin);
+        self.queue.advance(origin);
         Ok(())
     }
 
-    /// The records of a batch until another origin's turn comes; one at least.
-    fn give_out<E: From<ReadError>>(
+    /// Emits at least one record of `batch`, and continues until another origin has an earlier one.
+    fn emit<E: From<ReadError>>(
         &mut self,
         origin: Origin,
         mut batch: OpenBatch,
@@ -166,7 +166,7 @@ impl Timeline {
     ) -> Result<(), E> {
         let turn_ends = self.queue.next_turn();
         loop {
-            batch.visit_next(self.unread.files(), &mut visit)?;
+            batch.visit_next(self.scanner.files(), &mut visit)?;
             let next = batch.next_time();
             if next.is_none_or(|next| turn_ends.is_some_and(|end| (next, origin) > end)) {
                 self.queue.put(origin, batch);

@@ -1,12 +1,12 @@
-//! What was deleted on purpose: for each instance, up to which of its records.
+//! Records how far retention has deleted each instance's records.
 //!
 //! ```text
-//! <dir>/deleted    a line for each instance: 32 hexadecimal digits, and the number of the record
-//!                  behind the last that was deleted here
+//! <dir>/deleted    one line per instance: 32 hexadecimal digits, and the record number after the
+//!                  last one deleted from this directory
 //! ```
 //!
-//! An instance's records come to several receivers, each with its share. So a record with a lower
-//! number that is in no directory was deleted, or never came: nobody can tell.
+//! An instance's records are spread over several receivers. A lower-numbered record that is in no
+//! directory was therefore either deleted or never received; the two cannot be distinguished.
 
 use std::fs;
 use std::fs::OpenOptions;
@@ -21,23 +21,20 @@ use crate::sys::file;
 
 const FILE_NAME: &str = "deleted";
 const NEW_FILE_NAME: &str = "deleted.new";
-/// Instances that are remembered; the one that was noted first gives way.
+/// The maximum number of instances tracked. The least recently updated one is evicted.
 const INSTANCES_MAX: usize = 100_000;
-/// A line of 32 digits, 20 digits and what separates them.
+/// The length of a line: 32 digits, a space, up to 20 digits and a newline.
 const LINE_BYTES_MAX: usize = 54;
 
-/// See the module's head.
+/// The contents of a `deleted` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Deleted {
-    /// With the number behind its last record; the one that was noted last is the last.
+    /// Each instance and the number after its last deleted record, least recently updated first.
     instances: Vec<(InstanceId, u64)>,
 }
 
 impl Deleted {
-    /// What was deleted in `dir`; nothing where nobody said so.
-    ///
-    /// # Errors
-    /// What the system says of a file that is there.
+    /// Reads the file in `dir`. A missing file yields an empty list.
     pub(crate) fn read(dir: &Path) -> io::Result<Self> {
         let options = &mut OpenOptions::new();
         let file = match file::open_private(&dir.join(FILE_NAME), options.read(true)) {
@@ -53,7 +50,7 @@ impl Deleted {
         Ok(Self { instances: text.lines().filter_map(parse).collect() })
     }
 
-    /// Adds that records of an instance up to `end` are to go.
+    /// Records that the records of `instance` below `end` are about to be deleted.
     pub(crate) fn add(&mut self, instance: InstanceId, end: u64) {
         let known = self.instances.iter().position(|(known, _)| *known == instance);
         let before = known.map_or(0, |known| self.instances.remove(known).1);
@@ -63,15 +60,12 @@ impl Deleted {
         }
     }
 
-    /// Each instance, with the number behind its last deleted record.
+    /// Returns each instance with the number after its last deleted record.
     pub(crate) fn instances(&self) -> &[(InstanceId, u64)] {
         &self.instances
     }
 
-    /// Stores it, to be called before anything is deleted. Survives a power cut.
-    ///
-    /// # Errors
-    /// What the system says; the earlier text stays then.
+    /// Replaces the file atomically and durably. Call it before deleting any segment.
     pub(crate) fn write(&self, dir: &Path) -> io::Result<()> {
         let line = |(instance, end): &(InstanceId, u64)| format!("{instance} {end}\n");
         let text: String = self.instances.iter().map(line).collect();

@@ -1,18 +1,17 @@
-//! How a directory of log files is laid out: the one place that knows its names.
+//! The names of the files in a receiver's directory.
 //!
 //! ```text
-//! <dir>/lock                                   held by the receiver that writes here
-//! <dir>/deleted                                whose records it has deleted, see `deleted`
-//! <dir>/<topic>-<partition>/<offset>.log       segments; the name is their first offset, 20 digits
-//! <dir>/<topic>-<partition>/<offset>.log.torn  what a restart cut off a torn segment; never read
-//! <dir>/<topic>-<partition>/<offset>.log.doubt empty: a sync failed, nobody knows what is stored
+//! <dir>/lock                                   locked by the receiver that writes here
+//! <dir>/deleted                                what retention has deleted, see `deleted`
+//! <dir>/<topic>-<partition>/<offset>.log       a segment, named by its first offset in 20 digits
+//! <dir>/<topic>-<partition>/<offset>.log.torn  the tail that recovery truncated; never read
+//! <dir>/<topic>-<partition>/<offset>.log.doubt an empty marker: a sync of the segment failed
 //! ```
 //!
-//! A segment holds Kafka record batches back to back and nothing else, so Kafka's own
-//! `DumpLogSegments` reads it. Must not know who writes the files or why.
+//! A segment holds only consecutive Kafka record batches, so Kafka's `DumpLogSegments` can read it.
 //!
-//! Invariant: only names that [`names::is_topic`] lets pass become paths, so no name from the wire
-//! can point out of the directory.
+//! Only names that pass [`names::is_topic`] become paths, so a topic name from the network cannot
+//! escape the directory.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -42,7 +41,7 @@ impl TopicPartition {
         format!("{}-{}", self.topic, self.partition)
     }
 
-    /// The partition whose directory has this name, if it is one that we would have written.
+    /// Parses a directory name. Accepts only names that [`Self::directory_name`] can produce.
     pub fn parse(name: &str) -> Option<Self> {
         let (topic, partition) = name.rsplit_once('-')?;
         let found = Self { topic: topic.to_owned(), partition: partition.parse().ok()? };
@@ -55,12 +54,12 @@ pub fn segment_name(base_offset: u64) -> String {
     format!("{base_offset:0OFFSET_DIGITS$}{SEGMENT_SUFFIX}")
 }
 
-/// What a restart cut off the segment at `path`.
+/// Returns the path of the file that holds the truncated tail of the segment at `path`.
 pub fn torn_path(path: &Path) -> PathBuf {
     suffixed(path, TORN_SUFFIX)
 }
 
-/// What says that a sync of the segment at `path` failed.
+/// Returns the path of the marker for a failed sync of the segment at `path`.
 pub fn doubt_path(path: &Path) -> PathBuf {
     suffixed(path, DOUBT_SUFFIX)
 }
@@ -71,21 +70,21 @@ fn suffixed(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// The first offset of the segment with this name, if it is one that we would have written.
+/// Parses the base offset from a file name. Accepts only names that [`segment_name`] can produce.
 pub fn parse_segment_name(name: &str) -> Option<u64> {
     let base_offset = name.strip_suffix(SEGMENT_SUFFIX)?.parse().ok()?;
     (segment_name(base_offset) == name).then_some(base_offset)
 }
 
-/// Whether a segment had this name before somebody added to it, as logrotate does.
+/// Returns whether `name` is a segment name with an unknown suffix, such as logrotate appends.
 fn is_renamed(name: &str) -> bool {
     let (segment, added) =
         name.split_at_checked(OFFSET_DIGITS + SEGMENT_SUFFIX.len()).unwrap_or_default();
     parse_segment_name(segment).is_some() && !["", TORN_SUFFIX, DOUBT_SUFFIX].contains(&added)
 }
 
-/// Partitions in a receiver's directory, sorted by name. Everything else in it is passed over. One
-/// of them may be a symbolic link to a directory elsewhere, on a larger disk.
+/// Lists the partitions in a receiver's directory, sorted by name, and ignores other entries. A
+/// partition may be a symbolic link, for example to a larger disk.
 ///
 /// # Errors
 /// When the directory cannot be listed.
@@ -109,11 +108,11 @@ pub fn partitions(dir: &Path) -> std::io::Result<Vec<TopicPartition>> {
 pub struct SegmentFile {
     /// Offset of the segment's first record.
     pub base_offset: u64,
-    /// Where it is.
+    /// The path of the file.
     pub path: PathBuf,
 }
 
-/// Segments in a partition's directory, by rising offset. Everything else in it is passed over.
+/// Lists the segments in a partition's directory in offset order, and ignores other entries.
 ///
 /// # Errors
 /// When the directory cannot be listed.
@@ -153,7 +152,7 @@ pub(crate) fn unless_deleted<T>(result: std::io::Result<T>) -> std::io::Result<O
     }
 }
 
-/// Segments that nobody reads, because they have another name now.
+/// Lists the segments that readers ignore because another program renamed them.
 ///
 /// # Errors
 /// When a directory cannot be listed.

@@ -1,10 +1,9 @@
-//! Reads a segment file batch by batch, and tells damage from a torn end.
+//! Reads a segment file batch by batch, and distinguishes damage from a torn tail.
 //!
-//! A batch passes if its header and CRC are good; the records in it are not looked at. One that
-//! does not pass is stepped over by its length, where a good batch follows there; else the next
-//! good batch is searched for byte by byte, so that damage in the middle hides nothing behind it,
-//! whatever it hit. Must not know who writes. Invariants: memory is bounded by [`BATCH_BYTES_MAX`]
-//! and by what the file holds, a search by `SEARCH_BYTES_MAX`; nothing is changed.
+//! A batch is valid if its header and CRC are; its records are not parsed. An invalid batch is
+//! skipped by its length field if a valid batch follows there. Otherwise the next valid batch is
+//! searched for byte by byte, so that damage never hides later data. Memory is bounded by
+//! [`BATCH_BYTES_MAX`] and the file size, and a search by `SEARCH_BYTES_MAX`.
 
 use std::fs::File;
 use std::fs::Metadata;
@@ -22,46 +21,46 @@ use crate::batch::Header;
 use crate::batch::format::LENGTH_OVERHEAD_BYTES;
 use crate::sys::file;
 
-/// A longer batch is taken for damage. Above what any receiver accepts.
+/// The size above which a batch is treated as damage. It exceeds what any receiver accepts.
 pub const BATCH_BYTES_MAX: usize = 128 << 20;
 
-/// How many bytes one search checks by their CRC at the most. Candidates are rare in what we wrote;
-/// a file made for it could hold one at each byte.
+/// The maximum number of bytes that one search checksums. False headers are rare in real data, but
+/// a crafted file could have one at every byte.
 const SEARCH_BYTES_MAX: u64 = 1 << 30;
 
-/// How much of the file a search looks at in one piece.
+/// The read size during a search.
 const SEARCH_PIECE_BYTES: u64 = 256 << 10;
 
-/// Where a batch says how long it is, from there on.
+/// The position of the length field in a batch header.
 const LENGTH_START: usize = 8;
 const LENGTH_END: usize = LENGTH_OVERHEAD_BYTES;
 
-/// Where the number of the format stands.
+/// The position of the magic byte (the format version) in a batch header.
 const MAGIC_AT: usize = 16;
 
-/// What stands at a position.
+/// A batch or an invalid byte range in a segment.
 #[derive(Debug)]
 pub enum Found<'a> {
-    /// A good batch.
+    /// A valid batch.
     Batch(StoredBatch<'a>),
-    /// Bytes that are no good batch, with others behind them.
+    /// Invalid bytes that are followed by a valid batch.
     Damaged {
-        /// Where they begin.
+        /// The byte position at which the range starts.
         position: u64,
-        /// How many.
+        /// The length of the range.
         bytes: u64,
     },
-    /// The file ends within a batch, or in bytes that are none: what a crash leaves behind.
+    /// Invalid bytes at the end of the file, as a crash during a write leaves them.
     Torn {
-        /// Where they begin.
+        /// The byte position at which the range starts.
         position: u64,
-        /// How many.
+        /// The length of the range.
         bytes: u64,
     },
 }
 
 impl Found<'_> {
-    /// How many bytes of the file it is.
+    /// Returns the number of bytes that the item occupies in the file.
     pub fn bytes(&self) -> u64 {
         match self {
             Found::Batch(batch) => batch.end() - batch.position,
@@ -70,41 +69,39 @@ impl Found<'_> {
     }
 }
 
-/// A good batch in a file.
+/// A valid batch in a segment file.
 #[derive(Clone, Copy, Debug)]
 pub struct StoredBatch<'a> {
-    /// Where it begins.
+    /// The byte position in the file.
     pub position: u64,
-    /// Its header.
+    /// The decoded header.
     pub header: Header,
-    /// Its body, as its codec left it.
+    /// The records, still compressed.
     pub body: &'a [u8],
-    /// All of it, as it lies there.
+    /// The whole batch, as stored.
     pub bytes: &'a [u8],
 }
 
 impl StoredBatch<'_> {
-    /// Where it ends.
+    /// Returns the byte position after the batch.
     pub fn end(&self) -> u64 {
         self.position + (HEADER_BYTES + self.body.len()) as u64
     }
 }
 
-/// Where a segment goes on: behind its last good batch. What follows that was torn by a crash.
+/// The append position of a segment: the end of its last valid batch. Anything after it is a torn
+/// write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct End {
-    /// Bytes up to there.
+    /// The byte position.
     pub bytes: u64,
     /// Offset of the next record.
     pub next_offset: u64,
 }
 
 impl End {
-    /// The end of the segment at `path`, whose first record has `base_offset`. Calls `visit` with
-    /// each good batch and its offset.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
+    /// Scans the segment at `path`, whose first record has `base_offset`. Calls `visit` with each
+    /// valid batch and its offset.
     pub(crate) fn find(
         path: &Path,
         base_offset: u64,
@@ -124,18 +121,18 @@ impl End {
     }
 }
 
-/// A walk over a segment file.
+/// A sequential reader of one segment file.
 pub struct SegmentReader {
     file: BufReader<File>,
     file_bytes: u64,
     position: u64,
-    /// Behind the last record of the good batches so far: offsets only rise.
+    /// The offset after the last valid batch. A search accepts no batch with a lower offset.
     next_offset: i64,
     buffer: Vec<u8>,
 }
 
 impl SegmentReader {
-    /// Opens a file for reading only; batches that are begun later are not seen.
+    /// Opens a file read-only. Batches that start after its current end are not returned.
     ///
     /// # Errors
     /// When it cannot be opened.
@@ -155,12 +152,12 @@ impl SegmentReader {
         self.file_bytes = self.file_bytes.min(bytes);
     }
 
-    /// Whether `position` is beyond what this reader sees of the file.
+    /// Returns whether `position` is at or beyond the end of this reader's view of the file.
     pub(crate) fn ends_before(&self, position: u64) -> bool {
         self.file_bytes <= position
     }
 
-    /// Goes on at `position`, which must be the beginning of a batch.
+    /// Moves to `position`, which must be the beginning of a batch.
     ///
     /// # Errors
     /// When the file cannot be positioned.
@@ -172,7 +169,7 @@ impl SegmentReader {
         self.go(position)
     }
 
-    /// The next batch or damage; none at the end.
+    /// Returns the next batch or invalid range, or `None` at the end.
     ///
     /// # Errors
     /// When the file cannot be read.
@@ -193,7 +190,8 @@ impl SegmentReader {
             Some(_) | None => self.search(position + 1)?,
         };
         // A receiver may have finished this batch meanwhile, or cut it off at a restart and written
-        // others. It writes in order, so whatever the search found, a second look is conclusive.
+        // others. It writes in order, so whatever the search found, reading the position again is
+        // conclusive.
         self.go(position)?;
         let file_bytes = self.file.get_ref().metadata()?.len();
         let batch_bytes = self.read_batch(file_bytes.saturating_sub(position))?;
@@ -207,7 +205,7 @@ impl SegmentReader {
         }))
     }
 
-    /// Steps over the good batch in the buffer.
+    /// Returns the valid batch in the buffer and advances past it.
     fn take_batch(&mut self, header: Header) -> Found<'_> {
         let position = self.position;
         self.position += self.buffer.len() as u64;
@@ -221,7 +219,7 @@ impl SegmentReader {
         self.file.seek(SeekFrom::Start(position)).map(|_| ())
     }
 
-    /// The header of what is in the buffer, if that is a good batch.
+    /// Returns the header of the buffered batch if the batch is valid.
     fn good_header(&self) -> Option<Header> {
         let (head, body) = self.buffer.split_first_chunk::<HEADER_BYTES>()?;
         let header = Header::decode(head).ok()?;
@@ -229,7 +227,7 @@ impl SegmentReader {
         Some(header)
     }
 
-    /// Whether a good batch begins there, whose offset may come next.
+    /// Returns whether a valid batch with an offset of at least `next_offset` starts at `position`.
     fn is_good_at(&mut self, position: u64) -> io::Result<bool> {
         self.file.seek(SeekFrom::Start(position))?;
         let batch_bytes = self.read_batch(self.file_bytes.saturating_sub(position))?;
@@ -237,7 +235,7 @@ impl SegmentReader {
         Ok(header.is_some_and(|header| header.base_offset >= self.next_offset))
     }
 
-    /// Where the first good batch begins, from `from` on.
+    /// Returns the position of the first valid batch at or after `from`.
     fn search(&mut self, from: u64) -> io::Result<Option<u64>> {
         let mut budget = SEARCH_BYTES_MAX;
         let mut piece = Vec::new();
@@ -245,7 +243,7 @@ impl SegmentReader {
         while start + HEADER_BYTES as u64 <= self.file_bytes {
             piece.clear();
             self.file.seek(SeekFrom::Start(start))?;
-            // What is appended meanwhile is not seen.
+            // Ignore data that was appended after the file was opened.
             let piece_bytes = (self.file_bytes - start).min(SEARCH_PIECE_BYTES);
             (&mut self.file).take(piece_bytes).read_to_end(&mut piece)?;
             let count = (piece.len() + 1).saturating_sub(HEADER_BYTES);
@@ -268,7 +266,7 @@ impl SegmentReader {
         Ok(None)
     }
 
-    /// How long the batch would be, if a header may stand there.
+    /// Returns the batch length if `head` is a plausible batch header.
     fn candidate_bytes(&self, head: &[u8], left: u64) -> Option<u64> {
         if head[MAGIC_AT] != batch::MAGIC_V2 {
             return None;
@@ -278,7 +276,8 @@ impl SegmentReader {
         (base_offset >= self.next_offset).then_some(bytes)
     }
 
-    /// Reads the batch at the position into the buffer; none if its length is not plausible.
+    /// Reads the next batch into the buffer and returns its length, or `None` if that is
+    /// implausible.
     fn read_batch(&mut self, left: u64) -> io::Result<Option<u64>> {
         if left < HEADER_BYTES as u64 {
             return Ok(None);
@@ -293,7 +292,7 @@ impl SegmentReader {
     }
 }
 
-/// How long the batch says that it is, where that can be so.
+/// Returns the batch length that `head` declares, if it is in range and at most `left`.
 fn plausible_bytes(head: &[u8], left: u64) -> Option<u64> {
     let length = head.get(LENGTH_START..LENGTH_END)?.try_into().ok()?;
     let batch_bytes = u64::from(u32::from_be_bytes(length)) + LENGTH_END as u64;

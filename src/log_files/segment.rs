@@ -1,8 +1,8 @@
-//! One segment file that is being appended to.
+//! Appends batches to one segment file.
 //!
-//! Owns the file's length as we know it: bytes below it are whole batches. Knows neither topics nor
-//! when to sync. Invariant: after an error the segment is never written again
-//! ([`Segment::abandon`]), because a failed write or sync leaves its end in doubt.
+//! The file holds whole batches up to the tracked length. The caller decides when to sync. A failed
+//! write or sync leaves the end of the file unknown, so after an error the caller must
+//! [`abandon`](Segment::abandon) the segment and never write to it again.
 
 use std::fs::File;
 use std::fs::Metadata;
@@ -25,11 +25,11 @@ use crate::log_files::layout;
 use crate::sys::descriptor::Descriptor;
 use crate::sys::file;
 
-/// Why a batch is refused whose segment has lost its name.
-const TAKEN_AWAY: &str =
+/// The error message for an append to a segment that was renamed or deleted.
+const RENAMED_OR_DELETED: &str =
     "the active segment was renamed or deleted; exclude it from external log rotation";
 
-/// A segment file, open or closed for the time being.
+/// A writable segment. Its file can be closed to save descriptors, and is reopened on demand.
 #[derive(Debug)]
 pub(crate) struct Segment {
     path: PathBuf,
@@ -41,34 +41,28 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    /// Creates the segment whose first record has `base_offset`.
-    ///
-    /// # Errors
-    /// What the system says; `AlreadyExists` where there is one.
+    /// Creates the segment whose first record has `base_offset`. Fails with `AlreadyExists` if the
+    /// file exists.
     pub(crate) fn create(dir: &Path, base_offset: u64) -> io::Result<Self> {
         let path = dir.join(layout::segment_name(base_offset));
         let file = open_private(&path, OpenOptions::new().write(true).create_new(true))?;
         Ok(Self { path, base_offset, bytes: 0, file: Some(Descriptor::new(file)), unsynced: None })
     }
 
-    /// A segment of an earlier run that holds `bytes` of whole batches; it stays closed until used.
+    /// Wraps an existing segment that holds `bytes` of whole batches. The file is opened on first
+    /// use.
     pub(crate) fn existing(path: PathBuf, base_offset: u64, bytes: u64) -> Self {
         Self { path, base_offset, bytes, file: None, unsynced: None }
     }
 
-    /// Cuts off what follows the last whole batch.
-    ///
-    /// # Errors
-    /// What the system says.
+    /// Truncates the file after the last whole batch.
     pub(crate) fn cut(&mut self) -> io::Result<()> {
         let bytes = self.bytes;
         self.open()?.set_len(bytes)
     }
 
-    /// Appends a record batch, whose records get the offsets `records`.
-    ///
-    /// # Errors
-    /// What the system says, or that the file has lost its name.
+    /// Appends a batch whose records get the offsets `records`. Also fails if the file was renamed
+    /// or deleted.
     pub(crate) fn append(
         &mut self,
         mut header: [u8; HEADER_BYTES],
@@ -78,8 +72,8 @@ impl Segment {
         batch::set_base_offset(&mut header, records.start);
         write_all(self.open()?, &header, body)?;
         if !self.is_in_place() {
-            // Nobody will find the batch there: it must not be acknowledged.
-            return Err(io::Error::other(TAKEN_AWAY));
+            // Readers would not find the batch, so it must not be acknowledged.
+            return Err(io::Error::other(RENAMED_OR_DELETED));
         }
         self.bytes += (HEADER_BYTES + body.len()) as u64;
         let from = self.unsynced.as_ref().map_or(records.start, |unsynced| unsynced.start);
@@ -87,11 +81,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Makes the bytes that were appended durable. They count as synced once the file's name is
-    /// durable, too: [`Segment::note_synced`].
-    ///
-    /// # Errors
-    /// What the system says.
+    /// Syncs the appended data. Call [`Segment::mark_synced`] once the directory entry is durable
+    /// too.
     pub(crate) fn sync_bytes(&mut self) -> io::Result<()> {
         if self.unsynced.is_some() {
             self.open()?.sync_data()?;
@@ -99,28 +90,27 @@ impl Segment {
         Ok(())
     }
 
-    /// A power cut takes nothing of what was appended any more.
-    pub(crate) fn note_synced(&mut self) {
+    /// Records that all appended batches are durable.
+    pub(crate) fn mark_synced(&mut self) {
         self.unsynced = None;
     }
 
-    /// Its sync failed, and the kernel may call lost pages clean now: tells the next run not to
-    /// trust what it reads.
+    /// Leaves a marker after a failed sync. The kernel may now treat unwritten pages as clean, so
+    /// the next run must not assume that what it reads is on disk.
     pub(crate) fn mark_in_doubt(&self) {
-        // Best effort, on a disk that has just failed. It need not be durable: after a power cut
-        // what is read is what is on the disk.
+        // This is best effort, since the disk has just failed. The marker need not be durable:
+        // after a power loss, reads reflect what is on disk.
         let options = &mut OpenOptions::new();
         let _ = open_private(&layout::doubt_path(&self.path), options.write(true).create(true));
     }
 
-    /// Gives the file handle back; the next use opens it again.
+    /// Closes the file. The next use reopens it.
     pub(crate) fn close(&mut self) {
         self.file = None;
     }
 
-    /// Ends the segment's use after an error: cuts off what may be half a batch and removes the
-    /// file if nothing is in it. Whether that worked; if not, the file's name must not be used
-    /// again.
+    /// Retires the segment after an error: truncates a partial batch, and removes the file if it is
+    /// empty. Returns false if that failed, in which case the file name must not be reused.
     pub(crate) fn abandon(self) -> bool {
         let Some(file) = &self.file else { return false };
         if self.bytes == 0 {
@@ -129,27 +119,25 @@ impl Segment {
         file.get().and_then(|file| file.set_len(self.bytes)).is_ok()
     }
 
-    /// Offset of its first record.
     pub(crate) fn base_offset(&self) -> u64 {
         self.base_offset
     }
 
-    /// Bytes of its batches.
+    /// Returns the total size of the segment's batches.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Whether it holds a file handle.
     pub(crate) fn is_open(&self) -> bool {
         self.file.is_some()
     }
 
-    /// Offsets that a power cut would take.
+    /// Returns the offsets that were appended since the last sync.
     pub(crate) fn unsynced(&self) -> Option<Range<u64>> {
         self.unsynced.clone()
     }
 
-    /// Whether the file that is open has its name still: somebody may have deleted or renamed it.
+    /// Returns whether the open file is still at its path, that is, not renamed or deleted.
     pub(crate) fn is_in_place(&self) -> bool {
         let identity = |file: Metadata| (file.dev(), file.ino());
         let ours =
@@ -170,10 +158,7 @@ impl Segment {
     }
 }
 
-/// Opens a file beside the segments. One that was open to others is closed to them.
-///
-/// # Errors
-/// What the system says.
+/// Opens a file and restricts its mode to 0600.
 pub(crate) fn open_private(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
     let file = file::open_private(path, options)?;
     file.set_permissions(Permissions::from_mode(0o600))?;

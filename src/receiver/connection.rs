@@ -1,6 +1,6 @@
-//! One client's connection: its bytes in, its answers out, and whether it is too slow.
+//! The buffers and timeouts of one client connection.
 //!
-//! Moves bytes and judges time, which is an argument. Must not know requests or the store.
+//! It does not interpret requests. The caller passes in the current time.
 
 use std::io;
 use std::io::IoSlice;
@@ -17,54 +17,52 @@ use crate::receiver::replies::Replies;
 use crate::receiver::stats::Refusal;
 use crate::transport::Socket;
 
-/// A begun frame must arrive at this rate, averaged from its first byte.
+/// The minimum rate at which a partial frame must arrive, averaged from its first byte.
 const RATE_BYTES_PER_SECOND_MIN: u64 = 1 << 10;
 
 const FRAME_PREFIX_BYTES: usize = 4;
 
-/// What a read found.
+/// The result of one read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Received {
     /// Bytes arrived; there may be more.
     Bytes,
-    /// Nothing more for now.
+    /// The read would block.
     Drained,
     /// The client closed its side.
     End,
 }
 
-/// A whole frame, without its size.
-pub(crate) struct Arrived<'a> {
+/// A complete request frame without its size prefix, and the connection state needed to answer it.
+pub(crate) struct Request<'a> {
     pub frame: &'a [u8],
     pub broker: &'a mut Broker,
     pub replies: &'a mut Replies,
 }
 
-/// One connection.
 pub(crate) struct Connection {
     pub socket: Socket,
     pub address: IpAddr,
     pub broker: Broker,
     pub replies: Replies,
-    /// Whether it is in the loop's queue.
+    /// Whether the connection is in the event loop's ready queue.
     pub queued: bool,
     input: ReceiveBuffer,
-    /// Whether the connection stands, with TLS's handshake where there is one.
-    stands: bool,
+    /// Whether the connection is established, including the TLS handshake if there is one.
+    is_established: bool,
     accepted: Moment,
     /// When bytes last moved in either direction.
     last_moved: Moment,
     served: bool,
-    /// No more is read: the client closed its side, or the receiver stops.
+    /// Whether reading has stopped, because the client closed its side or the receiver is stopping.
     ended: bool,
-    /// Whether that is because the client closed its side.
-    has_left: bool,
-    /// When the frame that is arriving began, and how many bytes came since.
+    /// Whether the client closed its side.
+    is_peer_closed: bool,
+    /// The start time of the partially received frame, and the bytes received since.
     open_frame: Option<(Moment, u64)>,
 }
 
 impl Connection {
-    /// A connection accepted at `now`.
     pub(crate) fn new(
         (socket, address): (Socket, IpAddr),
         broker: Broker,
@@ -74,7 +72,7 @@ impl Connection {
         Self {
             socket,
             address,
-            stands: false,
+            is_established: false,
             broker,
             replies: Replies::default(),
             queued: false,
@@ -83,15 +81,15 @@ impl Connection {
             last_moved: now,
             served: false,
             ended: false,
-            has_left: false,
+            is_peer_closed: false,
             open_frame: None,
         }
     }
 
-    /// Reads once.
+    /// Reads from the socket once.
     pub(crate) fn receive(&mut self, now: Moment) -> io::Result<Received> {
-        self.stands = self.stands || self.socket.connected()?;
-        if !self.stands {
+        self.is_established = self.is_established || self.socket.connected()?;
+        if !self.is_established {
             return Ok(Received::Drained);
         }
         match self.socket.receive(self.input.room())? {
@@ -107,26 +105,25 @@ impl Connection {
         }
     }
 
-    /// Whether TLS's handshake is not over.
     pub(crate) fn is_handshaking(&self) -> bool {
-        !self.stands
+        !self.is_established
     }
 
-    /// The first whole frame, with what it is answered by.
+    /// Returns the first complete frame in the buffer.
     pub(crate) fn frame(
         &mut self,
         frame_bytes_max: u32,
-    ) -> Result<Option<Arrived<'_>>, FrameError> {
+    ) -> Result<Option<Request<'_>>, FrameError> {
         let filled = self.input.filled();
         let Some((prefix, rest)) = filled.split_first_chunk::<FRAME_PREFIX_BYTES>() else {
             return Ok(None);
         };
         let size = frame::frame_size(*prefix, frame_bytes_max)?;
         let Self { broker, replies, .. } = self;
-        Ok(rest.get(..size).map(|frame| Arrived { frame, broker, replies }))
+        Ok(rest.get(..size).map(|frame| Request { frame, broker, replies }))
     }
 
-    /// Says that a frame of `size` bytes was handled.
+    /// Consumes a handled frame of `size` bytes.
     pub(crate) fn frame_handled(&mut self, size: usize, now: Moment) {
         self.input.consume(FRAME_PREFIX_BYTES + size);
         self.served = self.broker.is_passed();
@@ -134,7 +131,7 @@ impl Connection {
         self.open_frame = (rest > 0).then_some((now, rest));
     }
 
-    /// Sends what can be sent.
+    /// Writes ready responses until the socket would block.
     pub(crate) fn flush(&mut self, now: Moment) -> io::Result<()> {
         while !self.replies.sendable().is_empty() {
             match self.socket.send(&[IoSlice::new(self.replies.sendable())])? {
@@ -145,39 +142,39 @@ impl Connection {
                 None => return Ok(()),
             }
         }
-        if self.stands { self.socket.flush() } else { Ok(()) }
+        if self.is_established { self.socket.flush() } else { Ok(()) }
     }
 
-    /// The client is not who it says: no byte of it counts any more, and it goes with its answer.
-    pub(crate) fn turn_away(&mut self) {
+    /// Discards all further input after failed authentication. The connection closes once its
+    /// response is sent.
+    pub(crate) fn discard_input(&mut self) {
         self.ended = true;
         let rest = self.input.filled().len();
         self.input.consume(rest);
         self.open_frame = None;
     }
 
-    /// Nothing more will be read; the connection is kept until its answers have left.
+    /// Stops reading. The connection stays open until its responses are sent.
     pub(crate) fn end(&mut self) {
         self.ended = true;
     }
 
-    /// The client closed its side: it has said all, or it is gone.
-    pub(crate) fn leave(&mut self) {
-        self.has_left = true;
+    /// Records that the client closed its side, which may be a half-close.
+    pub(crate) fn on_peer_closed(&mut self) {
+        self.is_peer_closed = true;
         self.end();
     }
 
-    /// Whether the client closed its side before the answers that are held.
-    pub(crate) fn has_left_early(&self) -> bool {
-        self.has_left && self.replies.is_holding()
+    /// Returns whether the client closed its side while responses are still held.
+    pub(crate) fn closed_while_holding(&self) -> bool {
+        self.is_peer_closed && self.replies.is_holding()
     }
 
-    /// Whether nothing more will be read.
     pub(crate) fn has_ended(&self) -> bool {
         self.ended
     }
 
-    /// Whether the connection is to be closed at `now`, and why.
+    /// Returns the reason to close the connection if a timeout has expired.
     pub(crate) fn overdue(&mut self, options: &Options, now: Moment) -> Option<Refusal> {
         let quiet = now.since(self.last_moved);
         if self.replies.is_holding() {
@@ -199,14 +196,14 @@ impl Connection {
         (quiet >= options.idle_timeout).then_some(Refusal::Idle)
     }
 
-    /// Whether time matters at the grain of the fast tick.
+    /// Returns whether a short timeout applies, which requires the fast tick.
     pub(crate) fn is_watched(&self) -> bool {
         !self.served || self.open_frame.is_some() || !self.replies.is_empty()
     }
 
-    /// Who gives way when there are too many: strangers first, then those without work, longest
-    /// quiet first.
-    pub(crate) fn worth(&self) -> (bool, bool, Moment) {
+    /// Returns the key by which connections are evicted, lowest first: those not yet served, then
+    /// idle ones, then the least recently active.
+    pub(crate) fn eviction_rank(&self) -> (bool, bool, Moment) {
         (self.served, self.open_frame.is_some() || !self.replies.is_empty(), self.last_moved)
     }
 }
@@ -222,7 +219,7 @@ mod tests {
     use crate::receiver::replies::ProduceReply;
     use crate::receiver::tests::produce_request;
 
-    /// A relay's answers may wait for days.
+    /// A relay may hold a response for days.
     #[test]
     fn a_connection_whose_answer_waits_holds_no_empty_buffer() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

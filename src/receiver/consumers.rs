@@ -1,7 +1,7 @@
-//! What consumers are answered: batches of a partition, or where it begins and ends.
+//! Serves Fetch and ListOffsets requests.
 //!
-//! There are no groups: a consumer says itself from which offset on it reads. Who may write may
-//! read, where the receiver lets anybody.
+//! Consumer groups are not supported, so each consumer tracks its own offset. If consumers are
+//! enabled, every client that may write may also read.
 
 use std::path::Path;
 use std::task::Poll;
@@ -14,39 +14,39 @@ use crate::outputs::kafka::wire::fetch::PartitionWanted;
 use crate::outputs::kafka::wire::fetch::Request;
 use crate::outputs::kafka::wire::list_offsets;
 use crate::outputs::kafka::wire::list_offsets::EARLIEST;
-use crate::receiver::places;
-use crate::receiver::places::Places;
+use crate::receiver::fetch::PositionIndex;
+use crate::receiver::positions;
 use crate::receiver::service::Sink;
 use crate::receiver::store::Store;
 use crate::receiver::time_index::TimeIndex;
 
-/// How long an answer waits for records at most. A begun request may take longer.
+/// The maximum time that a fetch waits for new records.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// Times that one request has searched for; further ones get the beginning of their partition.
+/// The maximum number of timestamp lookups per request. Further ones return the earliest offset.
 const TIMES_MAX: usize = 32;
-/// Records in one answer at most; a single batch may have more.
+/// The size limit of the records in one response. A single batch may exceed it.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 const OFFSET_OUT_OF_RANGE: ErrorCode = ErrorCode::Other(1);
 
-/// See the module's head.
+/// The indices that serve consumers.
 pub(crate) struct Consumers {
     is_allowed: bool,
-    places: Places,
+    positions: PositionIndex,
     times: TimeIndex,
 }
 
 impl Consumers {
     pub(crate) fn new(is_allowed: bool) -> Self {
-        Self { is_allowed, places: Places::default(), times: TimeIndex::default() }
+        Self { is_allowed, positions: PositionIndex::default(), times: TimeIndex::default() }
     }
 
-    /// Whether anybody may read.
+    /// Returns whether consumers are enabled.
     pub(crate) fn is_allowed(&self) -> bool {
         self.is_allowed
     }
 
-    /// What there is of each partition asked for. Where there is nothing, the time at which the
-    /// request is to be looked at again; `waits_until` is what it was told before.
+    /// Returns the records of each requested partition. If there are none yet, returns `Err` with
+    /// the time at which to retry; the retry passes that time as `waits_until`.
     pub(crate) fn fetch(
         &mut self,
         sink: &Sink,
@@ -62,7 +62,7 @@ impl Consumers {
         for topic in &request.topics {
             for wanted in &topic.partitions {
                 let room = bytes_max.saturating_sub(bytes);
-                // One search at a time, however often a partition is named.
+                // Run one search at a time, however often the request names a partition.
                 let room = (!is_searching && (bytes == 0 || room > 0)).then_some(room);
                 let answer = self.find(sink, topic.name, wanted, room, &mut is_searching);
                 let answer = answer.unwrap_or_else(|e| PartitionFound::failed(wanted.index, e));
@@ -97,7 +97,7 @@ impl Consumers {
         let offset = u64::try_from(wanted.offset).map_err(|_| OFFSET_OUT_OF_RANGE)?;
         let Some(room) = room.filter(|_| offset != end) else { return Ok(found) };
         let bytes_max = room.min(usize::try_from(wanted.bytes_max).unwrap_or(0));
-        let piece = self.places.read(dir, (offset, end), bytes_max);
+        let piece = self.positions.read(dir, (offset, end), bytes_max);
         let piece = piece.map_err(|_| ErrorCode::KafkaStorageError)?;
         if !(piece.start..end).contains(&offset) {
             return Err(OFFSET_OUT_OF_RANGE);
@@ -108,7 +108,7 @@ impl Consumers {
         Ok(found)
     }
 
-    /// All topics; none where nobody may read.
+    /// Returns all topics, or none if consumers are disabled.
     pub(crate) fn topics<'a>(&self, sink: &'a Sink) -> impl Iterator<Item = &'a str> {
         self.store(sink).into_iter().flat_map(Store::topics)
     }
@@ -146,13 +146,13 @@ impl Consumers {
         };
         let offset = match time {
             0.. => self.times.offset_at(dir, time.cast_unsigned(), end),
-            EARLIEST => places::start_of(dir, end).map(Poll::Ready),
+            EARLIEST => fetch::start_of(dir, end).map(Poll::Ready),
             _latest => Ok(Poll::Ready(end)),
         };
         offset.map_err(|_| ErrorCode::KafkaStorageError)
     }
 
-    /// As `Store::files_of`.
+    /// Like [`Store::files_of`], but checks the partition and that consumers are enabled.
     fn files<'a>(
         &self,
         sink: &'a Sink,
@@ -166,7 +166,7 @@ impl Consumers {
         }
     }
 
-    /// What may be read, if anything.
+    /// Returns the store, unless consumers are disabled or the receiver is a relay.
     fn store<'a>(&self, sink: &'a Sink) -> Option<&'a Store> {
         match sink {
             Sink::Store(store) if self.is_allowed => Some(&**store),

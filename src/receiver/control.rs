@@ -1,4 +1,4 @@
-//! How the loop is told to stop, or to read its files again, from any thread.
+//! Requests from other threads to the event loop.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,12 +11,12 @@ use mio::Waker;
 use crate::common::ids::Moment;
 use crate::sys::mutex::Mutex;
 
-/// Shared by the loop and whoever may stop it.
+/// Pending requests, and the waker that makes the event loop check them.
 pub(crate) struct Control {
     stop_by: OnceLock<Moment>,
-    reads_again: AtomicBool,
-    /// Directories of partitions that are to go on in another file.
-    renewed: Mutex<Vec<PathBuf>>,
+    reload_requested: AtomicBool,
+    /// The directories of the partitions that must start a new segment.
+    rolls: Mutex<Vec<PathBuf>>,
     waker: Waker,
 }
 
@@ -24,51 +24,50 @@ impl Control {
     pub(crate) fn new(waker: Waker) -> Self {
         Self {
             stop_by: OnceLock::new(),
-            reads_again: AtomicBool::new(false),
-            renewed: Mutex::default(),
+            reload_requested: AtomicBool::new(false),
+            rolls: Mutex::default(),
             waker,
         }
     }
 
-    /// Asks the loop to stop by `deadline`. The first call counts.
+    /// Asks the loop to stop by `deadline`. Only the first deadline is used.
     pub(crate) fn stop(&self, deadline: Moment) -> io::Result<()> {
         self.stop_by.get_or_init(|| deadline);
         self.waker.wake()
     }
 
-    /// Has the loop read certificates and users again.
-    pub(crate) fn read_again(&self) -> io::Result<()> {
-        // Relaxed: a flag; nothing is published by it.
-        self.reads_again.store(true, Ordering::Relaxed);
+    /// Asks the loop to reload certificates and users.
+    pub(crate) fn request_reload(&self) -> io::Result<()> {
+        // Relaxed: the flag publishes no other data.
+        self.reload_requested.store(true, Ordering::Relaxed);
         self.waker.wake()
     }
 
-    /// Whether the loop was asked to since the last call.
-    pub(crate) fn take_read_again(&self) -> bool {
-        // Relaxed: as above.
-        self.reads_again.swap(false, Ordering::Relaxed)
+    /// Returns whether a reload was requested since the last call.
+    pub(crate) fn take_reload_request(&self) -> bool {
+        // Relaxed: the flag publishes no other data.
+        self.reload_requested.swap(false, Ordering::Relaxed)
     }
 
-    /// Has the loop go on in another file for each of these partitions.
-    pub(crate) fn renew(&self, partitions: Vec<PathBuf>) -> io::Result<()> {
+    /// Asks the loop to start a new segment in each of these partition directories.
+    pub(crate) fn request_rolls(&self, partitions: Vec<PathBuf>) -> io::Result<()> {
         if partitions.is_empty() {
             return Ok(());
         }
-        *self.renewed.lock() = partitions;
+        *self.rolls.lock() = partitions;
         self.waker.wake()
     }
 
-    /// The partitions of which that was asked since the last call.
-    pub(crate) fn take_renewed(&self) -> Vec<PathBuf> {
-        std::mem::take(&mut self.renewed.lock())
+    /// Returns the partition directories for which a new segment was requested since the last call.
+    pub(crate) fn take_roll_requests(&self) -> Vec<PathBuf> {
+        std::mem::take(&mut self.rolls.lock())
     }
 
-    /// Has the loop look at what may have come.
     pub(crate) fn wake(&self) -> io::Result<()> {
         self.waker.wake()
     }
 
-    /// The deadline, once it was asked to stop.
+    /// Returns the shutdown deadline, if a stop was requested.
     pub(crate) fn stop_by(&self) -> Option<Moment> {
         self.stop_by.get().copied()
     }

@@ -1,25 +1,23 @@
-//! The window of batches that were stored lately, for answering an exact repeat without storing it.
+//! A window of recently stored batches, used to acknowledge duplicates without storing them.
 //!
-//! A repeat has the same producer id, epoch and sequences, as in Kafka's `ProducerStateEntry`, and
-//! the same bytes. Kafka can do without those: it refuses what comes behind a gap, so producers may
-//! give the numbers of a refused batch to the next one. Here gaps are no matter: a fleet of
-//! receivers shares one sequence space, so each sees only some of it. What falls out of the window
-//! is stored again and dropped by the readers.
+//! A duplicate has the same producer ID, epoch and sequences, as in Kafka's `ProducerStateEntry`,
+//! and also the same CRC. Kafka needs no CRC because it rejects sequence gaps. Receivers must allow
+//! gaps, since each sees only part of a producer's sequences, and a producer may reuse the
+//! sequences of a rejected batch. A duplicate older than the window is stored again and dropped by
+//! readers.
 //!
-//! Invariant: holds at most `producers_max` producers of `batches_max` batches each, 24 bytes
-//! apiece.
+//! The window holds at most `producers_max` producers of `batches_max` batches, at 24 bytes each.
 
 use std::collections::HashMap;
 use std::collections::VecDeque;
 
 use crate::batch::Header;
 
-/// What a producer calls a batch.
+/// Identifies a batch from an idempotent producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ProducerBatch {
-    /// Producer id, 0 or more.
+    /// Never negative.
     pub producer_id: i64,
-    /// Its epoch.
     pub epoch: i16,
     /// Sequence of the first record.
     pub base_sequence: i32,
@@ -30,7 +28,7 @@ pub(crate) struct ProducerBatch {
 }
 
 impl ProducerBatch {
-    /// What the producer of a batch with this header calls it; none if it is not idempotent.
+    /// Returns `None` if the producer is not idempotent.
     pub(crate) fn of(header: &Header) -> Option<Self> {
         (header.producer_id >= 0).then(|| Self {
             producer_id: header.producer_id,
@@ -59,14 +57,14 @@ struct Stored {
 #[derive(Default)]
 struct Producer {
     last_used: u64,
-    /// The epoch seen last, and the highest base sequence that was ever stored under it: a batch
-    /// above it is new, which spares the search for all batches that come in order.
+    /// The latest epoch. A batch above `highest_base_sequence` in this epoch is new, so in-order
+    /// batches need no search.
     epoch: i16,
     highest_base_sequence: i32,
     batches: VecDeque<Stored>,
 }
 
-/// The window of one receiver over all partitions.
+/// The recently stored batches of all partitions of a receiver.
 pub(crate) struct DedupeWindow {
     producers: HashMap<(usize, i64), Producer>,
     producers_max: usize,
@@ -100,7 +98,7 @@ impl DedupeWindow {
         self.uses += 1;
         let key = (partition, batch.producer_id);
         if !self.producers.contains_key(&key) && self.producers.len() >= self.producers_max {
-            self.forget_the_longest_unused();
+            self.evict_oldest_producer();
         }
         let producer = self.producers.entry(key).or_default();
         producer.last_used = self.uses;
@@ -121,7 +119,8 @@ impl DedupeWindow {
         });
     }
 
-    /// Forgets what was stored in `partition` at `base_offset` or above: it did not become durable.
+    /// Forgets the batches of `partition` at or above `base_offset`, so that a retry is stored
+    /// again.
     pub(crate) fn forget_from(&mut self, partition: usize, base_offset: u64) {
         for ((of, _), producer) in &mut self.producers {
             if *of == partition {
@@ -130,7 +129,7 @@ impl DedupeWindow {
         }
     }
 
-    fn forget_the_longest_unused(&mut self) {
+    fn evict_oldest_producer(&mut self) {
         let oldest = self.producers.iter().min_by_key(|(_, producer)| producer.last_used);
         if let Some(key) = oldest.map(|(key, _)| *key) {
             self.producers.remove(&key);

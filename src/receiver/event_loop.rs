@@ -1,10 +1,14 @@
-//! The one thread of a receiver: accepts, reads, appends, syncs, answers, and watches the time.
+//! The receiver's event loop, which owns the connections and the service.
 //!
-//! Owns the connections and the service. One turn: wait, accept, serve every connection that is
-//! ready within a budget, sync once for all that arrived, answer, look for connections that are
-//! overdue. Invariants: a connection never makes another wait for more than its budget (but for the
-//! disk); an answer that waits for a sync leaves only after it; a connection is in `holding`
-//! exactly while an answer of it waits, for a sync or for the next hop.
+//! Each turn polls, accepts, serves every ready connection within a budget, syncs once for all
+//! appended batches, sends responses and closes timed-out connections.
+//!
+//! Invariants:
+//!
+//! * Apart from disk waits, a connection delays others by at most its budget.
+//! * A response that requires a sync is sent only after that sync.
+//! * A connection is in `holding` exactly while one of its responses waits for a sync or for the
+//!   next hop.
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
@@ -30,11 +34,11 @@ use crate::outputs::kafka::broker::Broker;
 use crate::outputs::kafka::broker::BrokerError;
 use crate::outputs::kafka::wire::frame::FrameError;
 use crate::receiver::ReceiverError;
-use crate::receiver::connection::Arrived;
+use crate::receiver::auth::Authenticator;
 use crate::receiver::connection::Connection;
 use crate::receiver::connection::Received;
+use crate::receiver::connection::Request;
 use crate::receiver::control::Control;
-use crate::receiver::guard::Guard;
 use crate::receiver::options::Options;
 use crate::receiver::options::Sync;
 use crate::receiver::service::ServeError;
@@ -47,32 +51,32 @@ use crate::receiver::store::StoreError;
 use crate::transport;
 use crate::transport::Socket;
 
-mod refused;
+mod reject;
 
 pub(crate) const WAKE: Token = Token(0);
 const LISTEN: Token = Token(1);
 const FIRST_CONNECTION: usize = 2;
 
-/// Reads of one connection in a turn, before the others have theirs.
+/// The maximum number of reads from one connection per turn.
 const READS_PER_TURN: usize = 4;
 
-/// How often deadlines are looked at while one is near, and while all connections are idle.
+/// The interval between timeout checks: fast while a short timeout applies, otherwise slow.
 const FAST_TICK: Duration = Duration::from_millis(100);
 const SLOW_TICK: Duration = Duration::from_secs(1);
 
-/// Pause after a caught panic, so that one that comes back at once does not burn a core.
+/// The pause after a caught panic, so that a recurring panic does not spin.
 const PAUSE_AFTER_PANIC: Duration = Duration::from_millis(100);
 
-/// What the next hop's troubles are reported as.
+/// The warning kind for problems with the next hop.
 const NEXT_HOP: &str = "next_hop";
 
-/// Why a connection ends.
+/// Why a connection is closed.
 enum End {
-    /// The client left.
+    /// The client disconnected.
     Gone,
-    /// The network failed, or TLS.
+    /// A network or TLS error occurred.
     Broken(io::Error),
-    /// We do not want it, and why.
+    /// The receiver rejects the connection. The text explains why.
     Refused(Refusal, String),
 }
 
@@ -108,19 +112,19 @@ pub(crate) struct EventLoop {
     listener: Option<TcpListener>,
     connections: Slab<Connection>,
     ready: VecDeque<usize>,
-    /// Connections with answers that wait for a sync.
+    /// Connections with responses that wait for a sync or for the next hop.
     holding: Vec<usize>,
-    /// Connections of consumers that wait for records, and until when.
+    /// Consumer connections that wait for records, with their deadlines.
     waiting: BTreeMap<usize, Moment>,
     service: Service,
-    guard: Guard,
+    auth: Authenticator,
     options: Options,
     clock: Clock,
     control: Arc<Control>,
     counters: Arc<Counters>,
     next_tick: Option<Moment>,
     next_sync: Option<Moment>,
-    /// Whether the last accept failed for want of something; tried again at the next tick.
+    /// Whether to retry accepting at the next tick, for example after running out of descriptors.
     accept_again: bool,
 }
 
@@ -128,7 +132,7 @@ impl EventLoop {
     pub(crate) fn new(
         poll: Poll,
         mut listener: TcpListener,
-        (service, guard): (Service, Guard),
+        (service, auth): (Service, Authenticator),
         options: Options,
         clock: Clock,
         (control, counters): (Arc<Control>, Arc<Counters>),
@@ -142,7 +146,7 @@ impl EventLoop {
             holding: Vec::new(),
             waiting: BTreeMap::new(),
             service,
-            guard,
+            auth,
             options,
             clock,
             control,
@@ -153,16 +157,16 @@ impl EventLoop {
         })
     }
 
-    /// Runs until it is told to stop, then answers what it has, within the deadline given with it.
+    /// Runs until a stop is requested, then answers pending requests within the stop deadline.
     ///
-    /// A panic is counted and ends all connections. The loop starts over with what is in the files.
+    /// A panic is counted and closes all connections. The loop then recovers its state from the
+    /// files.
     ///
     /// # Errors
-    /// Readiness events are refused, or the files cannot be read after a panic.
+    /// When polling fails, or the files cannot be read after a panic.
     pub(crate) fn run_supervised(mut self) -> Result<(), ReceiverError> {
         loop {
-            // Unwind safety: what a panic may have left half done is dropped, or read anew from the
-            // files.
+            // Unwind safety: after a panic, all state is dropped or rebuilt from the files.
             match catch_unwind(AssertUnwindSafe(|| self.run())) {
                 Ok(ended) => {
                     let now = self.clock.moment();
@@ -172,24 +176,24 @@ impl EventLoop {
                 }
                 Err(_panic) => {
                     stats::add(&self.counters.panics, 1);
-                    self.start_over()?;
+                    self.reset_after_panic()?;
                     std::thread::sleep(PAUSE_AFTER_PANIC);
                 }
             }
         }
     }
 
-    fn start_over(&mut self) -> Result<(), StoreError> {
+    fn reset_after_panic(&mut self) -> Result<(), StoreError> {
         self.connections = Slab::new();
         self.ready.clear();
         self.holding.clear();
         self.waiting.clear();
         self.count_open();
         let now = self.clock.moment();
-        // Edges that came while nobody looked are lost: what waits is accepted at the next tick.
+        // Edge-triggered events may have been lost, so accept at the next tick.
         self.accept_again = true;
         (self.next_tick, self.next_sync) = (Some(now), None);
-        self.service.start_over(&self.options, now)
+        self.service.reset_after_panic(&self.options, now)
     }
 
     fn run(&mut self) -> io::Result<()> {
@@ -214,12 +218,12 @@ impl EventLoop {
             Ok(()) | Err(_) => {}
         }
         let now = self.clock.moment();
-        if self.control.take_read_again() {
-            let looked = self.guard.read_again(now);
-            self.count_look(now, looked);
+        if self.control.take_reload_request() {
+            let reloaded = self.auth.reload(now);
+            self.report_reload(now, reloaded);
         }
-        let renewed = self.control.take_renewed();
-        self.service.renew(&renewed, now);
+        let rolled = self.control.take_roll_requests();
+        self.service.start_new_segment(&rolled, now);
         for event in events.iter() {
             match event.token() {
                 WAKE => {}
@@ -238,7 +242,7 @@ impl EventLoop {
         if self.next_tick.is_some_and(|tick| tick <= now) {
             self.tick(now);
         }
-        self.counters.reports.tell_due(now);
+        self.counters.warnings.send_due(now);
         Ok(())
     }
 
@@ -248,7 +252,7 @@ impl EventLoop {
         }
         let next = self.next_tick.into_iter().chain(self.next_sync).chain(self.control.stop_by());
         let next = next.chain(self.waiting.values().copied());
-        let next = next.chain(self.counters.reports.poll_timeout()).min();
+        let next = next.chain(self.counters.warnings.poll_timeout()).min();
         let next = next.map(|moment| moment.since(self.clock.moment()));
         // A relay's spool may have to be synced without an event.
         let forwarding = self.options.forward.as_ref().map(|_| FAST_TICK);
@@ -257,31 +261,31 @@ impl EventLoop {
 
     fn accept(&mut self, now: Moment) {
         self.accept_again = false;
-        let looked = self.guard.look_again(now);
-        self.count_look(now, looked);
+        let reloaded = self.auth.reload_if_due(now);
+        self.report_reload(now, reloaded);
         loop {
             let accepted = match &self.listener {
                 Some(listener) => listener.accept(),
                 None => return,
             };
             match accepted {
-                Ok((_, peer)) if self.is_crowded(peer.ip(), now) => {
+                Ok((_, peer)) if self.reject_if_over_limit(peer.ip(), now) => {
                     stats::add(&self.counters.connections, 1);
                 }
                 Ok((stream, peer)) => {
                     stats::add(&self.counters.connections, 1);
                     if self.connections.len() >= self.options.connections_max {
-                        self.refuse_the_least_worthy(now, None);
+                        self.evict_connection(now, None);
                     }
-                    // An error here is the client's going away meanwhile.
+                    // An error here means that the client has already disconnected.
                     let _gone = self.add(stream, peer.ip(), now);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => {
-                    // Out of file descriptors or memory: one connection less, and again soon.
-                    self.refuse_the_least_worthy(now, Some(&error));
+                    // Out of descriptors or memory: close one connection and retry soon.
+                    self.evict_connection(now, Some(&error));
                     self.accept_again = true;
                     self.next_tick = Some(now.after(FAST_TICK));
                     return;
@@ -292,7 +296,7 @@ impl EventLoop {
 
     fn add(&mut self, stream: TcpStream, address: IpAddr, now: Moment) -> io::Result<()> {
         let mut socket = Socket::accepted(stream);
-        self.guard.encrypt(&mut socket)?;
+        self.auth.encrypt(&mut socket)?;
         let (host, port) = match self.options.advertise.clone() {
             Some(advertised) => advertised,
             None => {
@@ -302,7 +306,7 @@ impl EventLoop {
         };
         let token = Token(FIRST_CONNECTION + self.connections.vacant_key());
         transport::socket::register(self.poll.registry(), socket.source(), token)?;
-        let broker = self.guard.admit(Broker::new(host, port, names::is_topic));
+        let broker = self.auth.require_sasl(Broker::new(host, port, names::is_topic));
         let bytes_max = self.options.connection_bytes_max;
         self.connections.insert(Connection::new((socket, address), broker, bytes_max, now));
         self.count_open();
@@ -320,7 +324,7 @@ impl EventLoop {
         }
     }
 
-    /// Serves a connection for a turn: sends, handles what arrived, reads on, sends.
+    /// Serves one connection for a turn, and requeues or closes it as needed.
     fn serve(&mut self, index: usize, now: Moment) {
         let Some(connection) = self.connections.get_mut(index) else { return };
         connection.queued = false;
@@ -331,7 +335,7 @@ impl EventLoop {
         }
     }
 
-    /// Whether there is more to do at once.
+    /// Returns whether the connection has more work that can be done immediately.
     fn serve_within_budget(&mut self, index: usize, now: Moment) -> Result<bool, End> {
         let connection = &mut self.connections[index];
         connection.flush(now)?;
@@ -346,7 +350,7 @@ impl EventLoop {
                 Received::Bytes => {}
                 Received::Drained => drained = true,
                 Received::End => {
-                    connection.leave();
+                    connection.on_peer_closed();
                     drained = true;
                 }
             }
@@ -354,20 +358,20 @@ impl EventLoop {
         let all_handled = self.handle_frames(index, now)?;
         let connection = &mut self.connections[index];
         connection.flush(now)?;
-        // A sync comes soon. The next hop may be away for days, while the same clients come again
-        // and again.
-        let waits_in_vain = self.options.forward.is_some() && connection.has_left_early();
+        // A relay does not keep a departed client's connection: its next hop may be down for days,
+        // and reconnecting clients would pile up. A sync is quick enough to await.
+        let waits_in_vain = self.options.forward.is_some() && connection.closed_while_holding();
         let is_over = connection.replies.is_empty() || waits_in_vain;
         if all_handled && connection.has_ended() && is_over {
             return Err(End::Gone);
         }
-        // While answers are backed up nothing is read or handled; when they have left, the socket's
-        // readiness or the sync puts the connection into the queue again.
+        // Nothing is read or handled while responses are backed up. Socket readiness or the next
+        // sync requeues the connection.
         let waits = connection.replies.is_backed_up() || (drained && all_handled);
         Ok(!waits)
     }
 
-    /// Handles the whole frames that arrived; false if backed up answers made it stop before.
+    /// Handles the complete frames in the buffer. Returns false if backed-up responses stopped it.
     fn handle_frames(&mut self, index: usize, now: Moment) -> Result<bool, End> {
         let frame_bytes_max = u32::try_from(self.options.frame_bytes_max).unwrap_or(u32::MAX);
         loop {
@@ -378,7 +382,7 @@ impl EventLoop {
             }
             let frame_bytes = arrived.frame.len();
             let was_holding = arrived.replies.is_holding();
-            let Arrived { frame, broker, replies } = arrived;
+            let Request { frame, broker, replies } = arrived;
             let waits_until = self.waiting.get(&index).copied();
             let served = self.service.serve(frame, broker, replies, waits_until, now)?;
             if let Served::Waits(until) = served {
@@ -390,15 +394,15 @@ impl EventLoop {
                 self.holding.push(index);
             }
             connection.frame_handled(frame_bytes, now);
-            if served == Served::TurnedAway {
-                connection.turn_away();
+            if served == Served::AuthenticationFailed {
+                connection.discard_input();
                 let refusal = Refusal::AuthenticationFailed;
                 self.report_client(index, now, refusal, "wrong user or password");
             }
         }
     }
 
-    /// Syncs when the policy says so, and lets go the answers that waited for it.
+    /// Syncs if the policy requires it, and releases the responses that waited for the sync.
     fn sync_if_due(&mut self, now: Moment) {
         let owed = !self.holding.is_empty() || self.service.needs_sync();
         match self.options.sync {
@@ -423,21 +427,21 @@ impl EventLoop {
             if released.is_err() || connection.flush(now).is_err() {
                 self.close(index, None);
             } else {
-                // It may have been left unread for its answers' sake.
+                // Reading may have been paused while its responses were backed up.
                 self.enqueue(index);
             }
         }
     }
 
-    /// Lets go the answers that the next hop's have come for.
+    /// Releases the responses for batches that the next hop has answered.
     fn take_answers(&mut self, now: Moment) {
         let Some(forwarder) = self.service.forwarder() else { return };
         forwarder.maintain(now);
-        let reports = &self.counters.reports;
-        if reports.is_due(now, NEXT_HOP)
+        let warnings = &self.counters.warnings;
+        if warnings.is_due(now, NEXT_HOP)
             && let Some(obstacle) = forwarder.obstacle(now)
         {
-            reports.note(now, NEXT_HOP, || obstacle);
+            warnings.record(now, NEXT_HOP, || obstacle);
         }
         let mut released = Vec::new();
         self.holding.retain(|index| {
@@ -452,7 +456,7 @@ impl EventLoop {
         });
         for (index, is_good) in released {
             if is_good && self.connections[index].flush(now).is_ok() {
-                // It may have been left unread for its answers' sake.
+                // Reading may have been paused while its responses were backed up.
                 self.enqueue(index);
             } else {
                 self.close(index, None);
@@ -460,10 +464,10 @@ impl EventLoop {
         }
     }
 
-    /// Has consumers look again that wait for records: where there are new ones, or it is time.
+    /// Requeues waiting consumers if there are new records or their deadline has passed.
     fn wake_consumers(&mut self, now: Moment) {
-        let has_news = self.service.take_news();
-        let due = self.waiting.iter().filter(|(_, until)| has_news || **until <= now);
+        let has_new_records = self.service.take_new_records();
+        let due = self.waiting.iter().filter(|(_, until)| has_new_records || **until <= now);
         let due: Vec<usize> = due.map(|(index, _)| *index).collect();
         due.into_iter().for_each(|index| self.enqueue(index));
     }

@@ -1,8 +1,7 @@
-//! The store of a receiver that keeps nothing: batches go on to the next hop.
+//! The sink of a relay, which spools batches for the next hop instead of storing them.
 //!
-//! Owns the window of repeats and which answers the next hop's word is waited for. A repeat gets
-//! the answer of the batch that it repeats, unless that was given up: then it is a new one. Must
-//! not know sockets or the protocol.
+//! A duplicate gets the same response as the original batch. If the original was dropped, the
+//! duplicate is forwarded as a new batch.
 
 use std::collections::HashMap;
 use std::io;
@@ -20,12 +19,12 @@ use crate::pipeline::relay::Relay;
 use crate::receiver::dedupe::DedupeWindow;
 use crate::receiver::options::Options;
 use crate::receiver::store::AppendError;
+use crate::receiver::store::Appended;
 use crate::receiver::store::Incoming;
-use crate::receiver::store::Placed;
 use crate::stats::Counters;
 
-/// For so long a next hop may take nothing before that is a trouble.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long the next hop may make no progress before a warning.
+const STALL_WARNING_AFTER: Duration = Duration::from_secs(1);
 
 /// Relay settings: the next hop and when to acknowledge.
 #[derive(Clone, Debug)]
@@ -42,12 +41,12 @@ pub enum Acknowledge {
     /// After the next hop acknowledges it. Permanent rejections are returned to the producer.
     #[default]
     Delivered,
-    /// When it is in the relay's own spool, as durable as `spool.sync` says. What the next hop
-    /// refuses for good then is counted by the relay only.
+    /// After it is in the relay's spool, as durably as `spool.sync` specifies. If the next hop
+    /// later rejects it, only the relay counts the loss.
     Stored,
 }
 
-/// See the module's head.
+/// Deduplicates incoming batches and passes them to the relay's spool.
 pub(crate) struct Forwarder {
     relay: Relay,
     acknowledge: Acknowledge,
@@ -55,12 +54,12 @@ pub(crate) struct Forwarder {
     topics: HashMap<String, Topic>,
     topics_max: usize,
     counters: Arc<Counters>,
-    /// Since when nothing has ended, and how many records had by then.
-    still_since: (Moment, u64),
+    /// When progress was last observed, and the number of resolved records at that time.
+    last_progress: (Moment, u64),
 }
 
 struct Topic {
-    /// Its partition number in the window of repeats.
+    /// The topic's partition index in the deduplication window.
     index: usize,
     /// The relay's number of its latest batch.
     last_batch: Option<u64>,
@@ -70,7 +69,7 @@ impl Forwarder {
     pub(crate) fn new(relay: Relay, acknowledge: Acknowledge, options: &Options) -> Self {
         Self {
             counters: relay.counters(),
-            still_since: (Moment(0), 0),
+            last_progress: (Moment(0), 0),
             relay,
             acknowledge,
             window: DedupeWindow::new(options.dedupe_producers_max, options.dedupe_batches_max),
@@ -84,18 +83,18 @@ impl Forwarder {
         self.acknowledge == Acknowledge::Delivered
     }
 
-    /// Takes a batch for `topic`, a checked name; or finds that it is a repeat.
+    /// Spools a batch unless it is a duplicate. `topic` must already be validated.
     pub(crate) fn append(
         &mut self,
         topic: &str,
         batch: &Incoming<'_>,
-    ) -> Result<Placed, AppendError> {
+    ) -> Result<Appended, AppendError> {
         let index = self.index_of(topic)?;
         if let Some(producer) = &batch.producer
             && let Some(base_offset) = self.window.find(index, producer)
-            && !self.is_given_up(base_offset)
+            && !self.was_dropped(base_offset)
         {
-            return Ok(Placed { partition: index, base_offset, repeat: true });
+            return Ok(Appended { partition: index, base_offset, is_duplicate: true });
         }
         let body = &batch.bytes[HEADER_BYTES..];
         let number =
@@ -110,34 +109,34 @@ impl Forwarder {
         if let Some(producer) = &batch.producer {
             self.window.insert(index, producer, base_offset);
         }
-        Ok(Placed { partition: index, base_offset, repeat: false })
+        Ok(Appended { partition: index, base_offset, is_duplicate: false })
     }
 
-    /// Blocks on the disk now, so that batches need not.
+    /// Does the spool's blocking disk work, so that appends need not.
     pub(crate) fn maintain(&mut self, now: Moment) {
         self.relay.maintain(now);
     }
 
-    /// Why nothing gets through, where records have waited for [`PATIENCE`] since the first
-    /// question and none has ended.
+    /// Describes why forwarding is stalled, if pending records made no progress for
+    /// [`STALL_WARNING_AFTER`].
     pub(crate) fn obstacle(&mut self, now: Moment) -> Option<String> {
         let stats = self.counters.sender();
         let dropped: u64 = stats.dropped.iter().map(|(_, count)| count).sum();
         let ended = stats.delivered + stats.adopted_delivered + dropped + stats.adopted_dropped;
-        let (since, ended_then) = self.still_since;
+        let (since, ended_then) = self.last_progress;
         if stats.stored == 0 || ended != ended_then || since == Moment(0) {
-            self.still_since = (now, ended);
+            self.last_progress = (now, ended);
             return None;
         }
-        (now.since(since) >= PATIENCE).then(|| {
+        (now.since(since) >= STALL_WARNING_AFTER).then(|| {
             let (stored, obstacles) = (stats.stored, stats.obstacles());
             format!("cannot forward to the next hop, {stored} records pending: {obstacles}")
         })
     }
 
-    /// What the next hop said of what was placed there; nothing yet, or good, or the code for the
-    /// producer.
-    pub(crate) fn answer_for(&self, placed: &Placed) -> Option<Result<(), ErrorCode>> {
+    /// Returns the next hop's result for a batch, as an error code for the producer, or `None`
+    /// while it is pending.
+    pub(crate) fn answer_for(&self, placed: &Appended) -> Option<Result<(), ErrorCode>> {
         let outcome = self.relay.progress().of(placed.base_offset)?;
         Some(outcome.map_err(|reason| match reason {
             GivenUp::TooLarge => ErrorCode::MessageTooLarge,
@@ -146,18 +145,19 @@ impl Forwarder {
         }))
     }
 
-    /// Ends it; what is not delivered by `deadline` is left to the next relay of the name.
+    /// Stops the relay. Batches not delivered by `deadline` stay for the next relay of the same
+    /// name.
     pub(crate) fn stop(self, deadline: Duration) -> bool {
         self.relay.stop(deadline)
     }
 
-    /// Whether a batch was given up: what comes under its sequences then is a new one. A batch that
-    /// our disk spoiled is sent again; behind a record that was refused for good, its producer goes
-    /// on with the same sequences.
-    fn is_given_up(&self, number: u64) -> bool {
+    /// Returns whether the batch was dropped, so that another with the same sequences is not a
+    /// duplicate. A producer resends a batch that the relay's disk damaged, and reuses the
+    /// sequences of one that was rejected.
+    fn was_dropped(&self, number: u64) -> bool {
         match self.relay.progress().of(number) {
             Some(Err(GivenUp::Damaged)) => true,
-            // Where the producer was not told of it, what comes is a repeat.
+            // Unless the producer saw the rejection, the same sequences mean a duplicate.
             Some(Err(_)) => self.holds(),
             Some(Ok(())) | None => false,
         }

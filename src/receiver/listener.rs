@@ -1,4 +1,4 @@
-//! The socket that a receiver listens on: not inherited by child processes, never blocking.
+//! The receiver's listening socket, which is non-blocking and close-on-exec.
 
 use std::io;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use socket2::Protocol;
 use socket2::Socket;
 use socket2::Type;
 
-/// Connections that the kernel queues for us; it lowers this to its own `somaxconn`.
+/// The accept backlog. The kernel caps it at `somaxconn`.
 const BACKLOG: i32 = 1024;
 
 /// Listens on `address`; port 0 takes a free one.
@@ -27,8 +27,8 @@ pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     Ok(TcpListener::from_std(socket.into()))
 }
 
-/// Whether who connects to `host` and `port` comes to a listener at `local`. Looks up no name but
-/// `localhost`.
+/// Returns whether connecting to `host` and `port` would reach the listener at `local`. No name
+/// other than `localhost` is resolved.
 pub(crate) fn is_reached_by(local: SocketAddr, host: &str, port: u16) -> bool {
     let ip: Result<IpAddr, _> = match host {
         "localhost" => Ok(Ipv4Addr::LOCALHOST.into()),
@@ -39,8 +39,8 @@ pub(crate) fn is_reached_by(local: SocketAddr, host: &str, port: u16) -> bool {
     port == local.port() && (ip == local.ip() || (local.ip().is_unspecified() && is_ours()))
 }
 
-/// The address that we have for this one: itself, if it is ours. Only routes are looked at; nothing
-/// is sent.
+/// Returns the source address for packets to `ip`, which equals `ip` if it is a local address. This
+/// only consults the routing table and sends nothing.
 fn source_of(ip: IpAddr) -> io::Result<IpAddr> {
     let any: IpAddr =
         if ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

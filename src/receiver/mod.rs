@@ -2,9 +2,9 @@
 //! segment format.
 //!
 //! ```text
-//! socket -> receive_buffer -> connection -> outputs::kafka::broker -> service -> judge -> store
-//!   ^                                                                        partition -> segment
-//!   '---- replies <---- (sync, if acknowledgements wait for it) <-----------------'
+//! socket -> receive_buffer -> connection -> kafka::broker -> service -> validate -> store
+//!   ^                                                                  partition -> segment
+//!   '---- replies <---- (sync, if acknowledgements wait for it) <-----------'
 //! ```
 //!
 //! [`Receiver::start`] runs one on its own thread. A process may run several, each with its own
@@ -19,28 +19,28 @@
 //! * Memory is bounded by `connections_max` times `connection_bytes_max`. An idle connection uses
 //!   64 KiB.
 
+mod auth;
 mod connection;
 mod consumers;
 mod control;
 mod dedupe;
 mod event_loop;
+mod fetch;
 mod forward;
-mod guard;
-mod judge;
-mod keeper;
 mod listener;
 mod options;
 mod partition;
-mod places;
 mod producer_ids;
 mod receive_buffer;
 mod recovery;
 mod replies;
-mod reports;
+mod retention;
 mod service;
 mod stats;
 mod store;
 mod time_index;
+mod validate;
+mod warnings;
 
 #[cfg(test)]
 mod tests;
@@ -58,23 +58,23 @@ use crate::common::clock::Clock;
 use crate::pipeline::StartError;
 use crate::pipeline::relay::Refusals;
 use crate::pipeline::relay::Relay;
+use crate::receiver::auth::Authenticator;
 use crate::receiver::control::Control;
 use crate::receiver::event_loop::EventLoop;
 use crate::receiver::forward::Forwarder;
-use crate::receiver::guard::Guard;
-use crate::receiver::keeper::Keeper;
-use crate::receiver::reports::Reports;
+use crate::receiver::retention::RetentionThread;
 use crate::receiver::service::Service;
 use crate::receiver::service::Sink;
 use crate::receiver::stats::Counters;
 use crate::receiver::store::Store;
+use crate::receiver::warnings::Warnings;
 use crate::stats::Counters as SendCounters;
 use crate::transport::host::authority;
 
 pub use crate::transport::tls::Files as TlsFiles;
+pub use auth::GuardError;
 pub use forward::Acknowledge;
 pub use forward::Forward;
-pub use guard::GuardError;
 pub use options::Options;
 pub use options::Sync;
 pub use stats::Forwarded;
@@ -82,7 +82,7 @@ pub use stats::Refusal;
 pub use stats::Stats;
 pub use store::StoreError;
 
-/// How long a receiver that is dropped may take to answer what it has.
+/// How long a dropped receiver may take to answer pending requests.
 const DROP_DEADLINE: Duration = Duration::from_secs(1);
 
 /// An error that prevented a receiver from starting, or stopped it.
@@ -123,8 +123,8 @@ pub struct Receiver {
     observer: Observer,
     stopper: Stopper,
     thread: Option<JoinHandle<Result<(), ReceiverError>>>,
-    /// Works until it is dropped.
-    _keeper: Keeper,
+    /// Held so that the retention thread runs until the receiver is dropped.
+    _retention: RetentionThread,
 }
 
 /// A handle for reading a receiver's statistics from any thread, even after it stops.
@@ -168,14 +168,14 @@ impl Stopper {
     /// Starts a graceful shutdown: stops reading and answers pending requests within `deadline`.
     /// Returns immediately. Only the first call has an effect.
     pub fn stop(&self, deadline: Duration) {
-        // The wake-up cannot fail on a descriptor that is open as long as the control exists.
+        // Waking cannot fail while `control` keeps the descriptor open.
         let _woken = self.control.stop(self.clock.moment().after(deadline));
     }
 
     /// Reloads the certificates and the user file. Open connections are not affected.
     pub fn read_again(&self) {
-        // As above.
-        let _woken = self.control.read_again();
+        // Waking cannot fail while `control` keeps the descriptor open.
+        let _woken = self.control.request_reload();
     }
 }
 
@@ -189,14 +189,14 @@ impl Receiver {
     pub fn start(options: Options) -> Result<Self, ReceiverError> {
         options.check().map_err(ReceiverError::Options)?;
         let clock = Clock::start();
-        let guard = Guard::new(&options, clock.moment())?;
+        let auth = Authenticator::new(&options, clock.moment())?;
         let address = options.listen;
         let listen = |error| ReceiverError::Listen { address, error };
         let listener = listener::listen(address).map_err(listen)?;
         let local_addr = listener.local_addr().map_err(listen)?;
         let poll = Poll::new()?;
         let control = Arc::new(Control::new(Waker::new(poll.registry(), event_loop::WAKE)?));
-        let counters = Arc::new(Counters::new(Reports::new(options.reports.clone())));
+        let counters = Arc::new(Counters::new(Warnings::new(options.reports.clone())));
         let stopper = Stopper { clock, control: Arc::clone(&control) };
         let (sink, forwarding) = match &options.forward {
             Some(forward) => {
@@ -211,14 +211,15 @@ impl Receiver {
             }
         };
         let service = Service::new(sink, &options, Arc::clone(&counters));
-        let keeper = Keeper::start(&options, Arc::clone(&control), Arc::clone(&counters))?;
+        let retention =
+            RetentionThread::start(&options, Arc::clone(&control), Arc::clone(&counters))?;
         let shared = (control, Arc::clone(&counters));
-        let event_loop = EventLoop::new(poll, listener, (service, guard), options, clock, shared)?;
+        let event_loop = EventLoop::new(poll, listener, (service, auth), options, clock, shared)?;
         let thread = std::thread::Builder::new()
             .name("logdrive-recv".to_owned())
             .spawn(move || event_loop.run_supervised())?;
         let observer = Observer { counters, forwarding, clock };
-        Ok(Self { local_addr, observer, stopper, thread: Some(thread), _keeper: keeper })
+        Ok(Self { local_addr, observer, stopper, thread: Some(thread), _retention: retention })
     }
 
     /// Returns the bound address.
@@ -289,14 +290,14 @@ fn start_relay(
     let refusals = match forward.acknowledge {
         Acknowledge::Delivered => Refusals::Returned,
         Acknowledge::Stored => {
-            // What was acknowledged survives our crash: so it never lies in memory, and a full disk
-            // refuses it.
+            // An acknowledged batch must survive a crash, so disable the memory fallback. A full
+            // disk then rejects batches.
             settings.spool.memory_bytes_max = Some(0);
             Refusals::Divided
         }
     };
     let control = Arc::clone(control);
-    // The wake-up cannot fail on a descriptor that is open as long as the control exists.
+    // Waking cannot fail while `control` keeps the descriptor open.
     let on_progress = move || drop(control.wake());
     Ok(Relay::start(Arc::new(settings), clock, refusals, on_progress)?)
 }
@@ -305,7 +306,7 @@ impl Drop for Receiver {
     fn drop(&mut self) {
         if self.thread.is_some() {
             self.stopper.stop(DROP_DEADLINE);
-            // A drop has nobody to tell; whoever must know calls `shutdown`.
+            // `drop` cannot return the error. Callers that need it use `shutdown`.
             let _outcome = self.join();
         }
     }

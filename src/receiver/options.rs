@@ -1,4 +1,4 @@
-//! What a receiver can be told, with defaults and ranges. Knows nothing of how it is carried out.
+//! Receiver options, their defaults and their valid ranges.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -129,7 +129,7 @@ impl Options {
         self.segment_age.min(share.max(Duration::from_secs(1)))
     }
 
-    /// What is wrong with the options, if anything: the name, the value and the range.
+    /// Validates the options. The error names the option, its value and the valid range.
     pub(crate) fn check(&self) -> Result<(), String> {
         let interval = match self.sync {
             Sync::None | Sync::Batch => Duration::from_millis(1),

@@ -1,7 +1,7 @@
-//! One partition: a directory of segments, the next offset, and when to begin a new segment.
+//! One partition's directory of segments, its next offset and segment rolling.
 //!
-//! Must not know the wire, repeats or other partitions. Invariants: offsets only rise and are given
-//! out once per file; a segment that failed is left behind and its unsynced range reported.
+//! Offsets only increase, and no offset is used twice in a file. After an I/O error the segment is
+//! abandoned and its unsynced offsets are reported to the caller.
 
 use std::fs::DirBuilder;
 use std::io;
@@ -17,16 +17,16 @@ use crate::common::ids::Moment;
 use crate::log_files::Segment;
 use crate::log_files::layout;
 
-/// When a segment is full.
+/// When to start a new segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RollPolicy {
     pub segment_bytes: u64,
     pub segment_age: Duration,
-    /// Whether acknowledgements wait for syncs, so that a segment must be synced before it is left.
+    /// Whether acknowledgements wait for syncs. If so, a segment is synced before it is closed.
     pub durable: bool,
 }
 
-/// A write or sync failed. `in_doubt` is what had been appended since the last sync.
+/// A failed write or sync. `in_doubt` holds the offsets appended since the last successful sync.
 #[derive(Debug)]
 pub(crate) struct SegmentFailed {
     pub error: io::Error,
@@ -38,19 +38,19 @@ pub(crate) struct Partition {
     dir: PathBuf,
     next_offset: u64,
     active: Option<Segment>,
-    /// When that was begun.
+    /// When the active segment was started.
     active_since: Moment,
     /// Whether a file was created whose directory entry is not durable yet.
     dir_unsynced: bool,
 }
 
 impl Partition {
-    /// A partition in `dir`, which exists, that goes on at `next_offset` in a new segment.
+    /// Returns a partition that starts a new segment at `next_offset` on its first append.
     pub(crate) fn new(dir: PathBuf, next_offset: u64) -> Self {
         Self { dir, next_offset, active: None, active_since: Moment(0), dir_unsynced: true }
     }
 
-    /// As [`Partition::new`], but in `segment` while that has room.
+    /// Like [`Partition::new`], but appends to `segment` until it is full.
     pub(crate) fn in_segment(
         dir: PathBuf,
         next_offset: u64,
@@ -92,8 +92,8 @@ impl Partition {
         Ok(base_offset)
     }
 
-    /// Leaves the last file for another one, which is empty and says where offsets go on.
-    pub(crate) fn renew(&mut self, policy: &RollPolicy) -> Result<(), SegmentFailed> {
+    /// Replaces a non-empty active segment with an empty one, whose name preserves the next offset.
+    pub(crate) fn start_new_segment(&mut self, policy: &RollPolicy) -> Result<(), SegmentFailed> {
         if self.active.as_ref().is_none_or(|active| active.bytes() == 0) {
             return Ok(());
         }
@@ -116,13 +116,13 @@ impl Partition {
                 active.mark_in_doubt();
                 return Err(self.fail(error));
             }
-            active.note_synced();
+            active.mark_synced();
         }
         self.dir_unsynced = false;
         Ok(())
     }
 
-    /// Gives the file handle back, synced first where that is owed.
+    /// Closes the active segment's file, after a sync if the policy requires one.
     pub(crate) fn close_file(&mut self, policy: &RollPolicy) -> Result<(), SegmentFailed> {
         if policy.durable {
             self.sync()?;
@@ -133,12 +133,11 @@ impl Partition {
         Ok(())
     }
 
-    /// Where its files are.
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// Where what may be read ends: what is acknowledged.
+    /// Returns the offset after the last acknowledged record. Consumers must not read beyond it.
     pub(crate) fn readable_end(&self, policy: &RollPolicy) -> u64 {
         let unsynced = self.active.as_ref().and_then(Segment::unsynced);
         unsynced.filter(|_| policy.durable).map_or(self.next_offset, |unsynced| unsynced.start)
@@ -150,7 +149,7 @@ impl Partition {
     }
 
     /// Removes the directory if it holds at most one segment, which is empty. Returns whether the
-    /// partition is gone. A symbolic link stays, since it says where the topic is to be stored.
+    /// partition is gone. A symbolic link stays, because it configures where the topic is stored.
     pub(crate) fn remove_if_empty(&self) -> bool {
         let remove = || -> io::Result<bool> {
             if !std::fs::symlink_metadata(&self.dir)?.is_dir() {
@@ -162,7 +161,7 @@ impl Partition {
                 && only.metadata()?.len() == 0
             {
                 std::fs::remove_file(only.path())?;
-                // Without its segment the partition cannot go on, even if the directory stays.
+                // Without its segment the partition is gone, even if the directory stays.
                 let _stays_empty = std::fs::remove_dir(&self.dir);
                 return Ok(true);
             }
@@ -173,7 +172,6 @@ impl Partition {
         })
     }
 
-    /// Whether it holds a file handle.
     pub(crate) fn is_open(&self) -> bool {
         self.active.as_ref().is_some_and(Segment::is_open)
     }
@@ -194,7 +192,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Leaves the active segment for good.
+    /// Abandons the active segment after an error.
     fn fail(&mut self, error: io::Error) -> SegmentFailed {
         let Some(failed) = self.active.take() else {
             return SegmentFailed { error, in_doubt: None };
@@ -226,11 +224,11 @@ impl Partition {
     }
 }
 
-/// Creates a partition's directory, if it is not there.
+/// Creates a partition's directory if it does not exist.
 pub(crate) fn create_directory(dir: &Path, policy: &RollPolicy) -> io::Result<()> {
     match DirBuilder::new().mode(0o700).create(dir) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-        // Left by an attempt whose sync failed.
+        // An earlier attempt may have created it and failed to sync, so sync again.
         Ok(()) | Err(_) => {}
     }
     match dir.parent() {
@@ -239,7 +237,7 @@ pub(crate) fn create_directory(dir: &Path, policy: &RollPolicy) -> io::Result<()
     }
 }
 
-/// Makes the names in a directory durable.
+/// Makes the entries of a directory durable.
 pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
     std::fs::File::open(dir)?.sync_all()
 }

@@ -1,13 +1,12 @@
-//! Producer ids: random, so that receivers who know nothing of each other never give out the same.
+//! Producer IDs. They are random, so that independent receivers do not assign the same one.
 
 use std::hash::BuildHasher;
 use std::hash::RandomState;
 
-/// A fresh id of 63 random bits: among a million producers two share one with a chance of 1 in 18
-/// million.
+/// Returns 63 random bits. Among a million producers, the chance of a collision is 1 in 18 million.
 ///
-/// The standard library's hash keys come from the operating system's random source; an id is one
-/// SipHash output under a fresh key. It need be unlike others, not secret.
+/// The ID is a SipHash output under a fresh key, which the standard library seeds from the
+/// operating system. It must be unique, but need not be secret.
 pub(crate) fn random() -> i64 {
     i64::try_from(RandomState::new().hash_one(0u64) >> 1).expect("63 bits fit")
 }

@@ -1,14 +1,13 @@
-//! The bytes of one connection that arrived and were not handled yet.
+//! A connection's buffer of received bytes.
 //!
-//! Invariants: memory grows only when it is full of bytes that did arrive, never by what a frame
-//! announces; never beyond its limit; a whole frame lies in one piece, so a batch goes from here to
-//! the file without a copy.
+//! It grows only when received bytes fill it, never because of a frame's declared size, and never
+//! beyond its limit. A frame is contiguous, so a batch is written to its segment without a copy.
 
-/// What a connection starts with.
+/// The size of the first allocation.
 const START_BYTES: usize = 64 << 10;
 
-/// Up to here the buffer doubles whenever one read fills it, so that a fast client is read in large
-/// pieces; beyond, only a frame that does not fit makes it grow. 1 MiB stays within a core's cache.
+/// Up to this size the buffer doubles whenever it fills, so that fast clients are read in large
+/// chunks. Above it, only a frame that does not fit makes it grow. 1 MiB fits in a core's cache.
 const FAST_BYTES: usize = 1 << 20;
 
 pub(crate) struct ReceiveBuffer {
@@ -24,12 +23,12 @@ impl ReceiveBuffer {
         Self { bytes: Vec::new(), start: 0, end: 0, bytes_max }
     }
 
-    /// What arrived and was not consumed.
+    /// Returns the received bytes that are not yet consumed.
     pub(crate) fn filled(&self) -> &[u8] {
         &self.bytes[self.start..self.end]
     }
 
-    /// Room for the next read, never empty unless the limit is reached by one unfinished frame.
+    /// Returns the space for the next read. It is empty only if one partial frame fills the limit.
     pub(crate) fn room(&mut self) -> &mut [u8] {
         if self.start == self.end {
             self.start = 0;
@@ -49,19 +48,19 @@ impl ReceiveBuffer {
         &mut self.bytes[self.end..]
     }
 
-    /// Says that a read put `count` bytes into [`ReceiveBuffer::room`].
+    /// Records that a read put `count` bytes into [`ReceiveBuffer::room`].
     pub(crate) fn add(&mut self, count: usize) {
         self.end += count;
         assert!(self.end <= self.bytes.len(), "a read returns at most what it was given");
     }
 
-    /// Says that the first `count` bytes were handled.
+    /// Discards the first `count` bytes.
     pub(crate) fn consume(&mut self, count: usize) {
         self.start += count;
         assert!(self.start <= self.end, "only what was filled is consumed");
     }
 
-    /// Gives the memory back if nothing is in it.
+    /// Frees the memory if the buffer is empty.
     pub(crate) fn shrink(&mut self) {
         if self.start == self.end {
             *self = Self::new(self.bytes_max);

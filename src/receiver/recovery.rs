@@ -1,8 +1,8 @@
-//! Where a partition goes on after a restart.
+//! Recovers a partition's append position after a restart.
 //!
-//! Scans the last segment only: a receiver writes no other. What follows the last good batch was
-//! torn by a crash, so it was never acknowledged as durable; it is kept in a `.torn` file beside
-//! the segment and cut off. Damage in the middle is left as it is for `verify` to report.
+//! Only the last segment is scanned, because no other is written to. Bytes after the last valid
+//! batch are a torn write and were never acknowledged as durable. They are saved to a `.torn` file
+//! and truncated. Damage earlier in the file is left for `verify` to report.
 
 use std::fs::File;
 use std::fs::OpenOptions;
@@ -22,7 +22,8 @@ use crate::receiver::partition;
 use crate::receiver::partition::Partition;
 use crate::receiver::store::StoreError;
 
-/// The partition in `dir`, and for each idempotent batch in its last segment a call of `remember`.
+/// Opens the partition in `dir`, and calls `remember` for each idempotent batch in its last
+/// segment.
 pub(crate) fn recover(
     dir: &Path,
     now: Moment,
@@ -33,8 +34,8 @@ pub(crate) fn recover(
         return Ok(Partition::new(dir.to_owned(), 0));
     };
     let SegmentFile { base_offset, path } = last;
-    // What of it is on the disk nobody knows: a repeat of it is no repeat, and nothing more goes
-    // in.
+    // After a failed sync, readable data may not be on disk. Retries of it must be stored again,
+    // and in a new segment.
     let is_in_doubt = layout::doubt_path(&path).try_exists().map_err(StoreError::io(&path))?;
     let end = End::find(&path, base_offset, |batch, offset| {
         if let Some(producer) = ProducerBatch::of(&batch.header)
@@ -54,9 +55,9 @@ pub(crate) fn recover(
     Ok(Partition::in_segment(dir.to_owned(), end.next_offset, segment, now))
 }
 
-/// Moves what follows `keep_bytes` into the `.torn` file, cuts it off, and makes the rest durable:
-/// a batch may have been written and not synced when the last run ended, and its repeat is
-/// acknowledged.
+/// Moves the bytes after `keep_bytes` to the `.torn` file, and syncs the rest. The sync is needed
+/// because the last run may have left a batch unsynced, and its retry will be acknowledged as a
+/// duplicate.
 fn settle(path: &Path, keep_bytes: u64) -> io::Result<()> {
     let mut file = log_files::open_private(path, OpenOptions::new().read(true).write(true))?;
     if file.metadata()?.len() > keep_bytes {

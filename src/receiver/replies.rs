@@ -1,9 +1,8 @@
-//! Answers of one connection, in the order of its requests.
+//! A connection's queue of responses, in request order.
 //!
-//! An answer to Produce may have to wait for a sync or for the next hop; what comes after it waits
-//! behind it, since Kafka answers in order. Knows when an answer may leave, not how bytes are sent.
-//! Invariant: an answer that was held is written only after [`Replies::release`], which says what
-//! the sync did not save.
+//! A Produce response may be held until a sync or the next hop's answer. Kafka responds in order,
+//! so later responses are held behind it. A held Produce response is encoded only on release, when
+//! the outcome of each of its batches is known.
 
 use std::collections::VecDeque;
 
@@ -12,30 +11,30 @@ use crate::outputs::kafka::broker::PartitionReply;
 use crate::outputs::kafka::broker::ReplyTo;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::EncodeError;
+use crate::receiver::store::Appended;
 use crate::receiver::store::InDoubt;
-use crate::receiver::store::Placed;
 
-/// With more than this unsent or held, no further request of the connection is read.
+/// Above any of these limits, no further request is read from the connection.
 const READY_BYTES_MAX: usize = 256 << 10;
 const HELD_MAX: usize = 1024;
 const HELD_BYTES_MAX: usize = 1 << 20;
-/// About what a partition's answer takes in memory while it is held.
+/// The approximate memory of one partition's held response.
 const HELD_PARTITION_BYTES: usize = 128;
 
-/// What became of the batches of one Produce request.
+/// The outcomes of the batches in one Produce request.
 #[derive(Debug)]
 pub(crate) struct ProduceReply {
     pub reply_to: ReplyTo,
     pub topics: Vec<TopicReply>,
 }
 
-/// What became of the batches for one topic.
+/// The outcomes of the batches for one topic.
 #[derive(Debug)]
 pub(crate) struct TopicReply {
     pub name: String,
     pub partitions: Vec<PartitionReply>,
-    /// Where each of them is, for those that are stored.
-    pub placed: Vec<Option<Placed>>,
+    /// The location of each batch in `partitions`, or `None` if it was rejected.
+    pub placed: Vec<Option<Appended>>,
     /// Explains an error whose code would mislead.
     pub message: Option<&'static str>,
 }
@@ -53,7 +52,7 @@ enum Held {
     Produce(ProduceReply),
 }
 
-/// The answers of one connection.
+/// The responses of one connection that are ready to send or held.
 #[derive(Debug, Default)]
 pub(crate) struct Replies {
     ready: Vec<u8>,
@@ -63,7 +62,7 @@ pub(crate) struct Replies {
 }
 
 impl Replies {
-    /// Adds an answer that needs no sync itself.
+    /// Queues a response that needs no sync itself.
     pub(crate) fn push_encoded(&mut self, answer: &[u8]) {
         if self.held.is_empty() {
             self.ready.extend_from_slice(answer);
@@ -73,7 +72,7 @@ impl Replies {
         }
     }
 
-    /// Adds an answer to Produce, which waits for [`Replies::release`] if `hold`.
+    /// Queues a Produce response. If `hold` is set, it waits until it is released.
     pub(crate) fn push(&mut self, reply: ProduceReply, hold: bool) -> Result<(), EncodeError> {
         if hold || !self.held.is_empty() {
             self.held_bytes += held_bytes(&reply);
@@ -83,7 +82,7 @@ impl Replies {
         encode(&reply, &mut self.ready)
     }
 
-    /// A sync was made that covers all that was pushed; `in_doubt` is what it did not save.
+    /// Releases all held responses after a sync. Batches in `in_doubt` get a storage error.
     pub(crate) fn release(&mut self, in_doubt: &[InDoubt]) -> Result<(), EncodeError> {
         self.held_bytes = 0;
         for held in self.held.drain(..) {
@@ -98,11 +97,11 @@ impl Replies {
         Ok(())
     }
 
-    /// Lets go the answers whose batches the next hop has answered for, in order; `answer_for` says
-    /// what it said. False where there were none.
+    /// Releases, in order, the responses whose batches the next hop has answered, according to
+    /// `answer_for`. Returns whether any was released.
     pub(crate) fn release_answered(
         &mut self,
-        answer_for: impl Fn(&Placed) -> Option<Result<(), ErrorCode>>,
+        answer_for: impl Fn(&Appended) -> Option<Result<(), ErrorCode>>,
     ) -> Result<bool, EncodeError> {
         let before = self.held.len();
         while let Some(held) = self.held.pop_front() {
@@ -129,7 +128,7 @@ impl Replies {
         &self.ready[self.sent..]
     }
 
-    /// Says that the first `count` of them were sent.
+    /// Consumes the first `count` sendable bytes.
     pub(crate) fn sent(&mut self, count: usize) {
         self.sent += count;
         if self.sent == self.ready.len() {
@@ -139,25 +138,25 @@ impl Replies {
         }
     }
 
-    /// Whether the client must take or wait for answers before it may ask more.
+    /// Returns whether reading must pause until responses are sent or released.
     pub(crate) fn is_backed_up(&self) -> bool {
         self.sendable().len() > READY_BYTES_MAX
             || self.held.len() >= HELD_MAX
             || self.held_bytes > HELD_BYTES_MAX
     }
 
-    /// Whether an answer waits for a sync.
+    /// Returns whether a response waits for a sync or for the next hop.
     pub(crate) fn is_holding(&self) -> bool {
         !self.held.is_empty()
     }
 
-    /// Whether every answer has left.
+    /// Returns whether every response has been sent.
     pub(crate) fn is_empty(&self) -> bool {
         self.ready.is_empty() && self.held.is_empty()
     }
 }
 
-/// About what an answer takes in memory while it is held.
+/// Estimates the memory of a held response.
 fn held_bytes(reply: &ProduceReply) -> usize {
     let topics = reply.topics.iter();
     let bytes = topics.map(|topic| {
@@ -166,18 +165,17 @@ fn held_bytes(reply: &ProduceReply) -> usize {
     bytes.sum()
 }
 
-/// Puts the next hop's answers into the reply; false, and nothing changed, where one is still
-/// missing.
+/// Applies the next hop's results to `reply`. Returns false, changing nothing, if one is pending.
 fn take_answers(
     reply: &mut ProduceReply,
-    answer_for: impl Fn(&Placed) -> Option<Result<(), ErrorCode>>,
+    answer_for: impl Fn(&Appended) -> Option<Result<(), ErrorCode>>,
 ) -> bool {
     let mut answers = Vec::new();
     for placed in reply.topics.iter().flat_map(|topic| &topic.placed) {
         match placed.as_ref().map(&answer_for) {
             Some(Some(answer)) => answers.push(answer),
             Some(None) => return false,
-            // Refused before it was placed.
+            // The batch was rejected locally, and keeps that error.
             None => answers.push(Ok(())),
         }
     }
@@ -235,7 +233,7 @@ mod tests {
         let mut broker = Broker::new("127.0.0.1".to_owned(), 1, |_| true);
         let handled = broker.handle(&frame[4..], || 0, &mut Vec::new()).unwrap();
         let Handled::Append(append) = handled else { panic!("{handled:?}") };
-        let placed = Placed { partition: 7, base_offset, repeat: false };
+        let placed = Appended { partition: 7, base_offset, is_duplicate: false };
         ProduceReply {
             reply_to: append.reply_to,
             topics: vec![TopicReply {
@@ -282,7 +280,7 @@ mod tests {
             replies.push(reply(correlation_id, base_offset), true).unwrap();
         }
         let answer_for = |known: &'static [(u64, Result<(), ErrorCode>)]| {
-            move |placed: &Placed| {
+            move |placed: &Appended| {
                 let found = known.iter().find(|(number, _)| *number == placed.base_offset);
                 found.map(|(_, answer)| *answer)
             }

@@ -1,8 +1,7 @@
-//! What a receiver does with one request: the broker's own answers, and batches into the store or
-//! on to the next hop.
+//! Handles one request: metadata, a fetch, or batches for the store or the next hop.
 //!
-//! Each batch is judged, placed and counted. Knows neither sockets nor when answers leave.
-//! Invariant: what is refused was not written.
+//! Each batch is validated, appended and counted. A rejected batch is never written. The event loop
+//! decides when responses are sent.
 
 use std::io;
 use std::panic::AssertUnwindSafe;
@@ -27,7 +26,6 @@ use crate::outputs::kafka::wire::fetch::PartitionWanted;
 use crate::outputs::kafka::wire::produce::TopicData;
 use crate::receiver::consumers::Consumers;
 use crate::receiver::forward::Forwarder;
-use crate::receiver::judge::Judge;
 use crate::receiver::options::Options;
 use crate::receiver::options::Sync;
 use crate::receiver::producer_ids;
@@ -38,10 +36,11 @@ use crate::receiver::stats;
 use crate::receiver::stats::Counters;
 use crate::receiver::stats::Refusal;
 use crate::receiver::store::AppendError;
+use crate::receiver::store::Appended;
 use crate::receiver::store::InDoubt;
-use crate::receiver::store::Placed;
 use crate::receiver::store::Store;
 use crate::receiver::store::StoreError;
+use crate::receiver::validate::Validator;
 
 /// Why a connection must be closed after a request.
 #[derive(Debug, thiserror::Error)]
@@ -50,57 +49,57 @@ pub(crate) enum ServeError {
     Broker(#[from] BrokerError),
     #[error(transparent)]
     Encode(#[from] EncodeError),
-    /// The client does not wait for answers, so this is the only way to tell it.
+    /// With `acks=0` there is no response, so closing is the only way to signal the error.
     #[error("rejected a batch sent with acks=0")]
     RefusedWithoutAnswer,
 }
 
-/// What becomes of the connection after a request that was answered.
+/// What the event loop must do with the connection after a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Served {
-    GoesOn,
-    /// The client is not who it says: it gets its answer, and nothing more.
-    TurnedAway,
-    /// There is nothing to read yet: the same request is to be served again when something was
-    /// stored, and at this time at the latest.
+    Continue,
+    /// Authentication failed. Send the response, then close.
+    AuthenticationFailed,
+    /// A fetch has no records yet. Serve the same request again after an append, or at this time at
+    /// the latest.
     Waits(Moment),
 }
 
-/// What consumers that are refused are reported as, and with which words.
+/// The warning kind and texts for rejected consumers.
 const CONSUMERS: &str = "consumers";
 const NO_CONSUMERS: &str =
     "a consumer was refused: start the receiver with --consumers to allow reading";
 const NO_GROUPS: &str = "refused a consumer that tried to join a group: consumer groups are not \
     supported; use assign() with an explicit offset instead of subscribe()";
 
-/// Kafka has no retriable code for the topic limit, so producers get a storage error and this.
+/// Kafka has no retriable code for the topic limit, so producers get a storage error with this
+/// text.
 const TOPIC_LIMIT: &str = "the receiver has reached its topic limit; raise its --topics-max";
 
-/// Topics whose batches meet a defect, in tests of this crate: when they are judged, and when they
-/// are stored.
+/// Topics that make validation and storing panic, in this crate's tests.
 #[cfg(test)]
-pub(crate) const PANICS_JUDGED: &str = "panics-judged";
+pub(crate) const PANICS_IN_VALIDATION: &str = "panics-judged";
 #[cfg(test)]
-pub(crate) const PANICS_STORED: &str = "panics-stored";
+pub(crate) const PANICS_IN_STORE: &str = "panics-stored";
 
-/// Where batches end up.
+/// The destination of accepted batches.
 pub(crate) enum Sink {
-    /// In files.
+    /// Local segment files.
     Store(Box<Store>),
-    /// At the next hop.
+    /// The next hop of a relay.
     Forward(Box<Forwarder>),
 }
 
-/// The sink with all that stands before it.
+/// The request handler, which owns the sink.
 pub(crate) struct Service {
     sink: Sink,
-    judge: Judge,
+    validator: Validator,
     consumers: Consumers,
     counters: Arc<Counters>,
-    /// Whether acknowledgements wait for a sync, or the next hop.
+    /// Whether acknowledgements wait for a sync or for the next hop.
     hold: bool,
-    /// Whether consumers may find something new.
-    has_news: bool,
+    /// Whether waiting consumers may have new records to read.
+    has_new_records: bool,
     topics_max: usize,
     answer: Vec<u8>,
 }
@@ -114,18 +113,18 @@ impl Service {
         let consumers = Consumers::new(options.consumers);
         Self {
             sink,
-            judge: Judge::new(options),
+            validator: Validator::new(options),
             consumers,
             counters,
             hold,
-            has_news: false,
+            has_new_records: false,
             topics_max: options.topics_max,
             answer: Vec::new(),
         }
     }
 
-    /// Carries out the request in `frame` and adds its answer to `replies`. `waits_until` is what
-    /// the same request was told before.
+    /// Handles the request in `frame` and queues its response. `waits_until` is the deadline from
+    /// an earlier [`Served::Waits`] for the same request.
     pub(crate) fn serve(
         &mut self,
         frame: &[u8],
@@ -140,10 +139,10 @@ impl Service {
             Handled::Rejected => {
                 replies.push_encoded(&self.answer);
                 self.counters.refuse(Refusal::AuthenticationFailed);
-                return Ok(Served::TurnedAway);
+                return Ok(Served::AuthenticationFailed);
             }
             Handled::GroupRefused => {
-                self.counters.reports.note(now, "groups", || NO_GROUPS.to_owned());
+                self.counters.warnings.record(now, "groups", || NO_GROUPS.to_owned());
                 replies.push_encoded(&self.answer);
             }
             Handled::ListTopics(reply_to) => {
@@ -185,25 +184,29 @@ impl Service {
                 }
             }
         }
-        Ok(Served::GoesOn)
+        Ok(Served::Continue)
     }
 
-    /// Finds out anew what is stored, after a panic; what was appended and not synced is.
-    pub(crate) fn start_over(&mut self, options: &Options, now: Moment) -> Result<(), StoreError> {
-        self.judge = Judge::new(options);
+    /// Rebuilds the state after a panic. Recovery also syncs any unsynced batches.
+    pub(crate) fn reset_after_panic(
+        &mut self,
+        options: &Options,
+        now: Moment,
+    ) -> Result<(), StoreError> {
+        self.validator = Validator::new(options);
         match &mut self.sink {
-            Sink::Store(store) => store.read_again(options, now),
-            // A batch is taken in one step; what is in the spool is whole.
+            Sink::Store(store) => store.reopen(options, now),
+            // A batch is spooled in one step, so the spool is consistent.
             Sink::Forward(_) => Ok(()),
         }
     }
 
-    /// Goes on in another file for each of these partitions, by their directories.
-    pub(crate) fn renew(&mut self, partitions: &[PathBuf], now: Moment) {
+    /// Starts a new segment in each of these partition directories.
+    pub(crate) fn start_new_segment(&mut self, partitions: &[PathBuf], now: Moment) {
         let Sink::Store(store) = &mut self.sink else { return };
         for dir in partitions {
-            if let Err(error) = store.renew(dir) {
-                let why = explained(&error);
+            if let Err(error) = store.start_new_segment(dir) {
+                let why = with_remedy(&error);
                 self.report_storage(
                     now,
                     &format!("cannot create a segment in {}: {why}", dir.display()),
@@ -213,21 +216,21 @@ impl Service {
         }
     }
 
-    /// Makes everything that was appended durable; what could not be made so is returned.
+    /// Syncs all appended batches, and returns the offsets for which that failed.
     pub(crate) fn sync(&mut self, now: Moment) -> Vec<InDoubt> {
         let Sink::Store(store) = &mut self.sink else { return Vec::new() };
         let in_doubt = store.sync();
-        self.has_news = true;
+        self.has_new_records = true;
         stats::add(&self.counters.storage_errors, in_doubt.len() as u64);
         if let Some(error) = store.take_sync_error() {
-            self.report_storage(now, &format!("cannot sync: {}", explained(&error)));
+            self.report_storage(now, &format!("cannot sync: {}", with_remedy(&error)));
         }
         in_doubt
     }
 
-    /// Whether something was stored since the last call.
-    pub(crate) fn take_news(&mut self) -> bool {
-        std::mem::take(&mut self.has_news)
+    /// Returns whether records were appended or synced since the last call.
+    pub(crate) fn take_new_records(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_records)
     }
 
     /// Whether [`Service::sync`] has anything to do or to report.
@@ -238,7 +241,7 @@ impl Service {
         }
     }
 
-    /// Where batches go on to a next hop: its answers, and what is to be done now and then.
+    /// Returns the forwarder if the receiver is a relay.
     pub(crate) fn forwarder(&mut self) -> Option<&mut Forwarder> {
         match &mut self.sink {
             Sink::Store(_) => None,
@@ -246,9 +249,10 @@ impl Service {
         }
     }
 
-    /// Ends the sink; whatever is not done by `deadline` is left to who comes next.
+    /// Syncs and stops the sink. Batches that a relay has not delivered by `deadline` stay in its
+    /// spool.
     pub(crate) fn stop(mut self, now: Moment, deadline: Duration) {
-        // Nobody waits for an answer any more; what failed is counted.
+        // No response is pending any more, and `sync` counts its failures.
         let _in_doubt = self.sync(now);
         if let Sink::Forward(forwarder) = self.sink {
             let _left_to_the_next = forwarder.stop(deadline);
@@ -295,28 +299,28 @@ impl Service {
         partition: i32,
         records: &[u8],
         now: Moment,
-    ) -> Result<Placed, Refusal> {
+    ) -> Result<Appended, Refusal> {
         if !names::is_topic(topic) {
             return Err(Refusal::InvalidTopic);
         }
         if partition != 0 {
             return Err(Refusal::UnknownPartition);
         }
-        // Unwind safety: all that a judge keeps is memory that the next batch writes over.
-        let judged = catch_unwind(AssertUnwindSafe(|| {
+        // Unwind safety: the validator keeps only a buffer that the next batch overwrites.
+        let validated = catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
-            assert_ne!(topic, PANICS_JUDGED, "a defect, for the test of what follows");
-            self.judge.judge(records)
+            assert_ne!(topic, PANICS_IN_VALIDATION, "a defect, for the test of what follows");
+            self.validator.validate(records)
         }));
-        let Ok(judged) = judged else {
-            // Refused like any that cannot be read: its producer divides it and sets the guilty
-            // record aside, instead of sending the same bytes for ever.
+        let Ok(validated) = validated else {
+            // Reject the batch as invalid, so that the producer bisects it and isolates the bad
+            // record instead of retrying forever.
             stats::add(&self.counters.panics, 1);
             return Err(Refusal::InvalidRecord);
         };
-        let batch = judged?;
+        let batch = validated?;
         #[cfg(test)]
-        assert_ne!(topic, PANICS_STORED, "a defect, for the test of what follows");
+        assert_ne!(topic, PANICS_IN_STORE, "a defect, for the test of what follows");
         let appended = match &mut self.sink {
             Sink::Store(store) => store.append(topic, &batch, now),
             Sink::Forward(forwarder) => forwarder.append(topic, &batch),
@@ -324,7 +328,7 @@ impl Service {
         if let Sink::Store(store) = &mut self.sink
             && let Some(forgotten) = store.take_forgotten()
         {
-            // Its offsets start again at 0 if it returns.
+            // The removed topic's offsets restart at 0 if it returns, so drop cached positions.
             self.consumers = Consumers::new(self.consumers.is_allowed());
             self.counters.forget_topic(&forgotten);
         }
@@ -333,44 +337,44 @@ impl Service {
             Err(AppendError::TooLarge) => return Err(Refusal::TooLarge),
             Err(error @ AppendError::TooManyTopics(_)) => {
                 let text = || format!("cannot store topic {topic}: {error}; producers will retry");
-                self.counters.reports.note(now, Refusal::TooManyTopics.name(), text);
+                self.counters.warnings.record(now, Refusal::TooManyTopics.name(), text);
                 return Err(Refusal::TooManyTopics);
             }
             Err(AppendError::Storage(error)) => {
                 stats::add(&self.counters.storage_errors, 1);
-                let why = explained(&error);
+                let why = with_remedy(&error);
                 self.report_storage(now, &format!("cannot store topic {topic}: {why}"));
                 return Err(Refusal::Storage);
             }
         };
-        if placed.repeat {
+        if placed.is_duplicate {
             stats::add(&self.counters.duplicates, 1);
         } else {
-            self.has_news = true;
+            self.has_new_records = true;
             stats::add(&self.counters.batches, 1);
             stats::add(&self.counters.records, batch.record_count.into());
             stats::add(&self.counters.bytes, records.len() as u64);
-            self.counters.note_newest(topic, batch.header.max_timestamp, self.topics_max);
+            self.counters.record_newest(topic, batch.header.max_timestamp, self.topics_max);
         }
         Ok(placed)
     }
 
     fn report_consumer(&self, now: Moment) {
         if !self.consumers.is_allowed() {
-            self.counters.reports.note(now, CONSUMERS, || NO_CONSUMERS.to_owned());
+            self.counters.warnings.record(now, CONSUMERS, || NO_CONSUMERS.to_owned());
         }
     }
 
     fn report_storage(&self, now: Moment, trouble: &str) {
         self.counters
-            .reports
-            .note(now, Refusal::Storage.name(), || format!("{trouble}; producers will retry"));
+            .warnings
+            .record(now, Refusal::Storage.name(), || format!("{trouble}; producers will retry"));
     }
 }
 
-/// What the system said of a disk, with what helps.
-fn explained(error: &io::Error) -> String {
-    let cure = match error.kind() {
+/// Formats a disk error with a suggested remedy.
+fn with_remedy(error: &io::Error) -> String {
+    let remedy = match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "; free disk space",
         io::ErrorKind::NotFound => "; recreate the data directory",
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
@@ -378,10 +382,10 @@ fn explained(error: &io::Error) -> String {
         }
         _ => "",
     };
-    format!("{error}{cure}")
+    format!("{error}{remedy}")
 }
 
-/// What a refused batch's producer is told; for reasons that close connections it is not used.
+/// Returns the error code for a rejected batch. Reasons that close the connection never reach this.
 fn error_code(refusal: Refusal) -> ErrorCode {
     match refusal {
         Refusal::OldFormat => ErrorCode::UnsupportedForMessageFormat,
@@ -390,7 +394,7 @@ fn error_code(refusal: Refusal) -> ErrorCode {
         Refusal::TooLarge => ErrorCode::MessageTooLarge,
         Refusal::InvalidTopic => ErrorCode::InvalidTopic,
         Refusal::UnknownPartition => ErrorCode::UnknownTopicOrPartition,
-        // This receiver has no room; another one may: to be sent again, not given up.
+        // The error must be retriable, because another receiver may have room.
         Refusal::TooManyTopics | Refusal::Storage => ErrorCode::KafkaStorageError,
         Refusal::Malformed
         | Refusal::FrameTooLarge
@@ -427,7 +431,7 @@ mod tests {
             let mut broker = Broker::new("127.0.0.1".to_owned(), 1, |_| true);
             let mut replies = Replies::default();
             let batch = batch_of(1, 0, 3, crate::batch::Codec::None);
-            // A repeat has to wait as well: what it repeats may not be durable yet.
+            // A duplicate must wait too, because the original may not be durable yet.
             for _ in 0..2 {
                 let frame = frame(1, "t", &batch);
                 service.serve(&frame, &mut broker, &mut replies, None, Moment(0)).unwrap();

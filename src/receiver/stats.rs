@@ -1,13 +1,13 @@
-//! What a receiver counts and reports. Written by its loop, read by anyone at any time.
+//! Receiver statistics, which any thread may read at any time.
 //!
-//! Invariant: a counter never falls; each is exact once the loop is idle.
+//! Counters never decrease, and are exact once the event loop is idle.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
 
 use crate::common::ids::Moment;
-use crate::receiver::reports::Reports;
+use crate::receiver::warnings::Warnings;
 use crate::stats::SenderStats;
 use crate::stats::health::RecentCounts;
 use crate::stats::problem::{Problem, ProblemKind};
@@ -73,10 +73,10 @@ refusals! {
     Storage = "storage";
 }
 
-/// The counters themselves, and the way to whoever runs the receiver.
+/// The live counters and the warning channel.
 #[derive(Default)]
 pub(crate) struct Counters {
-    pub reports: Reports,
+    pub warnings: Warnings,
     pub connections: AtomicU64,
     pub connections_open: AtomicU64,
     pub batches: AtomicU64,
@@ -93,9 +93,8 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
-    /// Nothing was counted yet.
-    pub(crate) fn new(reports: Reports) -> Self {
-        Self { reports, ..Self::default() }
+    pub(crate) fn new(warnings: Warnings) -> Self {
+        Self { warnings, ..Self::default() }
     }
 
     /// Counts one refusal.
@@ -103,9 +102,9 @@ impl Counters {
         add(&self.refused[reason as usize], 1);
     }
 
-    /// Notes when the newest record of a batch was logged. Beyond `topics_max` topics, the one with
-    /// the oldest record is forgotten.
-    pub(crate) fn note_newest(&self, topic: &str, time_ms: i64, topics_max: usize) {
+    /// Records the newest timestamp of a topic. Beyond `topics_max` topics, the one with the oldest
+    /// timestamp is evicted.
+    pub(crate) fn record_newest(&self, topic: &str, time_ms: i64, topics_max: usize) {
         let mut newest = self.newest.lock();
         if let Some(known) = newest.get_mut(topic) {
             *known = time_ms.max(*known);
@@ -124,9 +123,8 @@ impl Counters {
         self.newest.lock().remove(topic);
     }
 
-    /// Says how many connections are open.
     pub(crate) fn set_connections_open(&self, count: u64) {
-        // Relaxed: counters stand alone, they publish nothing.
+        // Relaxed: the counters are independent and publish no other data.
         self.connections_open.store(count, Ordering::Relaxed);
     }
 
@@ -146,9 +144,9 @@ impl Counters {
         problems.collect()
     }
 
-    /// The counters as they are.
+    /// Returns the current values.
     pub(crate) fn snapshot(&self) -> Stats {
-        // Relaxed: counters stand alone, they publish nothing.
+        // Relaxed: the counters are independent and publish no other data.
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Stats {
             connections: load(&self.connections),
@@ -172,9 +170,8 @@ impl Counters {
     }
 }
 
-/// Adds to a counter that only the loop writes.
 pub(crate) fn add(counter: &AtomicU64, amount: u64) {
-    // Relaxed: counters stand alone, they publish nothing.
+    // Relaxed: the counters are independent and publish no other data.
     counter.fetch_add(amount, Ordering::Relaxed);
 }
 

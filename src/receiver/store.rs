@@ -1,7 +1,7 @@
-//! All partitions of a receiver: where a batch goes, what is a repeat, what is durable.
+//! The receiver's directory: all partitions, deduplication and syncing.
 //!
-//! Owns the directory (by its lock), the partitions, the window of repeats and the bound on open
-//! files. Must not know sockets or the protocol. Blocking: every call may wait for the disk.
+//! The store holds the directory lock and limits the number of open files. Every call may block on
+//! the disk.
 
 use std::collections::HashMap;
 use std::fs::DirBuilder;
@@ -32,7 +32,7 @@ use crate::receiver::partition::SegmentFailed;
 use crate::receiver::recovery;
 use crate::sys::file::FileSystem;
 
-/// How often it is looked how much of the disk is free.
+/// The minimum interval between checks of free disk space.
 const ROOM_INTERVAL: Duration = Duration::from_millis(100);
 
 /// After a search has found no empty topic, new topics are refused without another for this long.
@@ -41,18 +41,18 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Why a receiver's directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// Another receiver writes there.
+    /// Another receiver holds the directory's lock.
     #[error("{0} is in use by another receiver: give each its own directory")]
     InUse(PathBuf),
-    /// Anybody could plant files there.
+    /// The directory is world-writable, so any user could plant files in it.
     #[error("{0} is writable by everyone: chmod o-w it, or use another directory")]
     WorldWritable(PathBuf),
-    /// The operating system refused something.
+    /// A file operation failed.
     #[error("{path}: {error}")]
     Io {
-        /// What was being opened, read or written.
+        /// The file or directory.
         path: PathBuf,
-        /// What it said.
+        /// The operating system error.
         #[source]
         error: io::Error,
     },
@@ -64,25 +64,24 @@ impl StoreError {
     }
 }
 
-/// A validated batch as the store sees it.
+/// A validated batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Incoming<'a> {
     /// Header and body, 61 bytes or more.
     pub bytes: &'a [u8],
-    /// The header, checked.
     pub header: Header,
-    /// Offsets it takes up.
+    /// The number of offsets that the batch occupies.
     pub record_count: u32,
-    /// What its producer calls it, where that is idempotent.
+    /// The deduplication key, if the producer is idempotent.
     pub producer: Option<ProducerBatch>,
 }
 
-/// Where a batch is.
+/// The location of an accepted batch, and whether it was a duplicate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Placed {
+pub(crate) struct Appended {
     pub partition: usize,
     pub base_offset: u64,
-    pub repeat: bool,
+    pub is_duplicate: bool,
 }
 
 /// Why a batch was not stored.
@@ -103,47 +102,46 @@ pub(crate) struct InDoubt {
     pub offsets: Range<u64>,
 }
 
-struct Slot {
+struct Entry {
     partition: Partition,
     dirty: bool,
     last_used: u64,
 }
 
-/// The store of one receiver.
 pub(crate) struct Store {
     root: PathBuf,
-    /// None only while it is on its way to the next one, see [`Store::read_again`].
+    /// `None` only while [`Store::reopen`] moves it to the new store.
     lock: Option<File>,
-    slots: Vec<Slot>,
+    entries: Vec<Entry>,
     by_topic: HashMap<String, usize>,
     window: DedupeWindow,
     policy: RollPolicy,
     topics_max: usize,
     /// The earliest time of the next search for an empty topic.
     next_search: Moment,
-    /// The topic that made room for another, until it is taken.
+    /// The topic last removed at the topic limit, until [`Store::take_forgotten`] is called.
     forgotten: Option<String>,
     reserve_bytes: u64,
-    /// Whether there is room beyond that, and when it is looked at again.
+    /// Whether free space exceeds `reserve_bytes`, and when to check again.
     room: (bool, Moment),
     open_files_max: usize,
     open_files: usize,
     uses: u64,
     dirty: Vec<usize>,
     in_doubt: Vec<InDoubt>,
-    /// Why a sync failed last, until somebody asks.
+    /// The latest sync error, until [`Store::take_sync_error`] is called.
     sync_error: Option<io::Error>,
 }
 
 impl Store {
-    /// Takes the directory, creating it if need be, cuts torn tails and finds each partition's end.
+    /// Creates and locks the directory, and recovers each partition.
     pub(crate) fn open(options: &Options, now: Moment) -> Result<Self, StoreError> {
-        let lock = take_directory(&options.dir)?;
+        let lock = lock_directory(&options.dir)?;
         Self::read(Some(lock), options, now)
     }
 
-    /// Forgets everything and finds it again in the files, after a panic left nobody knows what.
-    pub(crate) fn read_again(&mut self, options: &Options, now: Moment) -> Result<(), StoreError> {
+    /// Discards all state and recovers it from the files, because a panic may have corrupted it.
+    pub(crate) fn reopen(&mut self, options: &Options, now: Moment) -> Result<(), StoreError> {
         *self = Self::read(self.lock.take(), options, now)?;
         Ok(())
     }
@@ -152,7 +150,7 @@ impl Store {
         let root = options.dir.clone();
         let mut store = Self {
             lock,
-            slots: Vec::new(),
+            entries: Vec::new(),
             by_topic: HashMap::new(),
             window: DedupeWindow::new(options.dedupe_producers_max, options.dedupe_batches_max),
             policy: RollPolicy {
@@ -179,13 +177,14 @@ impl Store {
         Ok(store)
     }
 
-    /// Appends a batch to partition 0 of `topic`, a checked name; or finds that it is a repeat.
+    /// Appends a batch to partition 0 of `topic` unless it is a duplicate. `topic` must already be
+    /// validated.
     pub(crate) fn append(
         &mut self,
         topic: &str,
         batch: &Incoming<'_>,
         now: Moment,
-    ) -> Result<Placed, AppendError> {
+    ) -> Result<Appended, AppendError> {
         if !self.has_room(now) {
             let (dir, reserve) = (self.root.display(), self.reserve_bytes);
             let text = format!(
@@ -194,54 +193,55 @@ impl Store {
             );
             return Err(io::Error::other(text).into());
         }
-        let index = self.slot_of(topic, now)?;
+        let index = self.index_of(topic, now)?;
         if let Some(producer) = &batch.producer
             && let Some(base_offset) = self.window.find(index, producer)
         {
-            return Ok(Placed { partition: index, base_offset, repeat: true });
+            return Ok(Appended { partition: index, base_offset, is_duplicate: true });
         }
         self.make_room_for_a_file(index);
-        let slot = &mut self.slots[index];
-        let was_open = slot.partition.is_open();
-        let appended = slot.partition.append(batch.bytes, batch.record_count, &self.policy, now);
+        let entry = &mut self.entries[index];
+        let was_open = entry.partition.is_open();
+        let appended = entry.partition.append(batch.bytes, batch.record_count, &self.policy, now);
         self.open_files =
-            self.open_files + usize::from(slot.partition.is_open()) - usize::from(was_open);
-        let base_offset = appended.map_err(|failed| self.note_failure(index, failed))?;
+            self.open_files + usize::from(entry.partition.is_open()) - usize::from(was_open);
+        let base_offset = appended.map_err(|failed| self.record_failure(index, failed))?;
         self.mark_dirty(index);
         if let Some(producer) = &batch.producer {
             self.window.insert(index, producer, base_offset);
         }
-        Ok(Placed { partition: index, base_offset, repeat: false })
+        Ok(Appended { partition: index, base_offset, is_duplicate: false })
     }
 
-    /// Goes on in another file of the partition in `dir`, so that its last one can be deleted.
-    pub(crate) fn renew(&mut self, dir: &Path) -> io::Result<()> {
-        let found = self.slots.iter().position(|slot| slot.partition.dir() == dir);
+    /// Starts a new segment in the partition in `dir`, so that retention can delete the current
+    /// one.
+    pub(crate) fn start_new_segment(&mut self, dir: &Path) -> io::Result<()> {
+        let found = self.entries.iter().position(|entry| entry.partition.dir() == dir);
         let Some(index) = found else { return Ok(()) };
-        let partition = &mut self.slots[index].partition;
+        let partition = &mut self.entries[index].partition;
         let was_open = partition.is_open();
-        let renewed = partition.renew(&self.policy);
+        let rolled = partition.start_new_segment(&self.policy);
         self.open_files -= usize::from(was_open && !partition.is_open());
-        renewed.map_err(|failed| self.note_failure(index, failed))
+        rolled.map_err(|failed| self.record_failure(index, failed))
     }
 
-    /// Makes everything appended so far durable. What could not be made so since the last call is
-    /// returned, and forgotten by the window of repeats, so that a retry is stored anew.
+    /// Syncs all appended batches. Returns the offsets that failed to become durable since the last
+    /// call. They are removed from the deduplication window, so that a retry is stored again.
     pub(crate) fn sync(&mut self) -> Vec<InDoubt> {
         for index in std::mem::take(&mut self.dirty) {
-            let slot = &mut self.slots[index];
-            slot.dirty = false;
-            let was_open = slot.partition.is_open();
-            let synced = slot.partition.sync();
-            self.open_files -= usize::from(was_open && !slot.partition.is_open());
+            let entry = &mut self.entries[index];
+            entry.dirty = false;
+            let was_open = entry.partition.is_open();
+            let synced = entry.partition.sync();
+            self.open_files -= usize::from(was_open && !entry.partition.is_open());
             if let Err(failed) = synced {
-                self.sync_error = Some(self.note_failure(index, failed));
+                self.sync_error = Some(self.record_failure(index, failed));
             }
         }
         std::mem::take(&mut self.in_doubt)
     }
 
-    /// Why a sync failed since the last call, if one did.
+    /// Returns the latest sync error since the last call.
     pub(crate) fn take_sync_error(&mut self) -> Option<io::Error> {
         self.sync_error.take()
     }
@@ -256,10 +256,10 @@ impl Store {
         self.by_topic.keys().map(String::as_str)
     }
 
-    /// Where the files of partition 0 of `topic` are, and where what may be read ends. None where
-    /// nothing was ever stored.
+    /// Returns the directory of partition 0 of `topic` and its readable end offset, or `None` for
+    /// an unknown topic.
     pub(crate) fn files_of(&self, topic: &str) -> Option<(&Path, u64)> {
-        let partition = &self.slots[*self.by_topic.get(topic)?].partition;
+        let partition = &self.entries[*self.by_topic.get(topic)?].partition;
         Some((partition.dir(), partition.readable_end(&self.policy)))
     }
 
@@ -268,7 +268,8 @@ impl Store {
         !self.dirty.is_empty() || !self.in_doubt.is_empty()
     }
 
-    /// Whether more is free on the disk than is to stay free. A disk that does not say has room.
+    /// Returns whether free space exceeds the reserve. If it cannot be determined, it is assumed
+    /// to.
     fn has_room(&mut self, now: Moment) -> bool {
         if self.reserve_bytes > 0 && now >= self.room.1 {
             let free = FileSystem::of(&self.root).map_or(u64::MAX, |system| system.free_bytes);
@@ -278,40 +279,40 @@ impl Store {
     }
 
     fn recover(&mut self, name: &TopicPartition, now: Moment) -> Result<(), StoreError> {
-        let index = self.slots.len();
+        let index = self.entries.len();
         let dir = self.root.join(name.directory_name());
         let partition = recovery::recover(&dir, now, |producer, base_offset| {
             self.window.insert(index, &producer, base_offset);
         })?;
-        self.slots.push(Slot { partition, dirty: false, last_used: 0 });
+        self.entries.push(Entry { partition, dirty: false, last_used: 0 });
         if name.partition == 0 {
             self.by_topic.insert(name.topic.clone(), index);
         }
         Ok(())
     }
 
-    fn slot_of(&mut self, topic: &str, now: Moment) -> Result<usize, AppendError> {
+    fn index_of(&mut self, topic: &str, now: Moment) -> Result<usize, AppendError> {
         if let Some(index) = self.by_topic.get(topic) {
             return Ok(*index);
         }
         let name = TopicPartition { topic: topic.to_owned(), partition: 0 };
         let dir = self.root.join(name.directory_name());
-        let slot = Slot { partition: Partition::new(dir, 0), dirty: false, last_used: self.uses };
+        let entry = Entry { partition: Partition::new(dir, 0), dirty: false, last_used: self.uses };
         let index = if self.by_topic.len() < self.topics_max {
-            partition::create_directory(slot.partition.dir(), &self.policy)?;
-            self.slots.push(slot);
-            self.slots.len() - 1
+            partition::create_directory(entry.partition.dir(), &self.policy)?;
+            self.entries.push(entry);
+            self.entries.len() - 1
         } else {
             let index = self.forget_empty_topic(now)?;
             // Its first append creates the directory.
-            self.slots[index] = slot;
+            self.entries[index] = entry;
             index
         };
         self.by_topic.insert(name.topic, index);
         Ok(index)
     }
 
-    /// Removes the longest unused topic that has no records, and returns its slot.
+    /// Removes the longest unused topic that has no records, and returns its index.
     ///
     /// This happens only at the limit, because it resets the offsets that consumers have stored.
     fn forget_empty_topic(&mut self, now: Moment) -> Result<usize, AppendError> {
@@ -321,9 +322,9 @@ impl Store {
         }
         let mut candidates: Vec<(&String, usize)> =
             self.by_topic.iter().map(|(topic, index)| (topic, *index)).collect();
-        candidates.retain(|(_, index)| self.slots[*index].partition.may_be_empty());
-        candidates.sort_by_key(|(_, index)| self.slots[*index].last_used);
-        let removed = |(_, index): &(_, usize)| self.slots[*index].partition.remove_if_empty();
+        candidates.retain(|(_, index)| self.entries[*index].partition.may_be_empty());
+        candidates.sort_by_key(|(_, index)| self.entries[*index].last_used);
+        let removed = |(_, index): &(_, usize)| self.entries[*index].partition.remove_if_empty();
         let Some((topic, index)) = candidates.into_iter().find(removed) else {
             self.next_search = now.after(SEARCH_INTERVAL);
             return Err(full);
@@ -331,7 +332,7 @@ impl Store {
         let topic = topic.clone();
         self.by_topic.remove(&topic);
         self.forgotten = Some(topic);
-        self.open_files -= usize::from(self.slots[index].partition.is_open());
+        self.open_files -= usize::from(self.entries[index].partition.is_open());
         self.dirty.retain(|dirty| *dirty != index);
         self.window.forget_from(index, 0);
         Ok(index)
@@ -340,28 +341,28 @@ impl Store {
     /// Closes the longest unused file if `index` needs one more than is allowed.
     fn make_room_for_a_file(&mut self, index: usize) {
         self.uses += 1;
-        self.slots[index].last_used = self.uses;
-        if self.slots[index].partition.is_open() || self.open_files < self.open_files_max {
+        self.entries[index].last_used = self.uses;
+        if self.entries[index].partition.is_open() || self.open_files < self.open_files_max {
             return;
         }
-        let open = self.slots.iter().enumerate().filter(|(_, slot)| slot.partition.is_open());
-        let Some((oldest, _)) = open.min_by_key(|(_, slot)| slot.last_used) else { return };
-        let closed = self.slots[oldest].partition.close_file(&self.policy);
+        let open = self.entries.iter().enumerate().filter(|(_, entry)| entry.partition.is_open());
+        let Some((oldest, _)) = open.min_by_key(|(_, entry)| entry.last_used) else { return };
+        let closed = self.entries[oldest].partition.close_file(&self.policy);
         self.open_files -= 1;
         if let Err(failed) = closed {
-            self.sync_error = Some(self.note_failure(oldest, failed));
+            self.sync_error = Some(self.record_failure(oldest, failed));
         }
     }
 
     fn mark_dirty(&mut self, index: usize) {
-        let slot = &mut self.slots[index];
-        if !slot.dirty {
-            slot.dirty = true;
+        let entry = &mut self.entries[index];
+        if !entry.dirty {
+            entry.dirty = true;
             self.dirty.push(index);
         }
     }
 
-    fn note_failure(&mut self, index: usize, failed: SegmentFailed) -> io::Error {
+    fn record_failure(&mut self, index: usize, failed: SegmentFailed) -> io::Error {
         if let Some(offsets) = failed.in_doubt
             && self.policy.durable
         {
@@ -373,7 +374,7 @@ impl Store {
 
     #[cfg(test)]
     pub(crate) fn open_files(&self) -> usize {
-        let open = self.slots.iter().filter(|slot| slot.partition.is_open()).count();
+        let open = self.entries.iter().filter(|entry| entry.partition.is_open()).count();
         assert_eq!(open, self.open_files);
         open
     }
@@ -381,16 +382,17 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // Closing alone would leave the lock to a child that was forked meanwhile, until it calls
-        // exec. If this fails, closing is what is left.
+        // Unlock explicitly, because a forked child would otherwise hold the lock until it calls
+        // exec. If this fails, closing the file is the fallback.
         let _unlocked = self.lock.as_ref().map(File::unlock);
     }
 }
 
-/// Creates the directory if need be and locks it for this receiver alone.
+/// Creates the directory if necessary and locks it exclusively.
 ///
-/// The lock is `flock`: it excludes a second receiver of the same process too, and dies with us.
-fn take_directory(root: &Path) -> Result<File, StoreError> {
+/// `flock` also excludes a second receiver in the same process, and is released when the process
+/// dies.
+fn lock_directory(root: &Path) -> Result<File, StoreError> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(root);
     let created = created.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => io::ErrorKind::NotADirectory.into(),

@@ -1,4 +1,4 @@
-//! The store under restarts, repeats, rolls, torn tails and failing files.
+//! Tests of the store: restarts, duplicates, segment rolling, torn tails and I/O errors.
 
 use std::fs;
 use std::path::Path;
@@ -21,14 +21,14 @@ use crate::log_files::layout;
 use crate::receiver::Options;
 use crate::receiver::StoreError;
 use crate::receiver::Sync;
-use crate::receiver::judge::Judge;
 use crate::receiver::stats::Refusal;
 use crate::receiver::store::AppendError;
+use crate::receiver::store::Appended;
 use crate::receiver::store::InDoubt;
-use crate::receiver::store::Placed;
 use crate::receiver::store::Store;
+use crate::receiver::validate::Validator;
 
-/// A batch of `record_count` records bound to a producer.
+/// Builds a batch of `record_count` records with a producer ID and sequence.
 pub(crate) fn batch_of(
     producer_id: i64,
     sequence: i32,
@@ -68,9 +68,9 @@ fn append(
     options: &Options,
     topic: &str,
     bytes: &[u8],
-) -> Result<Placed, AppendError> {
-    let mut judge = Judge::new(options);
-    store.append(topic, &judge.judge(bytes).expect("a good batch"), Moment(0))
+) -> Result<Appended, AppendError> {
+    let mut validator = Validator::new(options);
+    store.append(topic, &validator.validate(bytes).expect("a good batch"), Moment(0))
 }
 
 fn segment_paths(options: &Options, topic: &str) -> Vec<PathBuf> {
@@ -116,15 +116,15 @@ fn a_repeat_is_not_stored_again_even_after_a_restart() {
     let mut store = Store::open(&options, Moment(0)).unwrap();
     append(&mut store, &options, "t", &batch_of(1, 0, 5, Codec::None)).unwrap();
     let first = append(&mut store, &options, "t", &batch).unwrap();
-    assert!(!first.repeat);
+    assert!(!first.is_duplicate);
     assert_eq!(
         append(&mut store, &options, "t", &batch).unwrap(),
-        Placed { repeat: true, ..first }
+        Appended { is_duplicate: true, ..first }
     );
     drop(store);
     let mut store = Store::open(&options, Moment(0)).unwrap();
-    assert!(append(&mut store, &options, "t", &batch).unwrap().repeat);
-    assert!(!append(&mut store, &options, "u", &batch).unwrap().repeat, "another topic");
+    assert!(append(&mut store, &options, "t", &batch).unwrap().is_duplicate);
+    assert!(!append(&mut store, &options, "u", &batch).unwrap().is_duplicate, "another topic");
     assert_eq!(stored(&options, "t"), [(0, 5), (5, 5)]);
     let nameless = batch_of(-1, -1, 1, Codec::None);
     append(&mut store, &options, "n", &nameless).unwrap();
@@ -151,10 +151,10 @@ fn segments_roll_by_size_and_by_age() {
     drop(store);
     let options = Options { segment_bytes: 1 << 20, ..options };
     let mut store = Store::open(&options, Moment(0)).unwrap();
-    let mut judge = Judge::new(&options);
+    let mut validator = Validator::new(&options);
     for second in [0, 59, 60, 61] {
         let now = Moment(second * 1_000_000_000);
-        store.append("age", &judge.judge(&batch).unwrap(), now).unwrap();
+        store.append("age", &validator.validate(&batch).unwrap(), now).unwrap();
     }
     assert_eq!(segment_paths(&options, "age").len(), 2);
     assert_eq!(stored(&options, "age"), [(0, 10), (10, 10), (20, 10), (30, 10)]);
@@ -181,7 +181,7 @@ fn a_tail_torn_at_any_byte_is_cut_off_and_kept() {
         let account = Account::of(std::slice::from_ref(&options.dir)).unwrap();
         assert_eq!(account.set_aside[0].bytes, torn as u64, "readers are told of it");
         let placed = append(&mut store, &options, "t", &last).unwrap();
-        assert_eq!((placed.base_offset, placed.repeat), (5, false), "it was never stored");
+        assert_eq!((placed.base_offset, placed.is_duplicate), (5, false), "it was never stored");
         assert_eq!(fs::read(&path).unwrap(), whole);
         fs::remove_file(&torn_path).unwrap();
     }
@@ -214,7 +214,7 @@ fn damage_in_the_middle_hides_nothing_behind_it() {
         let mut store = Store::open(&options, Moment(0)).unwrap();
         assert_eq!(fs::read(&path).unwrap(), bytes, "nothing is cut off: {what}");
         let last = append(&mut store, &options, "t", &batch_of(1, 20, 5, Codec::None)).unwrap();
-        assert!(last.repeat, "{what}");
+        assert!(last.is_duplicate, "{what}");
         append(&mut store, &options, "t", &batch_of(1, 25, 5, Codec::None)).unwrap();
         assert_eq!(stored(&options, "t"), [(0, 5), (10, 5), (15, 5)], "{what}");
     }
@@ -261,7 +261,7 @@ fn a_partition_may_be_on_another_disk() {
     fs::rename(&partition, &elsewhere).unwrap();
     std::os::unix::fs::symlink(&elsewhere, &partition).unwrap();
     let mut store = Store::open(&options, Moment(0)).unwrap();
-    assert!(append(&mut store, &options, "t", &batch).unwrap().repeat);
+    assert!(append(&mut store, &options, "t", &batch).unwrap().is_duplicate);
     append(&mut store, &options, "t", &batch_of(1, 5, 5, Codec::None)).unwrap();
     assert_eq!(stored(&options, "t"), [(0, 5), (5, 5)]);
     assert_eq!(layout::partitions(&options.dir).unwrap().len(), 1, "readers find it, too");
@@ -278,7 +278,7 @@ fn a_file_whose_name_cannot_be_synced_is_in_doubt() {
     fs::rename(&partition, &aside).unwrap();
     assert_eq!(store.sync(), [InDoubt { partition: 0, offsets: 0..5 }]);
     fs::rename(&aside, &partition).unwrap();
-    assert!(!append(&mut store, &options, "t", &batch).unwrap().repeat);
+    assert!(!append(&mut store, &options, "t", &batch).unwrap().is_duplicate);
     assert!(store.sync().is_empty());
 }
 
@@ -292,7 +292,7 @@ fn what_a_failed_sync_left_is_neither_repeated_to_nor_written_to() {
     Segment::existing(path, 0, 1).mark_in_doubt();
     let mut store = Store::open(&options, Moment(0)).unwrap();
     let placed = append(&mut store, &options, "t", &batch).unwrap();
-    assert_eq!((placed.base_offset, placed.repeat), (5, false));
+    assert_eq!((placed.base_offset, placed.is_duplicate), (5, false));
     assert_eq!(segment_paths(&options, "t").len(), 2);
 }
 
@@ -326,7 +326,7 @@ fn only_a_topic_without_any_data_is_forgotten_after_a_restart() {
     let partition = |topic: &str| options.dir.join(format!("{topic}-0"));
     for topic in ["closed", "empty", "linked", "renamed"] {
         append(&mut store, &options, topic, &batch).unwrap();
-        store.renew(&partition(topic)).unwrap();
+        store.start_new_segment(&partition(topic)).unwrap();
     }
     drop(store);
     let [empty, linked, renamed] =
@@ -339,7 +339,7 @@ fn only_a_topic_without_any_data_is_forgotten_after_a_restart() {
 
     let mut store = Store::open(&options, Moment(0)).unwrap();
     let placed = append(&mut store, &options, "new", &batch).unwrap();
-    assert_eq!((placed.repeat, store.take_forgotten().as_deref()), (false, Some("empty")));
+    assert_eq!((placed.is_duplicate, store.take_forgotten().as_deref()), (false, Some("empty")));
     let refused = append(&mut store, &options, "newer", &batch);
     assert!(matches!(refused, Err(AppendError::TooManyTopics(4))));
     let left = layout::partitions(&options.dir).unwrap().into_iter().map(|it| it.topic);
@@ -363,7 +363,7 @@ fn a_segment_that_cannot_be_written_is_left_and_others_go_on() {
     let refused = append(&mut store, &options, "t", &batch);
     assert!(matches!(refused, Err(AppendError::Storage(_))));
     let placed = append(&mut store, &options, "t", &batch).unwrap();
-    assert_eq!((placed.base_offset, placed.repeat), (5, false));
+    assert_eq!((placed.base_offset, placed.is_duplicate), (5, false));
     assert_eq!(stored(&options, "t"), [(5, 5)]);
     append(&mut store, &options, "u", &batch_of(1, 5, 5, Codec::None)).unwrap();
     assert!(store.sync().is_empty());
@@ -391,7 +391,10 @@ fn nothing_is_acknowledged_into_a_file_that_somebody_took_away() {
         let refused = append(&mut store, &options, "t", &batch);
         assert!(matches!(refused, Err(AppendError::Storage(_))));
         let placed = append(&mut store, &options, "t", &batch).unwrap();
-        assert_eq!((placed.base_offset, placed.repeat), (u64::from(n.unsigned_abs()) * 5, false));
+        assert_eq!(
+            (placed.base_offset, placed.is_duplicate),
+            (u64::from(n.unsigned_abs()) * 5, false)
+        );
         assert_eq!(stored(&options, "t"), [(i64::from(n) * 5, 5)]);
     }
 }
@@ -400,12 +403,12 @@ fn nothing_is_acknowledged_into_a_file_that_somebody_took_away() {
 fn bad_batches_are_refused_with_their_reason() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { batch_bytes_max: 10_000, ..options(dir.path()) };
-    let mut judge = Judge::new(&options);
+    let mut validator = Validator::new(&options);
     let good = batch_of(1, 0, 5, Codec::None);
     let mut refused = |change: &dyn Fn(&mut Vec<u8>)| {
         let mut bytes = good.clone();
         change(&mut bytes);
-        judge.judge(&bytes).unwrap_err()
+        validator.validate(&bytes).unwrap_err()
     };
     assert_eq!(refused(&|b| b[16] = 1), Refusal::OldFormat);
     assert_eq!(refused(&|b| b[100] ^= 1), Refusal::Corrupt);
@@ -449,11 +452,11 @@ fn a_decompression_bomb_is_refused() {
         let (crc, bytes) = (sealed.body_crc, sealed.body_bytes);
         batch::bind(&mut sealed.header, crc, bytes, 1, 0, 0);
         let bomb = [&sealed.header[..], &body].concat();
-        assert_eq!(Judge::new(&options).judge(&bomb).unwrap_err(), Refusal::InvalidRecord);
+        assert_eq!(Validator::new(&options).validate(&bomb).unwrap_err(), Refusal::InvalidRecord);
     }
 }
 
-/// Changes a batch and signs it again, so that only the change is wrong.
+/// Modifies a batch and recomputes its CRC, so that only the modification is invalid.
 fn fix_crc(bytes: &mut [u8], change: impl Fn(&mut [u8])) {
     change(bytes);
     let crc = crate::common::checksum::crc32c(&bytes[21..]);
@@ -479,8 +482,8 @@ pub(crate) fn produce_request(acks: i16, topic: &str, batch: &[u8]) -> Vec<u8> {
     request
 }
 
-/// Sends a batch over a connection of its own; the answer's error code, or none where the
-/// connection was closed.
+/// Sends a batch over a new connection. Returns the error code, or `None` if the connection was
+/// closed.
 fn produce(address: std::net::SocketAddr, topic: &str, batch: &[u8]) -> Option<i16> {
     use std::io::Read;
     use std::io::Write;
@@ -497,14 +500,14 @@ fn produce(address: std::net::SocketAddr, topic: &str, batch: &[u8]) -> Option<i
     Some(response.topics[0].partitions[0].error.number())
 }
 
-/// Its producer divides it and goes on; that of a panic that ends the connection would send the
-/// same for ever.
+/// A rejection makes the producer bisect the batch. After a closed connection it would retry
+/// forever.
 #[test]
 fn a_batch_whose_reading_panics_is_refused_for_good() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = crate::receiver::Receiver::start(options(dir.path())).unwrap();
     let batch = batch_of(1, 0, 3, Codec::None);
-    let defect = crate::receiver::service::PANICS_JUDGED;
+    let defect = crate::receiver::service::PANICS_IN_VALIDATION;
     for _ in 0..2 {
         assert_eq!(produce(receiver.local_addr(), defect, &batch), Some(87), "INVALID_RECORD");
     }
@@ -523,7 +526,7 @@ fn a_panic_ends_the_connections_and_the_receiver_goes_on_with_what_it_has_stored
     let receiver = crate::receiver::Receiver::start(options.clone()).unwrap();
     let batch = batch_of(1, 0, 3, Codec::None);
     assert_eq!(produce(receiver.local_addr(), "t", &batch), Some(0));
-    let defect = crate::receiver::service::PANICS_STORED;
+    let defect = crate::receiver::service::PANICS_IN_STORE;
     assert_eq!(produce(receiver.local_addr(), defect, &batch), None, "the connection ends");
     assert_eq!(produce(receiver.local_addr(), "t", &batch), Some(0), "a repeat");
     assert_eq!(produce(receiver.local_addr(), "t", &batch_of(1, 3, 3, Codec::None)), Some(0));

@@ -12,11 +12,11 @@ use std::time::{Duration, SystemTime};
 use crate::batch::RecordIter;
 use crate::inspect::survey;
 use crate::log_files::{Found, SegmentReader, StoredBatch};
-use crate::receiver::places;
+use crate::receiver::positions;
 
-/// Bytes between index entries. An entry takes 16 bytes.
+/// The bytes of a segment between two index entries. An entry takes 16 bytes.
 const ENTRY_BYTES: u64 = 1 << 20;
-/// New index entries per call.
+/// The maximum number of index entries that one call adds.
 const STEP_ENTRIES: usize = 8;
 /// A segment last written this long before the wanted time is skipped unread.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ impl TimeIndex {
         time_ms: u64,
         end: u64,
     ) -> io::Result<Poll<u64>> {
-        let segments = places::segments(dir)?;
+        let segments = fetch::segments(dir)?;
         let indexes = self.0.entry(dir.to_owned()).or_default();
         indexes.retain(|base, _| segments.first().is_some_and(|first| first.base_offset <= *base));
         let (time, mut budget) =

@@ -162,7 +162,7 @@ impl DeadLetters {
         let mut written = 0;
         let result = parts.iter().try_for_each(|part| letters.append(part).map(|()| written += 1));
         letters.segment.sync_bytes()?;
-        letters.segment.note_synced();
+        letters.segment.mark_synced();
         *parts = &parts[written..];
         result
     }

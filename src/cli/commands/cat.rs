@@ -151,7 +151,7 @@ fn print_by_time(
     printer: &mut Printer<'_, impl Write>,
 ) -> Result<u64, Box<dyn Error>> {
     let mut timeline = Timeline::of(&arguments.dirs, arguments.topic.as_deref())?;
-    timeline.keep_to(printer.times.clone());
+    timeline.restrict_to(printer.times.clone());
     let mut progress = Progress::start(goes_to_a_file());
     let mut named = 0;
     loop {
@@ -171,7 +171,7 @@ fn print_by_time(
             return Ok(damaged);
         }
         std::thread::sleep(LOOK);
-        timeline.look_again()?;
+        timeline.rescan()?;
     }
 }
 

@@ -1,8 +1,7 @@
-//! One segment file of a spool, copied into memory and walked there.
+//! Reads one spool segment from a copy in memory.
 //!
-//! Copied, because a living owner goes on to write the file; so at most [`SEGMENT_BYTES_MAX`] bytes
-//! of memory, and never more than the file has. Where batches are, and what is good, is `spool`'s
-//! to say.
+//! The file is copied because its owner may still be writing to it. The copy takes at most
+//! [`SEGMENT_BYTES_MAX`] bytes. Frames are located and validated by the `spool` module's scanner.
 
 use std::fs::File;
 use std::fs::OpenOptions;
@@ -36,54 +35,48 @@ use crate::spool::scan::Sections;
 use crate::spool::scan::Trust;
 use crate::sys::file;
 
-/// How often a file is read again that its owner recycled meanwhile.
+/// The maximum number of attempts to read a file that its owner keeps recycling.
 const READS_MAX: u32 = 3;
 
-/// Why a file with a segment's name is not read.
+/// Why a segment file cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Problem {
-    /// It cannot be opened or read.
     #[error("cannot be read: {0}")]
     Io(#[from] io::Error),
-    /// A directory, a pipe or the like.
     #[error("is not a regular file")]
     NotAFile,
-    /// Too short or too long.
     #[error("invalid segment size of {0} bytes")]
     Length(u64),
-    /// Written by another version.
     #[error("unsupported format version {0}; upgrade logdrive")]
     Version(u32),
-    /// Its header is destroyed, and its name does not tell its number.
+    /// The header is damaged, and the segment number cannot be derived from the file name.
     #[error("invalid segment header")]
     Header,
-    /// In another's slot.
+    /// The segment belongs to a different instance than its slot.
     #[error("belongs to instance {0}")]
     OtherInstance(InstanceId),
 }
 
-/// The bytes of a segment.
+/// A copy of a segment file.
 pub(crate) struct Contents<'a> {
     address: Address,
     bytes: &'a [u8],
 }
 
-/// A batch that waits.
+/// A batch with unresolved records.
 pub(crate) struct Stored<'a> {
-    /// What the frame says of it.
     pub header: FrameHeader,
-    /// Its topic.
     pub topic: &'a str,
-    /// The Kafka header as sealed.
+    /// The Kafka batch header, as written when the batch was sealed.
     pub batch_header: &'a [u8],
-    /// What it was bound to last.
+    /// The producer ID and sequence most recently saved in the frame.
     pub binding: Option<Binding>,
-    /// Which of its records are resolved; never all of them.
+    /// The state of each record. At least one is unresolved.
     pub outcomes: Outcomes,
 }
 
-/// Reads the segment of `instance` at `path` into `scratch`; `None` where its owner removed or
-/// renamed it meanwhile, or goes on recycling it.
+/// Reads the segment at `path` into `scratch`. Returns `None` if its owner removed or renamed it,
+/// or recycled it during every attempt.
 pub(crate) fn read<'a>(
     path: &Path,
     instance: InstanceId,
@@ -112,7 +105,7 @@ pub(crate) fn read<'a>(
     Ok(None)
 }
 
-/// Copies the file; false where it became another segment, or shorter, meanwhile.
+/// Copies the file. Returns false if it was recycled or truncated during the copy.
 fn copy(file: &File, file_bytes: u64, scratch: &mut Vec<u8>) -> io::Result<bool> {
     let mut head = [0; SEGMENT_HEADER_BYTES];
     file.read_exact_at(&mut head, 0)?;
@@ -125,8 +118,8 @@ fn copy(file: &File, file_bytes: u64, scratch: &mut Vec<u8>) -> io::Result<bool>
     Ok(head == head_now && scratch.len() as u64 == file_bytes)
 }
 
-/// Whose segment it is, and its number. With a destroyed header the name's number is tried: every
-/// checksum covers it.
+/// Returns the segment's instance and number. If the header is damaged, the number in the file name
+/// is used, provided that a checksum, which covers the number, confirms it.
 fn address(path: &Path, instance: InstanceId, bytes: &[u8]) -> Result<Address, Problem> {
     match SegmentHeader::decode(&format::array_at(bytes, 0)) {
         Ok(header) if header.address.instance == instance => Ok(header.address),
@@ -144,19 +137,18 @@ fn address(path: &Path, instance: InstanceId, bytes: &[u8]) -> Result<Address, P
 }
 
 impl<'a> Contents<'a> {
-    /// Length of the file.
     pub(crate) fn file_bytes(&self) -> u64 {
         self.bytes.len() as u64
     }
 
-    /// Its number, up to that of the last segment that it replaces if it is compacted.
+    /// Returns the segment numbers that this file covers: more than one if it is compacted.
     pub(crate) fn segments(&self) -> RangeInclusive<u64> {
         let header = SegmentHeader::decode(&format::array_at(self.bytes, 0)).ok();
         let last = header.and_then(|header| header.compacted).map(|it| it.last_segment);
         self.address.segment..=last.unwrap_or(self.address.segment)
     }
 
-    /// Calls `visit` with every batch that waits; the bytes between them that are unreadable.
+    /// Calls `visit` with each pending batch, and returns the number of unreadable bytes.
     pub(crate) fn visit(&self, mut visit: impl FnMut(Stored<'a>)) -> u64 {
         let Self { address, bytes } = self;
         let sections = Sections::of(
@@ -176,8 +168,8 @@ impl<'a> Contents<'a> {
                 }
                 offset = found.end().min(section.end);
             }
-            // Where `committed` is unreadable, the section is the whole file, and its end was never
-            // used.
+            // If `committed` is invalid, the section spans the whole file, and its unused tail is
+            // not damage.
             if sections.committed_fits {
                 damaged += section.end - offset;
             }

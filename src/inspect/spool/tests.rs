@@ -1,5 +1,4 @@
-//! A spool written by its own writer, looked at while it is written, and after somebody was at its
-//! files.
+//! Tests that inspect a spool while it is written and after its files were damaged.
 
 use super::*;
 
@@ -47,7 +46,7 @@ fn commit(writer: &mut Writer, count: u64, partition: i32) {
 }
 
 fn spool(dir: &Path, batches: u64, partition: i32) -> (Writer, SpoolReader) {
-    // The slot's part: without a directory a spool stays in memory.
+    // The slot normally creates the directory. Without it, a spool stays in memory.
     DirBuilder::new().mode(0o700).create(dir).unwrap();
     let options = Options { segment_bytes: 64 << 10, ..Options::default() };
     let (mut writer, reader) = spool::create(dir, INSTANCE, &options).unwrap();
@@ -139,7 +138,7 @@ fn segments_that_a_compaction_replaced_are_not_counted() {
     let second = dir.join("00000000000000000002.seg");
     let replaced = fs::read(&second).unwrap();
     assert!(reader.compact_sparse());
-    // As after a crash before its removal.
+    // Restore the replaced segment, as if a crash had prevented its removal.
     fs::write(second, replaced).unwrap();
     let view = read(dir, INSTANCE).unwrap();
     assert_eq!((view.records, view.segments, view.problems), (200, 3, vec![]));
@@ -183,7 +182,7 @@ fn strange_files_are_named_and_damage_hides_nothing_behind_it() {
     assert_eq!((stranger.batches, stranger.segments), (0, 0));
     assert!(stranger.problems[0].1.contains("belongs to instance"), "{:?}", stranger.problems[0]);
 
-    // The name's number and the checksums make up for a lost header.
+    // The number in the file name and the checksums make up for a lost header.
     bytes[..64].fill(0);
     fs::write(&good, &bytes).unwrap();
     assert_eq!(read(dir, INSTANCE).unwrap().batches, 29);

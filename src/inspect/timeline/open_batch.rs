@@ -1,4 +1,4 @@
-//! A batch that was read, and which of its records are still to be given out.
+//! A decompressed batch whose records are emitted in time order.
 
 use crate::batch::Codec;
 use crate::batch::Header;
@@ -8,43 +8,42 @@ use crate::inspect::catalogue::Entry;
 use crate::inspect::records::CataloguedRecord;
 use crate::inspect::records::ReadError;
 use crate::inspect::records::Readers;
+use crate::inspect::scanner::ScannedFile;
 use crate::inspect::survey;
 use crate::inspect::timeline::NANOS_PER_MILLI;
-use crate::inspect::timeline::queue::Ahead;
-use crate::inspect::unread::UnreadFile;
+use crate::inspect::timeline::queue::QueuedBatch;
 
 /// The name of the record header that has the time to the nanosecond.
 pub(crate) const TIME_NAME: &[u8] = b"time_ns";
-/// It stands behind the identity and the severity, so no record is searched to its end.
-const TIME_PLACES: usize = 3;
+/// How many headers are searched for the time. Only the identity and the severity precede it.
+const TIME_HEADERS_MAX: usize = 3;
 
-/// See the module's head.
 pub(crate) struct OpenBatch {
     header: Header,
     records: Vec<u8>,
     entries: Vec<Entry>,
-    /// By falling time, so that the next one is the last; those of one time as they were logged.
-    left: Vec<Place>,
+    /// The records not yet emitted, in reverse output order. Ties keep their logging order.
+    remaining: Vec<RecordLocation>,
 }
 
-/// Where a record is.
-struct Place {
+/// The timestamp and location of a record in the batch.
+struct RecordLocation {
     time: i64,
-    /// Where it begins in the batch's records.
+    /// The byte position in the decompressed records.
     start: usize,
-    /// The entry that it belongs to, and its place there.
+    /// The index of the record's entry. `number` is the record's index within that entry.
     entry: usize,
     number: u32,
 }
 
 impl OpenBatch {
-    /// Reads what was looked at; `None` if its file has been deleted.
+    /// Reads and decompresses a queued batch. Returns `None` if its file was deleted.
     pub(crate) fn read(
         readers: &mut Readers,
-        files: &[UnreadFile],
-        ahead: Ahead,
+        files: &[ScannedFile],
+        ahead: QueuedBatch,
     ) -> Result<Option<Self>, ReadError> {
-        let Ahead { file, position, entries, .. } = ahead;
+        let QueuedBatch { file, position, entries, .. } = ahead;
         let Some(batch) = readers.listed_batch(file, &files[file].listed, position)? else {
             return Ok(None);
         };
@@ -54,27 +53,29 @@ impl OpenBatch {
         if header.codec == Codec::None {
             records.extend_from_slice(batch.body);
         }
-        let left = places(&header, &records, &entries)?;
-        Ok(Some(Self { header, records, entries, left }))
+        let remaining = locate_records(&header, &records, &entries)?;
+        Ok(Some(Self { header, records, entries, remaining }))
     }
 
-    /// What it takes of the memory.
+    /// Returns the decompressed size.
     pub(crate) fn bytes(&self) -> usize {
         self.records.len()
     }
 
-    /// The time of the next record; none behind the last one.
+    /// Returns the time of the next record, or `None` after the last.
     pub(crate) fn next_time(&self) -> Option<i64> {
-        self.left.last().map(|place| place.time)
+        self.remaining.last().map(|location| location.time)
     }
 
-    /// Gives out the next record, if there is one.
+    /// Calls `visit` with the next record, if there is one.
     pub(crate) fn visit_next<E: From<ReadError>>(
         &mut self,
-        files: &[UnreadFile],
+        files: &[ScannedFile],
         visit: &mut impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let Some(Place { start, entry, number, .. }) = self.left.pop() else { return Ok(()) };
+        let Some(RecordLocation { start, entry, number, .. }) = self.remaining.pop() else {
+            return Ok(());
+        };
         let Some(view) = RecordIter::new(&self.header, &self.records[start..]).next() else {
             return Ok(());
         };
@@ -85,8 +86,12 @@ impl OpenBatch {
     }
 }
 
-fn places(header: &Header, records: &[u8], entries: &[Entry]) -> Result<Vec<Place>, ReadError> {
-    let mut left = Vec::new();
+fn locate_records(
+    header: &Header,
+    records: &[u8],
+    entries: &[Entry],
+) -> Result<Vec<RecordLocation>, ReadError> {
+    let mut remaining = Vec::new();
     let is_one_process =
         entries.windows(2).all(|pair| pair[0].owner.instance() == pair[1].owner.instance());
     let mut views = RecordIter::new(header, records);
@@ -99,21 +104,21 @@ fn places(header: &Header, records: &[u8], entries: &[Entry]) -> Result<Vec<Plac
         if let Some((entry, Entry { index: first, .. })) = entries.peek()
             && let Some(number) = index.checked_sub(*first)
         {
-            left.push(Place { time, start, entry: *entry, number });
+            remaining.push(RecordLocation { time, start, entry: *entry, number });
         }
         index += 1;
     }
     // The runs of a merged batch keep their order, even if the clock stepped between them.
-    left.sort_by_key(|place| (is_one_process.then_some(place.entry), place.time));
-    left.reverse();
-    Ok(left)
+    remaining.sort_by_key(|location| (is_one_process.then_some(location.entry), location.time));
+    remaining.reverse();
+    Ok(remaining)
 }
 
-/// In nanoseconds since 1970, as exactly as it is known.
+/// Returns the record's time in Unix nanoseconds, at the best available precision.
 fn time(record: &RecordView<'_>) -> i64 {
-    let exact = record.headers().take(TIME_PLACES).find(|(name, _)| *name == TIME_NAME);
+    let exact = record.headers().take(TIME_HEADERS_MAX).find(|(name, _)| *name == TIME_NAME);
     let exact = exact.and_then(|(_, value)| std::str::from_utf8(value?).ok()?.parse().ok());
-    // An attribute of an application may have that name, too.
+    // An application attribute may have the same name, so check it against the timestamp.
     let is_right = |exact: &i64| exact.div_euclid(NANOS_PER_MILLI) == record.timestamp_ms;
     exact.filter(is_right).unwrap_or(record.timestamp_ms.saturating_mul(NANOS_PER_MILLI))
 }

@@ -1,77 +1,76 @@
-//! What was looked at ahead, and whose turn it is.
+//! The priority queue that merges batches by time.
 //!
-//! An *origin* has records that keep their order; of each one head stands in the queue, by its
-//! time: a batch that was looked at, or the records that are left of one that was read.
+//! An *origin* is a sequence of batches that must keep their order. The queue holds one head per
+//! origin, keyed by time: either its next unopened batch or the rest of its open batch.
 
 use std::collections::BTreeMap;
 use std::collections::HashMap;
 
 use crate::common::ids::InstanceId;
 use crate::inspect::catalogue::Entry;
-use crate::inspect::repeats::ForeignBatch;
-use crate::inspect::repeats::Repeats;
+use crate::inspect::duplicates::ForeignBatchId;
+use crate::inspect::duplicates::SeenRecords;
+use crate::inspect::scanner::ScannedFile;
 use crate::inspect::survey;
 use crate::inspect::survey::Owner;
 use crate::inspect::survey::Run;
 use crate::inspect::survey::SurveyError;
 use crate::inspect::timeline::NANOS_PER_MILLI;
 use crate::inspect::timeline::open_batch::OpenBatch;
-use crate::inspect::unread::UnreadFile;
 use crate::log_files::StoredBatch;
 
-/// How much of the files is looked at ahead.
+/// The maximum stored size of the queued batches.
 const AHEAD_BYTES_MAX: u64 = 128 << 20;
-/// How many batches are.
+/// The maximum number of queued batches.
 const AHEAD_MAX: usize = 1 << 16;
-/// Records in memory at which no further batch is read: what is there is given out first.
+/// The decompressed size at which open batches are drained before another is opened.
 const OPEN_BYTES_MAX: usize = 64 << 20;
 
-/// Those of one process in one topic, or those of a batch of anybody else.
+/// A sequence of batches that must be emitted in order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Origin {
-    /// The process's run, and the number of the topic.
+    /// The batches of one instance in one topic, which is identified by its number.
     Process(InstanceId, usize),
-    /// By its arrival.
+    /// A single foreign or mixed batch, identified by its arrival number.
     Batch(u64),
 }
 
-/// A batch that was looked at.
-pub(crate) struct Ahead {
+/// A batch that was scanned but not yet opened.
+pub(crate) struct QueuedBatch {
     /// The index of its file.
     pub file: usize,
-    /// Where it begins there.
+    /// The byte position in that file.
     pub position: u64,
-    /// What of it was not met before.
+    /// The runs of records that are not duplicates.
     pub entries: Vec<Entry>,
     bytes: u64,
     starts: i64,
 }
 
-/// What comes next of an origin.
+/// The next item of an origin.
 pub(crate) enum Head {
-    /// Its first batch of those that were looked at.
-    Ahead,
-    /// The records of a batch that was read.
+    /// The origin's first queued batch, not yet opened.
+    Queued,
+    /// The remaining records of an open batch.
     Open(OpenBatch),
 }
 
-/// See the module's head.
 #[derive(Default)]
-pub(crate) struct Queue {
-    /// By origin, number of the first record, and arrival.
-    ahead: BTreeMap<(Origin, u64, u64), Ahead>,
+pub(crate) struct MergeQueue {
+    /// Keyed by origin, first record number and arrival number.
+    ahead: BTreeMap<(Origin, u64, u64), QueuedBatch>,
     ahead_bytes: u64,
     arrivals: u64,
     heads: BTreeMap<(i64, Origin), Head>,
-    /// Under which time an origin's head stands.
+    /// The time under which each origin is keyed in `heads`.
     times: HashMap<Origin, i64>,
     open_bytes: usize,
-    repeats: Repeats,
+    seen: SeenRecords,
     scratch: Vec<u8>,
 }
 
-impl Queue {
-    /// Whether enough was looked at.
+impl MergeQueue {
+    /// Returns whether a read-ahead limit is reached.
     pub(crate) fn is_full(&self) -> bool {
         self.ahead_bytes >= AHEAD_BYTES_MAX || self.ahead.len() >= AHEAD_MAX
     }
@@ -81,11 +80,12 @@ impl Queue {
         self.heads.first_key_value().map(|((time, _), _)| *time)
     }
 
-    /// Looks at a batch. Duplicates are left out, and so is a batch that is all after `until_ms`.
+    /// Queues a batch, omitting duplicate records. Skips it if all its records are after
+    /// `until_ms`.
     pub(crate) fn add(
         &mut self,
         index: usize,
-        file: &UnreadFile,
+        file: &ScannedFile,
         batch: &StoredBatch<'_>,
         until_ms: i64,
     ) -> Result<(), SurveyError> {
@@ -118,9 +118,9 @@ impl Queue {
         let (position, bytes) = (batch.position, batch.end() - batch.position);
         let starts = survey.oldest_ms.unwrap_or_default().saturating_mul(NANOS_PER_MILLI);
         self.ahead_bytes += bytes;
-        let ahead = Ahead { file: index, position, entries, bytes, starts };
+        let ahead = QueuedBatch { file: index, position, entries, bytes, starts };
         self.ahead.insert((origin, first_record, self.arrivals), ahead);
-        // It may come before the one that was the first.
+        // The new batch may precede the origin's current head.
         let time = self.times.get(&origin).copied();
         if let Some(Head::Open(_)) = time.and_then(|time| self.heads.get(&(time, origin))) {
             return Ok(());
@@ -128,18 +128,18 @@ impl Queue {
         if let Some(time) = time {
             self.heads.remove(&(time, origin));
         }
-        self.go_on(origin);
+        self.advance(origin);
         Ok(())
     }
 
-    fn fresh(&mut self, run: &Run, file: &UnreadFile, batch: &StoredBatch<'_>) -> Vec<Run> {
+    fn fresh(&mut self, run: &Run, file: &ScannedFile, batch: &StoredBatch<'_>) -> Vec<Run> {
         let Owner::Ours { instance, first_record } = run.owner else {
-            let name = ForeignBatch::of(&batch.header, run.index, file.partition);
-            let is_fresh = name.is_none_or(|name| self.repeats.is_fresh(name));
+            let name = ForeignBatchId::of(&batch.header, run.index, file.partition);
+            let is_fresh = name.is_none_or(|name| self.seen.is_fresh(name));
             return if is_fresh { vec![*run] } else { Vec::new() };
         };
         let records = first_record..first_record.saturating_add(run.count.into());
-        let fresh = self.repeats.fresh(instance, records);
+        let fresh = self.seen.fresh(instance, records);
         let place = |number: u64| u32::try_from(number - first_record).unwrap_or(run.count);
         let as_run = |part: std::ops::Range<u64>| Run {
             index: run.index + place(part.start),
@@ -149,7 +149,7 @@ impl Queue {
         fresh.into_iter().map(as_run).collect()
     }
 
-    /// Takes the head whose turn it is.
+    /// Removes and returns the next head.
     pub(crate) fn take_head(&mut self) -> Option<(Origin, Head)> {
         let turn = self.next_turn()?;
         let head = self.heads.remove(&turn)?;
@@ -160,7 +160,7 @@ impl Queue {
         Some((turn.1, head))
     }
 
-    /// Whose turn is next, and from when. While much is in memory, only of what is there already.
+    /// Returns the key of the next head. At [`OPEN_BYTES_MAX`], open batches take precedence.
     pub(crate) fn next_turn(&self) -> Option<(i64, Origin)> {
         let mut heads = self.heads.iter();
         let is_open = |(_, head): &(_, &Head)| matches!(head, Head::Open(_));
@@ -168,38 +168,38 @@ impl Queue {
         open.or_else(|| self.heads.iter().next()).map(|(turn, _)| *turn)
     }
 
-    /// The first batch of this origin.
-    pub(crate) fn take_ahead(&mut self, origin: Origin) -> Option<Ahead> {
+    /// Removes and returns the first queued batch of `origin`.
+    pub(crate) fn take_queued(&mut self, origin: Origin) -> Option<QueuedBatch> {
         let key = *self.first_of(origin)?.0;
         let ahead = self.ahead.remove(&key)?;
         self.ahead_bytes -= ahead.bytes;
         Some(ahead)
     }
 
-    /// Puts back what is left of a batch; where that is nothing, the next one takes its place.
+    /// Requeues an open batch, or advances to the origin's next batch if it is exhausted.
     pub(crate) fn put(&mut self, origin: Origin, batch: OpenBatch) {
         match batch.next_time() {
             Some(time) => {
                 self.open_bytes += batch.bytes();
-                self.line_up(time, origin, Head::Open(batch));
+                self.set_head(time, origin, Head::Open(batch));
             }
-            None => self.go_on(origin),
+            None => self.advance(origin),
         }
     }
 
-    /// Lines up the first batch of this origin that was looked at.
-    pub(crate) fn go_on(&mut self, origin: Origin) {
+    /// Makes the first queued batch of `origin` its head.
+    pub(crate) fn advance(&mut self, origin: Origin) {
         if let Some(time) = self.first_of(origin).map(|(_, ahead)| ahead.starts) {
-            self.line_up(time, origin, Head::Ahead);
+            self.set_head(time, origin, Head::Queued);
         }
     }
 
-    fn line_up(&mut self, time: i64, origin: Origin, head: Head) {
+    fn set_head(&mut self, time: i64, origin: Origin, head: Head) {
         self.times.insert(origin, time);
         self.heads.insert((time, origin), head);
     }
 
-    fn first_of(&self, origin: Origin) -> Option<(&(Origin, u64, u64), &Ahead)> {
+    fn first_of(&self, origin: Origin) -> Option<(&(Origin, u64, u64), &QueuedBatch)> {
         let first = self.ahead.range((origin, 0, 0)..).next();
         first.filter(|((of, ..), _)| *of == origin)
     }

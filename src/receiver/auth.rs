@@ -1,8 +1,8 @@
-//! Who may connect: encryption and users of a receiver, read at its start and again when they
-//! change.
+//! The receiver's TLS configuration and SASL users.
 //!
-//! Looks at its files at most every [`LOOK_AGAIN`], when somebody connects. What cannot be used is
-//! counted, and what was known goes on being used; connections that stand are left as they are.
+//! The files are checked for changes when a client connects, at most once per [`RELOAD_INTERVAL`].
+//! If they are invalid, the previous configuration stays in use. A reload does not affect open
+//! connections.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -27,72 +27,72 @@ use crate::transport::tls::Files;
 use crate::transport::tls::Material;
 use crate::transport::tls::TlsError;
 
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Why the files cannot be used. Holds no byte of any secret.
+/// Why the TLS or user files cannot be used. It never contains a secret.
 #[derive(Debug, Error)]
 pub enum GuardError {
-    /// Certificate, key or authorities.
+    /// The certificate, key or CA file is invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// A file cannot be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// The users cannot be understood.
+    /// The user file cannot be parsed.
     #[error("{path}: {error}")]
     Users {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The parse error.
         #[source]
         error: UsersError,
     },
-    /// Others than its owner may read or change the file with the passwords.
+    /// The password file is accessible to users other than its owner.
     #[error("password file {0} is accessible to other users: chmod 600 it")]
     OpenToOthers(PathBuf),
 }
 
-type Seen = (Material, Option<Zeroizing<Vec<u8>>>);
+type FileContents = (Material, Option<Zeroizing<Vec<u8>>>);
 
-/// See the module's head.
-pub(crate) struct Guard {
+/// Applies TLS and SASL authentication to new connections.
+pub(crate) struct Authenticator {
     tls: Option<Files>,
     users_file: Option<PathBuf>,
     acceptor: Option<Acceptor>,
     users: Option<Arc<Users>>,
-    seen: Seen,
-    look_at: Moment,
+    loaded: FileContents,
+    next_reload: Moment,
 }
 
-impl Guard {
+impl Authenticator {
     pub(crate) fn new(options: &Options, now: Moment) -> Result<Self, GuardError> {
-        let mut guard = Self {
+        let mut auth = Self {
             tls: options.tls.clone(),
             users_file: options.sasl_users.clone(),
             acceptor: None,
             users: None,
-            seen: Seen::default(),
-            look_at: now.after(LOOK_AGAIN),
+            loaded: FileContents::default(),
+            next_reload: now.after(RELOAD_INTERVAL),
         };
-        guard.look()?;
-        Ok(guard)
+        auth.load()?;
+        Ok(auth)
     }
 
-    /// Looks at the files again if it is time; an error where they changed and cannot be used.
-    pub(crate) fn look_again(&mut self, now: Moment) -> Result<(), GuardError> {
-        if now < self.look_at || (self.tls.is_none() && self.users_file.is_none()) {
+    /// Reloads the files if [`RELOAD_INTERVAL`] has passed since the last attempt.
+    pub(crate) fn reload_if_due(&mut self, now: Moment) -> Result<(), GuardError> {
+        if now < self.next_reload || (self.tls.is_none() && self.users_file.is_none()) {
             return Ok(());
         }
-        self.read_again(now)
+        self.reload(now)
     }
 
-    /// Looks at the files now; an error as above.
-    pub(crate) fn read_again(&mut self, now: Moment) -> Result<(), GuardError> {
-        self.look_at = now.after(LOOK_AGAIN);
-        self.look()
+    /// Reloads the files now. On failure the previous configuration stays in use.
+    pub(crate) fn reload(&mut self, now: Moment) -> Result<(), GuardError> {
+        self.next_reload = now.after(RELOAD_INTERVAL);
+        self.load()
     }
 
-    /// Encrypts a connection that was just accepted, if connections are to be.
+    /// Starts TLS on an accepted socket, if TLS is configured.
     pub(crate) fn encrypt(&self, socket: &mut Socket) -> io::Result<()> {
         if let Some(acceptor) = &self.acceptor {
             socket.encrypt(acceptor.start().map_err(io::Error::other)?);
@@ -100,19 +100,19 @@ impl Guard {
         Ok(())
     }
 
-    /// Has a client say who it is, if clients have to.
-    pub(crate) fn admit(&self, broker: Broker) -> Broker {
+    /// Makes `broker` require SASL authentication, if users are configured.
+    pub(crate) fn require_sasl(&self, broker: Broker) -> Broker {
         match &self.users {
             Some(users) => broker.guarded(users.clone()),
             None => broker,
         }
     }
 
-    fn look(&mut self) -> Result<(), GuardError> {
+    fn load(&mut self) -> Result<(), GuardError> {
         let material = self.tls.as_ref().map(Files::read).transpose()?.unwrap_or_default();
         let users = self.users_file.as_deref().map(read_users).transpose()?;
         let now = (material, users);
-        if now == self.seen {
+        if now == self.loaded {
             return Ok(());
         }
         let accept = |files: &Files| Acceptor::new(&now.0).map_err(|error| files.locate(error));
@@ -125,7 +125,7 @@ impl Guard {
             }
             (Some(_), None) | (None, _) => None,
         };
-        (self.acceptor, self.users, self.seen) = (acceptor, users, now);
+        (self.acceptor, self.users, self.loaded) = (acceptor, users, now);
         Ok(())
     }
 }

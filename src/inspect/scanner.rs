@@ -1,9 +1,9 @@
-//! What of several receivers' directories is not read yet: by rising time, and on as files grow.
+//! Scans the batches of several receiver directories in approximate time order, and follows growing
+//! files.
 //!
-//! Every partition is read in the order in which it was stored, always that one next whose last
-//! batch is the oldest, so that all of them come to the same time together. Another look finds what
-//! was appended, new files and partitions, and files that were made anew under an old name. Keeps
-//! one file open at a time.
+//! Each partition is read in stored order. The partition whose last batch is oldest is read next,
+//! so all partitions advance in time together. A rescan finds appended data, new files and
+//! partitions, and files recreated under an old name. One file is open at a time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -18,51 +18,49 @@ use crate::inspect::source;
 use crate::inspect::source::SourceError;
 use crate::log_files::Found;
 
-/// Read of a partition before another one has its turn, for opening a file has its cost: so many
-/// bytes or batches.
+/// The bytes and batches read from one partition before switching, to amortize opening the file.
 const TURN_BYTES: u64 = 1 << 20;
 const TURN_BATCHES: u32 = 256;
 
-/// A file, and how far it was read.
-pub(crate) struct UnreadFile {
-    /// The file.
+/// A listed file and the read position in it.
+pub(crate) struct ScannedFile {
     pub listed: ListedFile,
-    /// The number of its topic; it stays the same at every look.
+    /// The number of its topic, which is stable across rescans.
     pub topic: usize,
-    /// The number of its partition; it stays the same at every look.
+    /// The number of its partition, which is stable across rescans.
     pub partition: usize,
     position: u64,
-    /// The offset after the last record that was read; `None` if records were passed over.
+    /// The offset after the last record that was read; `None` if records were skipped.
     next_offset: Option<u64>,
 }
 
-impl UnreadFile {
+impl ScannedFile {
     fn dir(&self) -> Option<&Path> {
         self.listed.source.path.parent()
     }
 }
 
-/// See the module's head.
-pub(crate) struct Unread {
+/// The read positions in all segment files of the directories.
+pub(crate) struct Scanner {
     dirs: Vec<PathBuf>,
     topic: Option<String>,
-    files: Vec<UnreadFile>,
-    /// The next file of each partition, by the time of what was read last of it.
+    files: Vec<ScannedFile>,
+    /// The index of each partition's current file, keyed by the latest timestamp read from it.
     turns: BinaryHeap<Reverse<(i64, usize)>>,
-    /// Numbers of topics and of partitions.
+    /// The numbers assigned to topic and partition names.
     numbers: HashMap<String, usize>,
     /// Whether records were deleted before they were read.
     has_skipped: bool,
 }
 
-impl Unread {
-    /// All of `dirs`, or what is of `topic` in them.
+impl Scanner {
+    /// Lists `dirs`, or only `topic` if it is given.
     ///
     /// # Errors
     ///
     /// When a directory cannot be listed.
     pub(crate) fn of(dirs: &[PathBuf], topic: Option<&str>) -> Result<Self, SourceError> {
-        let mut unread = Self {
+        let mut scanner = Self {
             dirs: dirs.to_owned(),
             topic: topic.map(str::to_owned),
             files: Vec::new(),
@@ -70,17 +68,17 @@ impl Unread {
             numbers: HashMap::new(),
             has_skipped: false,
         };
-        unread.list(snapshot::take(dirs, topic)?);
-        Ok(unread)
+        scanner.list(snapshot::take(dirs, topic)?);
+        Ok(scanner)
     }
 
-    /// The files of the last look.
-    pub(crate) fn files(&self) -> &[UnreadFile] {
+    /// Returns the files of the latest listing.
+    pub(crate) fn files(&self) -> &[ScannedFile] {
         &self.files
     }
 
-    /// Takes files for read that nobody has written to since `time`.
-    pub(crate) fn pass_over_older(&mut self, time: SystemTime) {
+    /// Skips the files that were last modified before `time`.
+    pub(crate) fn skip_older(&mut self, time: SystemTime) {
         for file in &mut self.files {
             if file.listed.modified.is_some_and(|modified| modified < time) {
                 (file.position, file.next_offset) = (file.listed.bytes, None);
@@ -93,18 +91,18 @@ impl Unread {
         std::mem::take(&mut self.has_skipped)
     }
 
-    /// How many bytes were read, and how many there were at the last look.
+    /// Returns the bytes read so far and the total size of the latest listing.
     pub(crate) fn progress(&self) -> (u64, u64) {
-        let sum = |bytes: fn(&UnreadFile) -> u64| self.files.iter().map(bytes).sum();
+        let sum = |bytes: fn(&ScannedFile) -> u64| self.files.iter().map(bytes).sum();
         (sum(|file| file.position), sum(|file| file.listed.bytes))
     }
 
-    /// Looks for what has come since all was read. A directory that is away may come again.
+    /// Lists the directories again. A missing directory is ignored, since it may reappear.
     ///
     /// # Errors
     ///
     /// When a directory or file cannot be read.
-    pub(crate) fn look_again(&mut self) -> Result<(), SourceError> {
+    pub(crate) fn rescan(&mut self) -> Result<(), SourceError> {
         let mut found = Vec::new();
         for dir in &self.dirs {
             match snapshot::take(std::slice::from_ref(dir), self.topic.as_deref()) {
@@ -128,8 +126,8 @@ impl Unread {
                 known.map_or((0, listed.base_offset()), |it| (it.position, it.next_offset));
             let topic = self.number(&listed.source.partition.topic);
             let partition = self.number(&listed.source.partition.directory_name());
-            let file = UnreadFile { listed, topic, partition, position, next_offset };
-            // Records can be both written and deleted between two looks.
+            let file = ScannedFile { listed, topic, partition, position, next_offset };
+            // Records can be both written and deleted between two listings.
             let is_first = self.files.last().is_none_or(|before| before.dir() != file.dir());
             if is_first && let Some(Some(offset)) = read_until.get(&file.dir()) {
                 self.has_skipped |= file.listed.base_offset() > Some(*offset);
@@ -148,30 +146,31 @@ impl Unread {
         *self.numbers.entry(name.to_owned()).or_insert(next)
     }
 
-    /// Whether another file of the same partition comes behind this one.
+    /// Returns whether file `at` has a successor in the same partition.
     fn is_followed(&self, at: usize) -> bool {
-        let dir = |at: usize| self.files.get(at).and_then(UnreadFile::dir);
+        let dir = |at: usize| self.files.get(at).and_then(ScannedFile::dir);
         dir(at) == dir(at + 1)
     }
 
-    /// Up to which time every partition was read; none where nothing is left.
+    /// Returns the time up to which every partition was read, or `None` if nothing remains.
     pub(crate) fn time(&self) -> Option<i64> {
         self.turns.peek().map(|Reverse((time, _))| *time)
     }
 
-    /// Calls `visit` with the index of a file, the file, and what stands next in it, several times.
+    /// Reads one turn of the partition that is furthest behind. Calls `visit` with the file's
+    /// index, the file and each batch or damaged range.
     ///
     /// # Errors
     ///
     /// When a file cannot be read.
     pub(crate) fn read(
         &mut self,
-        mut visit: impl FnMut(usize, &UnreadFile, &Found<'_>),
+        mut visit: impl FnMut(usize, &ScannedFile, &Found<'_>),
     ) -> Result<(), SourceError> {
         let Some(Reverse((mut time, at))) = self.turns.pop() else { return Ok(()) };
         let is_followed = self.is_followed(at);
         let file = &mut self.files[at];
-        // One batch of each, before much of any: there may be thousands.
+        // There may be thousands of partitions, so read only one batch of each at first.
         let mut batches = if time == i64::MIN { 1 } else { TURN_BATCHES };
         let turn_ends = file.position + TURN_BYTES;
         let has_unread = file.position < file.listed.bytes;
@@ -194,7 +193,7 @@ impl Unread {
                         batch.header.base_offset.saturating_add(count).try_into().ok();
                     time = time.max(batch.header.max_timestamp);
                 }
-                // Its rest may be on its way.
+                // The receiver may still be writing the rest of this batch.
                 Found::Torn { .. } if !is_followed => return Ok(()),
                 Found::Damaged { position, bytes } | Found::Torn { position, bytes } => {
                     file.position = position + bytes;

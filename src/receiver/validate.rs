@@ -1,6 +1,4 @@
-//! Whether a batch from the wire may be stored: its size, then what `batch` says of it.
-//!
-//! Owns the translation of its errors into reasons that are counted. Writes nothing.
+//! Validates incoming batches, and maps validation errors to rejection reasons.
 
 use crate::batch;
 use crate::batch::BatchError;
@@ -12,15 +10,15 @@ use crate::receiver::options::Options;
 use crate::receiver::stats::Refusal;
 use crate::receiver::store::Incoming;
 
-/// How batches are judged; keeps the memory into which they are decompressed.
-pub(crate) struct Judge {
+/// The validation limits and a reusable decompression buffer.
+pub(crate) struct Validator {
     validate: Validation,
     batch_bytes_max: usize,
     decompressed_bytes_max: usize,
     scratch: Vec<u8>,
 }
 
-impl Judge {
+impl Validator {
     pub(crate) fn new(options: &Options) -> Self {
         Self {
             validate: options.validate,
@@ -30,8 +28,8 @@ impl Judge {
         }
     }
 
-    /// The batch, if it may be stored.
-    pub(crate) fn judge<'a>(&mut self, bytes: &'a [u8]) -> Result<Incoming<'a>, Refusal> {
+    /// Returns the parsed batch if it may be stored.
+    pub(crate) fn validate<'a>(&mut self, bytes: &'a [u8]) -> Result<Incoming<'a>, Refusal> {
         if bytes.len() > self.batch_bytes_max {
             return Err(Refusal::TooLarge);
         }

@@ -1,8 +1,8 @@
-//! Deletes files of a receiver that are older than it is to keep them, or more.
+//! Deletes segments that exceed the receiver's age or size limit.
 //!
-//! A thread of its own, since it reads each file once more before: whose records go is written down
-//! first, for `logdrive verify`. The file that a topic is written to is the loop's. Where it is too
-//! old, the loop is asked to begin another one.
+//! It runs on its own thread because it reads each segment before deleting it, to record the
+//! deleted record numbers for `logdrive verify`. Active segments belong to the event loop, so when
+//! one expires, the loop is asked to start a new one first.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -32,44 +32,44 @@ use crate::receiver::stats;
 use crate::receiver::stats::Counters;
 use crate::sys::file;
 
-/// How often all files are looked at.
+/// The interval between retention checks.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// What its troubles are reported as.
-const KEEPING: &str = "keeping";
+/// The warning kind for retention errors.
+const WARNING_KIND: &str = "keeping";
 
-/// How much is kept.
+/// The retention limits.
 #[derive(Clone, Copy)]
 struct Limits {
     age: Option<Duration>,
     bytes: Option<u64>,
 }
 
-/// One file of a receiver.
+/// A segment that retention considers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Kept {
+struct SegmentInfo {
     path: PathBuf,
     bytes: u64,
     written_at: SystemTime,
-    /// Whether its topic is written to it.
+    /// Whether this is the partition's active segment.
     is_last: bool,
 }
 
-/// What becomes of files that are kept no longer.
+/// The actions that one retention check decides on.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Due {
+struct Plan {
     deleted: Vec<PathBuf>,
     /// Directories of partitions whose active segment must be closed so that it can be deleted.
-    renewed: Vec<PathBuf>,
+    rolled: Vec<PathBuf>,
 }
 
-/// The thread; it ends when this is dropped.
-pub(crate) struct Keeper {
+/// The retention thread. Dropping this handle stops it.
+pub(crate) struct RetentionThread {
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Keeper {
-    /// Begins, where the options limit what is kept.
+impl RetentionThread {
+    /// Starts the thread, unless no retention limit is set.
     pub(crate) fn start(
         options: &Options,
         control: Arc<Control>,
@@ -85,13 +85,13 @@ impl Keeper {
             while let Err(RecvTimeoutError::Timeout) = stops.recv_timeout(INTERVAL) {
                 let now = SystemTime::UNIX_EPOCH + Duration::from_nanos(clock.wall_nanos());
                 let kept = list(&dir).map(|files| due(files, limits, now)).and_then(|due| {
-                    // The loop's waker works as long as we hold it.
-                    let _woken = control.renew(due.renewed);
+                    // Waking cannot fail while `control` keeps the descriptor open.
+                    let _woken = control.request_rolls(due.rolled);
                     delete(&dir, &due.deleted, &counters)
                 });
                 if let Err(error) = kept {
                     let text = || format!("cannot apply retention: {error}");
-                    counters.reports.note(clock.moment(), KEEPING, text);
+                    counters.warnings.record(clock.moment(), WARNING_KIND, text);
                 }
             }
         };
@@ -100,29 +100,29 @@ impl Keeper {
     }
 }
 
-impl Drop for Keeper {
+impl Drop for RetentionThread {
     fn drop(&mut self) {
         drop(self.stop.take());
-        // It panics nowhere; and if it did, what it had not deleted stays.
+        // A panic in the thread is harmless: it only leaves segments undeleted.
         let _ended = self.thread.take().map(JoinHandle::join);
     }
 }
 
-fn list(dir: &Path) -> io::Result<Vec<Kept>> {
+fn list(dir: &Path) -> io::Result<Vec<SegmentInfo>> {
     let files = snapshot::take(&[dir.to_owned()], None).map_err(io::Error::other)?;
     let kept = |ListedFile { source, bytes, modified, .. }| {
         let written_at = modified.ok_or_else(|| io::Error::other("no modification times"))?;
-        Ok(Kept { path: source.path, bytes, written_at, is_last: source.is_last })
+        Ok(SegmentInfo { path: source.path, bytes, written_at, is_last: source.is_last })
     };
     files.into_iter().map(kept).collect()
 }
 
-/// What is older than the limit, and the oldest of what is more.
-fn due(mut files: Vec<Kept>, limits: Limits, now: SystemTime) -> Due {
+/// Selects the segments above the age limit, and the oldest ones above the size limit.
+fn due(mut files: Vec<SegmentInfo>, limits: Limits, now: SystemTime) -> Plan {
     // Active segments go last, so that a quiet topic loses its newest data only if it must.
     files.sort_by_key(|file| (file.is_last, file.written_at));
     let mut bytes: u64 = files.iter().map(|file| file.bytes).sum();
-    let mut due = Due::default();
+    let mut due = Plan::default();
     for file in files {
         let age = now.duration_since(file.written_at).unwrap_or_default();
         let is_old = limits.age.is_some_and(|age_max| age > age_max);
@@ -134,7 +134,7 @@ fn due(mut files: Vec<Kept>, limits: Limits, now: SystemTime) -> Due {
             }
             true if (is_old || is_too_much) && file.bytes > 0 => {
                 bytes -= file.bytes;
-                due.renewed.extend(file.path.parent().map(Path::to_owned));
+                due.rolled.extend(file.path.parent().map(Path::to_owned));
             }
             _kept => {}
         }
@@ -161,13 +161,13 @@ fn delete(dir: &Path, paths: &[PathBuf], counters: &Counters) -> io::Result<()> 
     Ok(())
 }
 
-/// Whose records are in a file, with the number behind the last of each.
+/// Returns, for each instance in the segment, the number after its last record.
 fn ends_in(path: &Path) -> io::Result<BTreeMap<[u8; 16], u64>> {
     let (mut ends, mut scratch) = (BTreeMap::new(), Vec::new());
     let mut reader = SegmentReader::open(path)?;
     while let Some(found) = reader.next_found()? {
         let Found::Batch(batch) = found else { continue };
-        // What cannot be read has no numbers that anybody could miss.
+        // An unreadable batch has no record numbers to report as deleted.
         let Ok(survey) = survey::survey(&batch.header, batch.body, &mut scratch) else { continue };
         for run in survey.runs {
             if let Owner::Ours { instance, first_record } = run.owner {
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn closed_segments_are_deleted_before_active_ones_are_closed() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000);
-        let file = |name: &str, age, bytes, is_last| Kept {
+        let file = |name: &str, age, bytes, is_last| SegmentInfo {
             path: PathBuf::from(name),
             bytes,
             written_at: now - Duration::from_secs(age),
@@ -204,7 +204,7 @@ mod tests {
             let names = |paths: &[PathBuf]| -> Vec<String> {
                 paths.iter().map(|path| path.display().to_string()).collect()
             };
-            (names(&due.deleted), names(&due.renewed))
+            (names(&due.deleted), names(&due.rolled))
         };
         let (old, quiet) = (vec!["a-0/1".to_owned()], vec!["quiet-0".to_owned()]);
         assert_eq!(due_of(Some(100), None), (old.clone(), quiet.clone()));

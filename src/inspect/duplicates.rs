@@ -1,9 +1,9 @@
-//! Which records were met before, so that each is printed once.
+//! Duplicate detection for readers that stream records.
 //!
-//! A batch whose fate was unknown is stored twice, often by another receiver. Remembers ranges of
-//! record numbers, which grow together as the rest arrives, and foreign batches by what their
-//! producer calls them. Bounded: of more than `REMEMBERED_MAX` of them the older half or less is
-//! forgotten.
+//! A batch whose acknowledgement was lost is stored twice, often by different receivers. Records
+//! from logdrive are tracked as ranges of record numbers, and foreign batches by producer ID and
+//! sequence. Two generations bound the memory: when the newer one exceeds `REMEMBERED_MAX` entries,
+//! the older one is discarded.
 
 use std::collections::BTreeMap;
 use std::collections::HashMap;
@@ -13,27 +13,26 @@ use std::ops::Range;
 use crate::batch::Header;
 use crate::common::ids::InstanceId;
 
-/// Ranges and foreign batches that one generation remembers; there are two.
+/// The maximum number of ranges and foreign batches in one generation.
 const REMEMBERED_MAX: usize = 1 << 16;
 
-/// What a foreign producer calls a batch.
+/// Identifies a run of records from an idempotent producer other than logdrive.
 #[derive(PartialEq, Eq, Hash)]
-pub(crate) struct ForeignBatch {
+pub(crate) struct ForeignBatchId {
     producer_id: i64,
     epoch: i16,
     base_sequence: i32,
     record_count: i32,
-    /// Sequences begin again at 0 behind 2^31 - 1, in the same epoch.
+    /// Distinguishes batches whose sequences have wrapped within one epoch.
     crc: u32,
-    /// Where in the batch its records begin.
+    /// The index of the run's first record in the batch.
     index: u32,
     /// Sequences are per partition.
     partition: usize,
 }
 
-impl ForeignBatch {
-    /// The records from `index` on of a batch of `partition`; none where the producer numbers
-    /// nothing.
+impl ForeignBatchId {
+    /// Identifies the run that starts at `index`. Returns `None` if the producer is not idempotent.
     pub(crate) fn of(header: &Header, index: u32, partition: usize) -> Option<Self> {
         (header.producer_id >= 0).then_some(Self {
             producer_id: header.producer_id,
@@ -47,23 +46,23 @@ impl ForeignBatch {
     }
 }
 
-/// See the module's head.
+/// A bounded set of the records that were read recently.
 #[derive(Default)]
-pub(crate) struct Repeats {
+pub(crate) struct SeenRecords {
     newer: Generation,
     older: Generation,
 }
 
 #[derive(Default)]
 struct Generation {
-    /// By instance: disjoint ranges, each by its start.
+    /// Disjoint record number ranges per instance, as a map from start to end.
     ours: HashMap<InstanceId, BTreeMap<u64, u64>>,
-    foreign: HashSet<ForeignBatch>,
+    foreign: HashSet<ForeignBatchId>,
     count: usize,
 }
 
-impl Repeats {
-    /// The parts of `records` that were not met before; they are from now on.
+impl SeenRecords {
+    /// Marks `records` as seen, and returns the subranges that are new.
     pub(crate) fn fresh(&mut self, instance: InstanceId, records: Range<u64>) -> Vec<Range<u64>> {
         if records.is_empty() {
             return Vec::new();
@@ -80,8 +79,8 @@ impl Repeats {
         fresh
     }
 
-    /// Whether this batch was not met before; it is from now on.
-    pub(crate) fn is_fresh(&mut self, batch: ForeignBatch) -> bool {
+    /// Marks `batch` as seen, and returns whether it is new.
+    pub(crate) fn is_fresh(&mut self, batch: ForeignBatchId) -> bool {
         let is_fresh = !self.older.foreign.contains(&batch) && self.newer.foreign.insert(batch);
         self.newer.count += usize::from(is_fresh);
         self.forget();
@@ -110,7 +109,7 @@ fn uncovered(covered: &BTreeMap<u64, u64>, range: Range<u64>) -> Vec<Range<u64>>
     free
 }
 
-/// Adds a range and joins it with those that it touches.
+/// Inserts a range, merging it with overlapping and adjacent ones.
 fn cover(covered: &mut BTreeMap<u64, u64>, mut range: Range<u64>) {
     while let Some((&start, &end)) = covered.range(..=range.end).next_back()
         && end >= range.start
@@ -127,7 +126,7 @@ mod tests {
 
     #[test]
     fn only_what_was_not_met_before_is_fresh() {
-        let mut repeats = Repeats::default();
+        let mut repeats = SeenRecords::default();
         let mut fresh = |id, records: Range<u64>| -> Vec<(u64, u64)> {
             let fresh = repeats.fresh(InstanceId([id; 16]), records);
             fresh.into_iter().map(|range| (range.start, range.end)).collect()
@@ -144,7 +143,7 @@ mod tests {
 
     #[test]
     fn what_is_remembered_is_bounded() {
-        let mut repeats = Repeats::default();
+        let mut repeats = SeenRecords::default();
         let instance = InstanceId([1; 16]);
         let single = |number: u64| 2 * number..2 * number + 1;
         let many = REMEMBERED_MAX as u64 + 10;

@@ -1,19 +1,19 @@
-//! Connections that we end or do not take.
+//! Closes and rejects connections.
 //!
-//! They are counted, and told to whoever runs the receiver where somebody can mend it.
+//! Every rejection is counted. Those that an operator can fix also produce a warning.
 
 use std::io;
 use std::net::IpAddr;
 
 use crate::common::ids::Moment;
+use crate::receiver::auth::GuardError;
 use crate::receiver::event_loop::End;
 use crate::receiver::event_loop::EventLoop;
-use crate::receiver::guard::GuardError;
 use crate::receiver::stats;
 use crate::receiver::stats::Refusal;
 
 impl EventLoop {
-    /// Closes a connection that cannot go on.
+    /// Closes a connection, and counts and reports the reason.
     pub(super) fn end(&mut self, index: usize, now: Moment, end: End) {
         let (refusal, why) = match end {
             End::Refused(refusal, why) => (refusal, Some(why)),
@@ -23,7 +23,7 @@ impl EventLoop {
             End::Broken(error) if error.kind() == io::ErrorKind::InvalidData => {
                 (Refusal::TlsHandshake, Some(error.to_string()))
             }
-            // Who leaves without a word may be a balancer that looks whether somebody listens.
+            // No warning: a silent disconnect may be a load balancer's health check.
             End::Gone | End::Broken(_) => (Refusal::TlsHandshake, None),
         };
         if let Some(why) = why {
@@ -32,26 +32,26 @@ impl EventLoop {
         self.close(index, Some(refusal));
     }
 
-    /// Tells that a client was refused.
+    /// Warns that a client was rejected.
     pub(super) fn report_client(&self, index: usize, now: Moment, refusal: Refusal, why: &str) {
         let address = self.connections[index].address;
         let text = || format!("refused a client at {address}: {why}");
-        self.counters.reports.note_cause(now, refusal.name(), why, text);
+        self.counters.warnings.record_cause(now, refusal.name(), why, text);
     }
 
-    /// Certificates and users were looked at; what cannot be used changes nothing.
-    pub(super) fn count_look(&self, now: Moment, looked: Result<(), GuardError>) {
-        if let Err(error) = looked {
+    /// Counts and reports a failed reload of certificates or users.
+    pub(super) fn report_reload(&self, now: Moment, reloaded: Result<(), GuardError>) {
+        if let Err(error) = reloaded {
             stats::add(&self.counters.credentials_failures, 1);
             let text = || {
                 format!("cannot reload certificates and users, keeping the previous ones: {error}")
             };
-            self.counters.reports.note(now, "credentials", text);
+            self.counters.warnings.record(now, "credentials", text);
         }
     }
 
-    /// Whether an address has as many connections as it may; then one more is counted as refused.
-    pub(super) fn is_crowded(&self, address: IpAddr, now: Moment) -> bool {
+    /// Returns whether `address` is at its connection limit, and if so counts a rejection.
+    pub(super) fn reject_if_over_limit(&self, address: IpAddr, now: Moment) -> bool {
         let connections = self.connections.iter().map(|(_, connection)| connection);
         let open = connections.filter(|connection| connection.address == address).count();
         if open < self.options.connections_per_address_max {
@@ -59,7 +59,7 @@ impl EventLoop {
         }
         let refusal = Refusal::TooManyFromAddress;
         self.counters.refuse(refusal);
-        self.counters.reports.note(now, refusal.name(), || {
+        self.counters.warnings.record(now, refusal.name(), || {
             format!(
                 "refused a connection: {address} already has {open} open; raise \
                  --connections-per-address-max"
@@ -68,19 +68,21 @@ impl EventLoop {
         true
     }
 
-    /// Makes room for a connection by ending another one. `error` is why there is none, if not our
-    /// limit.
-    pub(super) fn refuse_the_least_worthy(&mut self, now: Moment, error: Option<&io::Error>) {
+    /// Closes the least useful connection to make room for another. `error` is the accept error, or
+    /// `None` if `connections_max` was reached.
+    pub(super) fn evict_connection(&mut self, now: Moment, error: Option<&io::Error>) {
         let open = self.connections.len();
         let refusal = Refusal::TooManyConnections;
-        self.counters.reports.note(now, refusal.name(), || match error {
+        self.counters.warnings.record(now, refusal.name(), || match error {
             None => {
                 format!("closed an idle connection at the limit of {open}; raise --connections-max")
             }
             Some(error) => format!("cannot accept a connection with {open} already open: {error}"),
         });
-        let worth = |index: &usize| self.connections[*index].worth();
-        if let Some(index) = self.connections.iter().map(|(index, _)| index).min_by_key(worth) {
+        let eviction_rank = |index: &usize| self.connections[*index].eviction_rank();
+        if let Some(index) =
+            self.connections.iter().map(|(index, _)| index).min_by_key(eviction_rank)
+        {
             self.close(index, Some(refusal));
         }
     }
