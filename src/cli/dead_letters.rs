@@ -23,7 +23,7 @@ use crate::slots::{self, FoundSlot, Owner};
 
 const UNKNOWN: &str = "unknown";
 
-/// The dead letters of one process's run.
+/// The dead letter directory of one instance.
 struct Letters {
     name: String,
     instance: InstanceId,
@@ -31,10 +31,10 @@ struct Letters {
     owner: Owner,
 }
 
-/// Records by topic and reason.
+/// Record counts by topic and reason.
 type Counts = BTreeMap<(String, String), u64>;
 
-/// `<dir>/<name>/dead-letters/<instance>`, by name and instance.
+/// Lists the directories `<dir>/<name>/dead-letters/<instance>`, sorted by name and instance.
 fn find(dir: &Path) -> Result<Vec<Letters>, Box<dyn Error>> {
     let slots = slots::find(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let mut found = Vec::new();
@@ -52,7 +52,8 @@ fn find(dir: &Path) -> Result<Vec<Letters>, Box<dyn Error>> {
     Ok(found)
 }
 
-/// Who may still add dead letters of this instance: nobody where it has no slot any more.
+/// Returns the process that may still add dead letters for `instance`. Without a slot, there is
+/// none.
 fn owner(slots: &[FoundSlot], instance: InstanceId) -> Owner {
     let slot = slots.iter().find(|slot| slot.instance == instance);
     slot.map_or(Owner::Dead, |slot| slot.owner.clone())

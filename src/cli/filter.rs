@@ -1,4 +1,4 @@
-//! Which records somebody wants to see: by time, severity, text and attributes.
+//! The record filters of `logdrive cat`: time, severity, text and attributes.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -19,12 +19,12 @@ use memchr::memmem;
 use crate::cli::record_json::SEVERITY_NAME;
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
-/// How a day with its time is written.
+/// The accepted formats of a date with a time.
 const DAY_TIMES: [&str; 4] =
     ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S"];
 const DAY: &str = "%Y-%m-%d";
 const TIMES: [&str; 2] = ["%H:%M", "%H:%M:%S"];
-/// How far clocks are set forward in spring: a time in between is the one after it.
+/// The daylight saving shift. A local time that does not exist is moved forward by this much.
 const GAP: Duration = Duration::from_secs(3600);
 
 #[derive(clap::Args)]
@@ -47,28 +47,28 @@ pub(crate) struct Filter {
     attributes: Vec<(String, String)>,
 }
 
-/// A point in time as people write it.
+/// A value of `--since` or `--until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum When {
-    /// Of some day.
+    /// A local time of day without a date.
     Clock(NaiveTime),
-    /// In local time.
+    /// A local date and time.
     Day(NaiveDateTime),
-    /// In milliseconds since 1970.
+    /// An instant in Unix milliseconds.
     At(i64),
-    /// Before now.
+    /// A duration before now.
     Ago(Duration),
 }
 
 impl Filter {
-    /// The times of all that is wanted, in milliseconds since 1970.
+    /// Returns the selected time range in Unix milliseconds.
     pub(crate) fn times(&self) -> RangeInclusive<i64> {
         let now_ms = (Clock::start().wall_nanos() / NANOS_PER_MILLI).cast_signed();
         times(self.since, self.until, now_ms, &Local)
     }
 
-    /// Whether a record is wanted, as far as its time does not matter.
-    pub(crate) fn takes(&self, record: &RecordView<'_>) -> bool {
+    /// Returns whether a record passes all filters except the time range.
+    pub(crate) fn matches(&self, record: &RecordView<'_>) -> bool {
         let text = record.value.unwrap_or_default();
         self.level.is_none_or(|least| severity(record).is_some_and(|severity| severity >= least))
             && self.grep.as_ref().is_none_or(|part| memmem::find(text, part.as_bytes()).is_some())
@@ -96,8 +96,8 @@ impl When {
         })
     }
 
-    /// In milliseconds since 1970. One without a day is the last one before `now_ms`, or the first
-    /// one from `from_ms` on.
+    /// Converts to Unix milliseconds. A time without a date means its first occurrence from
+    /// `from_ms` on or, without that, its last one before `now_ms`.
     fn resolve(self, now_ms: i64, from_ms: Option<i64>, zone: &impl TimeZone) -> i64 {
         let millis = |local: NaiveDateTime| {
             let at = zone.from_local_datetime(&local);
@@ -144,7 +144,7 @@ fn severity(record: &RecordView<'_>) -> Option<Severity> {
     std::str::from_utf8(name?).ok()?.parse().ok()
 }
 
-/// Whether a record has an attribute: beside its text, or in a text that is an object of JSON.
+/// Returns whether a record has the attribute, as a header or as a member of a JSON message.
 fn has(record: &RecordView<'_>, name: &str, value: &str) -> bool {
     let is_it = |own: &[u8], found: Option<&[u8]>| {
         own == name.as_bytes() && found.unwrap_or_default() == value.as_bytes()
@@ -169,7 +169,7 @@ mod tests {
     fn times_are_understood_as_people_mean_them() {
         let zone = FixedOffset::east_opt(3600).unwrap();
         let utc = |text: &str| DateTime::parse_from_rfc3339(text).unwrap().timestamp_millis();
-        // Half past two at night, here.
+        // This is 02:30 in the test's time zone.
         let now = utc("2026-12-23T01:30:00Z");
         let resolved = |since: &str, until: &str| {
             let when = |text: &str| (!text.is_empty()).then(|| When::parse(text).unwrap());

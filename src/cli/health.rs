@@ -1,4 +1,4 @@
-//! The problems of other processes, read from what they publish.
+//! Derives the health problems of other processes from their published statistics.
 
 use std::time::Duration;
 
@@ -84,7 +84,7 @@ pub(crate) fn exited(count: u64) -> Problem {
     Problem::new(ProblemKind::Exited, message)
 }
 
-/// The problem of a running process whose statistics are `age_ms` old, if that is one.
+/// Returns a problem if a running process has not updated its statistics for too long.
 pub(crate) fn silent(age_ms: u64) -> Option<Problem> {
     (age_ms > SILENCE_MAX_MS).then(|| {
         let seconds = age_ms / 1_000;

@@ -1,4 +1,4 @@
-//! Options of `logdrive receive` in a file, under the names of the command line.
+//! The configuration file of `logdrive receive`, whose keys are the names of its flags.
 
 use std::ffi::OsString;
 use std::fs;
@@ -10,11 +10,12 @@ use toml::Value;
 const COMMAND: &str = "receive";
 const OPTION: &str = "--config";
 
-/// The arguments, with those of the file that `--config` names in front: later ones count.
+/// Inserts the options of the `--config` file before the other arguments, which therefore override
+/// them.
 ///
 /// # Errors
 ///
-/// Where the file cannot be read or is no TOML, and what in it is no value of an option.
+/// When the file cannot be read, is not TOML, or has a value of an unsupported type.
 pub(crate) fn read_into(mut arguments: Vec<OsString>) -> Result<Vec<OsString>, String> {
     if arguments.get(1).is_none_or(|command| command != COMMAND) {
         return Ok(arguments);

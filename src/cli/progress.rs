@@ -1,4 +1,4 @@
-//! How far long reading is, on a terminal: one line on standard error, erased at the end.
+//! A progress line on standard error for long reads.
 
 use std::io;
 use std::io::IsTerminal;
@@ -8,25 +8,25 @@ use std::time::Duration;
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
 
-/// Pause between two lines; shorter work shows nothing.
+/// The minimum interval between updates of the progress line.
 const SHOW_INTERVAL: Duration = Duration::from_millis(200);
 const MEGABYTE: u64 = 1_000_000;
 
-/// See the module's head.
+/// The progress line. Dropping it erases the line.
 pub(crate) struct Progress {
-    /// None where nobody looks.
+    /// `None` if progress is not shown.
     clock: Option<Clock>,
     shown_at: Moment,
 }
 
 impl Progress {
-    /// Shows something only if it `is_wanted` and standard error is a terminal.
+    /// Progress is shown only if `is_wanted` and standard error is a terminal.
     pub(crate) fn start(is_wanted: bool) -> Self {
         let clock = (is_wanted && io::stderr().is_terminal()).then(Clock::start);
         Self { clock, shown_at: Moment(0) }
     }
 
-    /// Renews the line if it is old enough; `bytes` says how many were read, and of how many.
+    /// Updates the line if it is due. `bytes` returns the bytes read so far and the total.
     pub(crate) fn show(&mut self, bytes: impl FnOnce() -> (u64, u64)) {
         let Some(clock) = &self.clock else { return };
         let now = clock.moment();
@@ -36,7 +36,7 @@ impl Progress {
         self.shown_at = now;
         let (read, all) = bytes();
         let (read, all) = (read / MEGABYTE, all / MEGABYTE);
-        // A terminal that is gone is no reason to stop reading.
+        // A closed terminal must not stop the command.
         let _gone = write!(io::stderr().lock(), "\r{read} of {all} MB read\x1b[K");
     }
 }

@@ -1,4 +1,4 @@
-//! A record as one object of JSON with everything there is.
+//! The JSON output format of `logdrive cat`.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -16,7 +16,7 @@ use crate::record::json::UniqueNames;
 
 use crate::cli::json;
 
-/// The record header that holds a record's severity by name.
+/// The record header that holds the severity name.
 pub(crate) const SEVERITY_NAME: &[u8] = b"severity";
 
 #[derive(Serialize)]
@@ -45,7 +45,7 @@ struct Origin {
     record: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     loss: Option<Loss>,
-    /// The further ranges of the same report.
+    /// The remaining ranges, if the report has several.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     more_losses: Vec<Loss>,
 }
@@ -123,7 +123,8 @@ pub(crate) fn write(out: impl Write, found: &CataloguedRecord<'_>) -> io::Result
 }
 
 fn attributes<'a>(record: &RecordView<'a>) -> Vec<Attribute<'a>> {
-    // The first of that name is the record's own; an application's attribute may have it, too.
+    // Only the first header of this name is logdrive's. An application attribute may share the
+    // name.
     let severity = record.headers().position(|(name, _)| name == SEVERITY_NAME);
     let headers = record.headers().enumerate().filter(|(place, _)| Some(*place) != severity);
     let special =

@@ -6,7 +6,7 @@ use crate::common::plural::counted;
 use crate::common::service;
 use crate::receiver::Options;
 
-/// A smaller `--keep-bytes` is less than one full segment.
+/// The smallest segment size. A lower `--keep-bytes` cannot hold one full segment.
 const SEGMENT_BYTES_MIN: u64 = 1 << 20;
 const UNITS: [(u64, &str); 4] = [(86_400, "day"), (3_600, "hour"), (60, "minute"), (1, "second")];
 
@@ -47,7 +47,7 @@ impl RetentionLog {
     }
 }
 
-/// Warns if `text`, which was parsed as `age`, is easily meant as days or months.
+/// Warns if `text`, which was parsed as `age`, was probably meant as days or months.
 pub(crate) fn warn_if_ambiguous(text: &str, age: Duration) {
     let (meaning, fix) = match (text.parse::<u64>(), text.trim().strip_suffix('M')) {
         _ if age.is_zero() => return,
@@ -60,7 +60,7 @@ pub(crate) fn warn_if_ambiguous(text: &str, age: Duration) {
     service::warn(&format!("--keep {text} deletes records after {meaning}; write {fix}"));
 }
 
-/// Uses the largest unit that divides `age`.
+/// Formats `age` in the largest unit that divides it.
 fn spell(age: Duration) -> String {
     let seconds = age.as_secs();
     let unit =

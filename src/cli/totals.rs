@@ -1,4 +1,4 @@
-//! The counters of processes that have exited, kept so that exported counters never fall.
+//! The counters of processes that have exited, kept so that exported counters never decrease.
 //!
 //! An exporter creates `@ended` in each ring directory. From then on a process moves its statistics
 //! file there instead of deleting it, and exporters add those files to `@ended/totals.json` under a
@@ -25,9 +25,9 @@ use crate::sys::file::{open_private, remove_if_there};
 
 const FILE: &str = "totals.json";
 const FILE_BYTES_MAX: u64 = 16 << 20;
-/// Names per ring directory whose counters are kept.
+/// The maximum number of process names per ring directory whose counters are kept.
 const NAMES_MAX: usize = 1_000;
-/// Instances remembered so that none is added twice.
+/// The number of instances remembered in order not to add one twice.
 const ADDED_MAX: usize = 4 * ENDED_MAX;
 const LOCK_ATTEMPTS: usize = 50;
 const LOCK_RETRY: Duration = Duration::from_millis(10);
@@ -38,14 +38,15 @@ pub(crate) struct Totals {
     /// Summed statistics by process name.
     pub names: BTreeMap<String, Value>,
     added: VecDeque<String>,
-    /// Counts additions, to tell whether the file or the copy in memory is newer.
+    /// The number of additions, which shows whether the file or the copy in memory is newer.
     revision: u64,
 }
 
 impl Totals {
-    /// Adds the files that wait in `root`, then the processes that `take_gone` reports.
+    /// Adds the pending statistics files in `root`, then the processes that `take_gone` reports.
     ///
-    /// With `creates`, asks future processes to leave their statistics.
+    /// With `creates`, also creates `@ended`, so that future processes leave their statistics
+    /// there.
     pub(crate) fn update(
         &mut self,
         root: &Path,
@@ -76,7 +77,8 @@ impl Totals {
             }
         }
         let saved = if self.revision == stored_revision { Ok(()) } else { directory.save(self) };
-        // Also after an error: a file that stays would count both here and as a live process.
+        // Remove the files even after an error, or they would count both here and as live
+        // processes.
         files.iter().try_for_each(|(path, ..)| remove_if_there(path)).and(saved)
     }
 
@@ -84,7 +86,7 @@ impl Totals {
     pub(crate) fn add(&mut self, Ended { instance, name, figures }: Ended) {
         let instance = instance.to_string();
         let has_room = self.names.len() < NAMES_MAX || self.names.contains_key(&name);
-        // Each run of `doctor` has a new name, which would remain a series for good.
+        // Each run of `doctor` has a new name, which would leave a permanent series.
         if has_room && !doctor::is_client_name(&name) && !self.added.contains(&instance) {
             figures::add_ended(self.names.entry(name).or_default(), &figures);
             self.added.truncate(ADDED_MAX - 1);
@@ -94,12 +96,12 @@ impl Totals {
     }
 }
 
-/// Whether statistics files wait in `root`.
+/// Returns whether `root` has statistics files that are not yet added.
 pub(crate) fn has_waiting(root: &Path) -> bool {
     waiting(&root.join(ENDED_DIR)).next().is_some()
 }
 
-/// The files named `INSTANCE.NAME`.
+/// Lists the pending statistics files, which are named `INSTANCE.NAME`.
 fn waiting(directory: &Path) -> impl Iterator<Item = (PathBuf, InstanceId, String)> + use<> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten().take(2 * ENDED_MAX);
     entries.filter_map(|entry| {
@@ -111,7 +113,7 @@ fn waiting(directory: &Path) -> impl Iterator<Item = (PathBuf, InstanceId, Strin
 
 /// A locked `@ended` directory.
 ///
-/// Root works here in directories of other users. So all access goes through open handles, no
+/// Root uses this in directories of other users. All access therefore goes through open handles, no
 /// symbolic link is followed, and no existing file is written to.
 struct Directory {
     handle: File,
@@ -128,7 +130,7 @@ impl Directory {
         }
         let handle = open_private(&path, File::options().read(true))?;
         if is_new && fs::read_dir(path_of(&handle))?.next().is_none() {
-            // Only root may give it away. Other users collect just their own processes.
+            // Only root can change the owner. Other users collect only their own processes anyway.
             let _ = fchown(&handle, Some(owner), None);
         }
         for _ in 0..LOCK_ATTEMPTS {

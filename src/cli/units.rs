@@ -1,8 +1,8 @@
-//! Numbers in few characters.
+//! Compact formatting of counts and durations.
 
 const STEPS: [(f64, &str); 4] = [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k")];
 
-/// A count with three digits that tell: 9999, 12.3k, 4.56M.
+/// Formats a count with about three significant digits: 9999, 12.3k, 4.56M.
 pub(crate) fn count(value: f64) -> String {
     if value < 9.95 && value.fract() > 0.0 {
         return format!("{value:.1}");
@@ -16,7 +16,7 @@ pub(crate) fn count(value: f64) -> String {
     format!("{value:.decimals$}{unit}")
 }
 
-/// A time: 45 s, 12 min, 3 h, 2 d.
+/// Formats seconds as a duration: 45 s, 12 min, 3 h, 2 d.
 pub(crate) fn seconds(value: f64) -> String {
     match value {
         ..120.0 => format!("{value:.0} s"),

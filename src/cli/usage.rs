@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 const GLOB_FLAGS: [&str; 3] = ["--tail", "--exclude", "--archives"];
 
-/// Adds a tip to the error for an unexpected one of `arguments`, if there is a likely cause.
+/// Adds a tip to an "unexpected argument" error, if there is a likely cause.
 pub(super) fn with_tip(mut error: Error, arguments: &[OsString]) -> Error {
     if error.kind() == ErrorKind::UnknownArgument
         && let Some(ContextValue::String(unexpected)) = error.get(ContextKind::InvalidArg)

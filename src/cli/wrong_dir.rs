@@ -1,4 +1,4 @@
-//! What a directory is in which no receiver's files were found, and which of them are passed over.
+//! Diagnostics for directories without receiver data, and for segments that readers skip.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -10,13 +10,14 @@ use crate::slots;
 use crate::cli::Outcome;
 use crate::common::stdio;
 
-/// Says it of each. It is not good where another directory, or another command, was meant.
+/// Explains why each directory has no matching data. Returns `Bad` if the user evidently meant
+/// another directory or command.
 pub(crate) fn explain(dirs: &[PathBuf], topic: Option<&str>) -> Outcome {
     let mut outcome = Outcome::Good;
     for dir in dirs {
         let shown = dir.display();
         let topics = layout::partitions(dir).unwrap_or_default();
-        if let Some(whole) = whole_dir(dir) {
+        if let Some(whole) = receiver_dir(dir) {
             outcome = Outcome::Bad;
             stdio::remark(format_args!(
                 "logdrive: {shown} is inside a receiver's data directory; use {}",
@@ -39,9 +40,9 @@ pub(crate) fn explain(dirs: &[PathBuf], topic: Option<&str>) -> Outcome {
     outcome
 }
 
-/// Names the files of receivers that somebody renamed: they are not read.
-pub(crate) fn name_renamed(dirs: &[PathBuf]) {
-    // Where a directory cannot be listed, whoever reads it says so.
+/// Warns about segments that are not read because another program renamed them.
+pub(crate) fn warn_of_renamed(dirs: &[PathBuf]) {
+    // Errors are ignored, because reading the directory reports them.
     for path in dirs.iter().flat_map(|dir| layout::renamed_segments(dir).unwrap_or_default()) {
         stdio::remark(format_args!(
             "logdrive: skipped a segment without the .log extension: {}",
@@ -50,8 +51,8 @@ pub(crate) fn name_renamed(dirs: &[PathBuf]) {
     }
 }
 
-/// The receiver's directory, where `dir` is the one of a partition in it.
-fn whole_dir(dir: &Path) -> Option<PathBuf> {
+/// Returns the receiver's directory if `dir` is one of its partition directories.
+fn receiver_dir(dir: &Path) -> Option<PathBuf> {
     let dir = std::path::absolute(dir).ok()?;
     TopicPartition::parse(dir.file_name()?.to_str()?)?;
     let has_segments = layout::segments(&dir).is_ok_and(|segments| !segments.is_empty());

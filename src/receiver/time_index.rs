@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use crate::batch::RecordIter;
 use crate::inspect::survey;
 use crate::log_files::{Found, SegmentReader, StoredBatch};
-use crate::receiver::positions;
+use crate::receiver::fetch;
 
 /// The bytes of a segment between two index entries. An entry takes 16 bytes.
 const ENTRY_BYTES: u64 = 1 << 20;

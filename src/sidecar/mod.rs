@@ -5,9 +5,9 @@
 //! acknowledges a request, only after the records are committed to the spool.
 
 pub(crate) mod admission;
-pub(crate) mod fields;
 pub(crate) mod files;
+pub(crate) mod filter;
 pub(crate) mod journal;
 pub(crate) mod listen;
+pub(crate) mod settings;
 mod time;
-pub(crate) mod wanted;

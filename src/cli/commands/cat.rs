@@ -1,4 +1,4 @@
-//! `logdrive cat`: the records of receivers' directories, each once.
+//! `logdrive cat`: prints the records in receiver directories, without duplicates.
 
 use std::error::Error;
 use std::fs::File;
@@ -32,8 +32,8 @@ use crate::cli::record_json::SEVERITY_NAME;
 use crate::cli::wrong_dir;
 use crate::common::stdio;
 
-/// Pause between two looks at files that are followed.
-const LOOK: Duration = Duration::from_millis(100);
+/// The interval between checks for new data with `--follow`.
+const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Print the records stored by receivers, without duplicates.
 ///
@@ -95,7 +95,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     {
         return Ok(Outcome::Bad);
     }
-    wrong_dir::name_renamed(&arguments.dirs);
+    wrong_dir::warn_of_renamed(&arguments.dirs);
     let is_terminal = io::stdout().is_terminal();
     let mut printer = Printer {
         out: BufWriter::with_capacity(1 << 20, io::stdout().lock()),
@@ -112,24 +112,24 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         Order::Process => print_by_process(arguments, &mut printer),
     };
     let damaged = match printed {
-        // Whoever reads us has seen enough.
+        // The reader closed the pipe, as `head` does. That is not an error.
         Err(error) if is_broken_pipe(&*error) => return Ok(Outcome::Good),
         printed => printed?,
     };
     if damaged == 0 {
         return Ok(Outcome::Good);
     }
-    name_damage(damaged);
+    report_damage(damaged);
     Ok(Outcome::Bad)
 }
 
-fn name_damage(places: u64) {
+fn report_damage(places: u64) {
     stdio::remark(format_args!(
         "logdrive: {places} ranges could not be read; run `logdrive verify` for details"
     ));
 }
 
-fn name_skipped() {
+fn report_skipped() {
     stdio::remark(format_args!("logdrive: some records were deleted before they could be read"));
 }
 
@@ -138,44 +138,44 @@ fn is_broken_pipe(error: &(dyn Error + 'static)) -> bool {
     error.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)
 }
 
-/// Whether nothing else shows how it goes: neither the records themselves, nor a program that has
-/// the terminal.
-fn goes_to_a_file() -> bool {
+/// Returns whether standard output is a regular file. Only then is progress shown, since it would
+/// otherwise disturb the records or a pager.
+fn is_stdout_a_file() -> bool {
     let file = io::stdout().as_fd().try_clone_to_owned().map(File::from);
     file.and_then(|file| file.metadata()).is_ok_and(|metadata| metadata.is_file())
 }
 
-/// Says how many places could not be read.
+/// Prints in time order, and returns the number of unreadable ranges.
 fn print_by_time(
     arguments: &Arguments,
     printer: &mut Printer<'_, impl Write>,
 ) -> Result<u64, Box<dyn Error>> {
     let mut timeline = Timeline::of(&arguments.dirs, arguments.topic.as_deref())?;
     timeline.restrict_to(printer.times.clone());
-    let mut progress = Progress::start(goes_to_a_file());
-    let mut named = 0;
+    let mut progress = Progress::start(is_stdout_a_file());
+    let mut reported = 0;
     loop {
         while timeline.read(|record| Ok::<_, Box<dyn Error>>(printer.print(record)?))? {
             progress.show(|| timeline.progress());
         }
         let damaged = timeline.damaged();
-        if arguments.follow && damaged > named {
-            name_damage(damaged);
-            named = damaged;
+        if arguments.follow && damaged > reported {
+            report_damage(damaged);
+            reported = damaged;
         }
         printer.out.flush()?;
         if timeline.take_skipped() {
-            name_skipped();
+            report_skipped();
         }
         if !arguments.follow {
             return Ok(damaged);
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(FOLLOW_INTERVAL);
         timeline.rescan()?;
     }
 }
 
-/// Says how many places could not be read.
+/// Prints in logging order per process, and returns the number of unreadable ranges.
 fn print_by_process(
     arguments: &Arguments,
     printer: &mut Printer<'_, impl Write>,
@@ -186,7 +186,7 @@ fn print_by_process(
     has_skipped |= records::for_each_stored(&catalogue, |index| files[index].open(), print)?;
     printer.out.flush()?;
     if has_skipped {
-        name_skipped();
+        report_skipped();
     }
     Ok(catalogue.damaged)
 }
@@ -201,13 +201,14 @@ struct Printer<'a, W: Write> {
 
 impl<W: Write> Printer<'_, W> {
     fn print(&mut self, record: &CataloguedRecord<'_>) -> io::Result<()> {
-        if !self.times.contains(&record.view.timestamp_ms) || !self.filter.takes(&record.view) {
+        if !self.times.contains(&record.view.timestamp_ms) || !self.filter.matches(&record.view) {
             return Ok(());
         }
         self.line.clear();
         match self.format {
             Format::Text => {
-                // A report of a loss is ours, not a line that somebody logged.
+                // A loss report is generated by logdrive, so it is not part of the application's
+                // text.
                 if record.view.headers().any(|(name, _)| name == survey::LOSS_NAME) {
                     return Ok(());
                 }
@@ -222,7 +223,8 @@ impl<W: Write> Printer<'_, W> {
 }
 
 fn log_line(out: &mut String, record: &RecordView<'_>) {
-    // The first of each name is the record's own; an application's attribute may have it, too.
+    // Only the first header of each name is logdrive's. An application attribute may share the
+    // name.
     let place = |own: &[u8]| record.headers().position(|(name, _)| name == own);
     let places = [place(SEVERITY_NAME), place(TIME_NAME)];
     let severity = places[0].and_then(|place| record.headers().nth(place)?.1);

@@ -1,4 +1,4 @@
-//! `logdrive receive`: a receiver until it is told to stop.
+//! `logdrive receive`: runs a receiver until it is stopped by a signal.
 
 use std::error::Error;
 use std::ffi::OsStr;
@@ -39,9 +39,9 @@ use crate::cli::retention::{self, RetentionLog};
 use crate::common::service;
 use crate::common::stdio;
 
-/// How long a stop may take to answer what was received.
+/// How long shutdown may take to answer pending requests.
 const STOP_DEADLINE: Duration = Duration::from_secs(5);
-/// Sentences about troubles that wait while standard error takes nothing.
+/// The maximum number of warnings queued while standard error is blocked.
 const REPORTS_MAX: usize = 64;
 /// How often the log checks for deletions by retention.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -155,7 +155,7 @@ enum Validate {
 
 pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     let forward = arguments.forward.map(|url| forward(&url, &arguments.dir)).transpose()?;
-    let (reports, told) = mpsc::sync_channel(REPORTS_MAX);
+    let (reports, warnings) = mpsc::sync_channel(REPORTS_MAX);
     let acknowledge = match arguments.forward_ack {
         ForwardAck::Delivered => Acknowledge::Delivered,
         ForwardAck::Stored => Acknowledge::Stored,
@@ -184,27 +184,27 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
         reports: Some(reports.clone()),
         ..Options::new(arguments.listen, &arguments.dir)
     };
-    // Connections and files need more than the 1,024 that a shell usually allows. Where it cannot
-    // be raised, what is beyond it is put off.
-    let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
-    // Before the receiver starts, so that a signal at any time stops it cleanly.
+    // Connections and segments need more descriptors than the usual limit of 1,024. If it cannot be
+    // raised, the receiver closes idle connections instead.
+    let _best_effort = rlimit::increase_nofile_limit(rlimit::INFINITY);
+    // Register the handlers first, so that a signal during startup also stops the receiver cleanly.
     let signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
     let retention = RetentionLog::start(&options);
     let receiver = Receiver::start(options)?;
-    obey(signals, receiver.stopper())?;
+    handle_signals(signals, receiver.stopper())?;
     if let Some(address) = arguments.metrics {
         let (observer, dir) = (receiver.observer(), arguments.dir);
         let read = move || figures::of_receiver(&observer.stats(), &observer.problems(), &dir);
         metrics::serve_beside(address, read)?;
     }
     let observer = receiver.observer();
-    let print = move || log(&told, &observer, retention);
+    let print = move || log(&warnings, &observer, retention);
     let printer = std::thread::Builder::new().name("reports".to_owned()).spawn(print)?;
     announce(receiver.local_addr())?;
     service::tell_ready();
     let stats = receiver.wait()?;
-    // The end of its work, which others that hold the receiver's figures would keep from it. It
-    // panics nowhere.
+    // An empty message ends the printer thread. Dropping the sender would not, because observers
+    // hold clones of it.
     let _printed = reports.send(String::new()).map(|()| printer.join());
     stdio::remark(format_args!("{}", summary(&stats)));
     Ok(Outcome::Good)
@@ -223,8 +223,8 @@ fn log(warnings: &mpsc::Receiver<String>, observer: &Observer, mut retention: Re
     }
 }
 
-/// The next hop's configuration: the URL over the environment over a relay's defaults. A topic in
-/// it would mean nothing, so none is asked for.
+/// Builds the next hop's configuration. The URL overrides the environment, which overrides the
+/// relay's defaults. Batches keep their own topics, so the URL needs none.
 fn forward(url: &str, dir: &Path) -> Result<Config, ConfigError> {
     let mut config = Config::new();
     let defaults =
@@ -242,7 +242,7 @@ fn forward(url: &str, dir: &Path) -> Result<Config, ConfigError> {
     Ok(config)
 }
 
-fn obey(mut signals: Signals, stopper: Stopper) -> io::Result<()> {
+fn handle_signals(mut signals: Signals, stopper: Stopper) -> io::Result<()> {
     let wait = move || {
         for signal in signals.forever() {
             match signal {
@@ -302,7 +302,7 @@ fn parse_advertise(text: &str) -> Result<(String, u16), String> {
     let parsed = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     match parsed {
         Some((host, port)) if !host.is_empty() => {
-            // An IPv6 address stands in brackets here, and without them in the protocol.
+            // An IPv6 address has brackets on the command line, but not in the Kafka protocol.
             Ok((host.trim_matches(['[', ']']).to_owned(), port))
         }
         Some(_) | None => Err("expected HOST:PORT".to_owned()),
@@ -334,7 +334,7 @@ fn parse_age(text: &str) -> Result<Duration, String> {
     age.ok_or_else(|| "expected a duration such as 90m, 24h or 30d".to_owned())
 }
 
-/// A time as options have it, or a number of `units`.
+/// Parses a duration with a unit, or a bare number of `units`.
 fn parse_time(text: &str, units: fn(u64) -> Duration) -> Option<Duration> {
     text.parse().map(units).ok().or_else(|| config::parse_duration(text))
 }

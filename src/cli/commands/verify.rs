@@ -1,4 +1,4 @@
-//! `logdrive verify`: whether everything that was logged is in the receivers' directories.
+//! `logdrive verify`: checks that receiver directories hold every record that was logged.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -22,13 +22,13 @@ use crate::cli::progress::Progress;
 use crate::cli::wrong_dir;
 use crate::common::stdio;
 
-/// How many gaps or damaged places are listed; all are counted.
+/// The maximum number of gaps or damaged ranges listed. All are counted.
 const LISTED_MAX: usize = 20;
-/// The pause between two looks for records that may still be in flight.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// The number of such looks while the files grow, and after they have stopped.
-const LOOKS_MAX: u32 = 50;
-const QUIET_LOOKS_MAX: u32 = 5;
+/// The interval between checks for records that may still be in flight.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum number of such checks in total, and in a row without file growth.
+const POLLS_MAX: u32 = 50;
+const QUIET_POLLS_MAX: u32 = 5;
 
 /// Check receivers' data for missing, duplicate and corrupt records.
 ///
@@ -58,11 +58,11 @@ pub(crate) struct Arguments {
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut progress = Progress::start(true);
     let watch = |read, all| progress.show(|| (read, all));
-    let (mut looks, mut quiet_looks) = (0, 0);
+    let (mut polls, mut quiet_polls) = (0, 0);
     let wait = |has_grown| {
-        (looks, quiet_looks) = (looks + 1, if has_grown { 0 } else { quiet_looks + 1 });
-        std::thread::sleep(LOOK_INTERVAL);
-        looks < LOOKS_MAX && quiet_looks < QUIET_LOOKS_MAX
+        (polls, quiet_polls) = (polls + 1, if has_grown { 0 } else { quiet_polls + 1 });
+        std::thread::sleep(POLL_INTERVAL);
+        polls < POLLS_MAX && quiet_polls < QUIET_POLLS_MAX
     };
     let (account, refused) = Account::awaiting(&arguments.dirs, &arguments.expect, watch, wait)?;
     drop(progress);
@@ -71,7 +71,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         false => as_table(&account, &refused)?,
     };
     stdio::print(&text)?;
-    wrong_dir::name_renamed(&arguments.dirs);
+    wrong_dir::warn_of_renamed(&arguments.dirs);
     if account.files == 0 {
         wrong_dir::explain(&arguments.dirs, None);
     }
@@ -172,7 +172,7 @@ fn write_verdict(out: &mut String, account: &Account, refused: u64) -> std::fmt:
         (true, _, 0) => writeln!(out, "\n{lost} records were LOST, {rest}"),
         (true, 0, _) => writeln!(out, "\n{refused} records were REFUSED, {rest}"),
         (true, ..) => writeln!(out, "\n{lost} records were LOST and {refused} REFUSED, {rest}"),
-        // Said on standard error: an empty account is not a complete one.
+        // An empty result is explained on standard error instead.
         (false, ..) if account.batches + missing == 0 && damaged == 0 => Ok(()),
         (false, ..) => {
             writeln!(out, "\nNOT complete: {missing} records missing, {damaged} places damaged")

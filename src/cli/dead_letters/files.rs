@@ -45,7 +45,7 @@ pub(super) fn claim(letters: &Letters) -> Result<Catalogue, Box<dyn Error>> {
                 fs::rename(&path, &claimed)?;
                 path = claimed;
             }
-            // Each was once the active segment, so each may have a torn end.
+            // Each was once the active segment, so each may have a torn tail.
             files.push(SourceFile { path, partition: partition.clone(), is_last: true });
         }
     }

@@ -28,16 +28,16 @@ struct Entry {
     committed: u64,
 }
 
-/// The drops of one pipeline.
+/// The drop counts of one pipeline, and their loss reports.
 #[derive(Default)]
-pub(super) struct Drops {
+pub(super) struct DropReports {
     entries: Vec<Entry>,
     path: Option<PathBuf>,
     /// The current content of the file.
     saved: Vec<u8>,
 }
 
-impl Drops {
+impl DropReports {
     /// Takes over the reports that an earlier run left at `path`.
     pub(crate) fn load(&mut self, path: PathBuf) {
         self.saved = fs::read(&path).unwrap_or_default();
@@ -86,7 +86,7 @@ impl Drops {
         slice
     }
 
-    /// Notes that all reports so far are in the spool.
+    /// Records that all reports so far are in the spool.
     pub(crate) fn commit(&mut self) {
         self.entries.iter_mut().for_each(|entry| entry.committed = entry.reported);
     }

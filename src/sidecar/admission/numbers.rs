@@ -1,40 +1,40 @@
-//! Maps positions in the queue to record numbers, by which the sender reports losses.
+//! Maps queue positions to the record numbers by which the sender reports losses.
 //!
-//! The two differ because other sources share a group, and a group is numbered batch by batch. The
-//! sidecar's records have no keys, so those of one stream keep their order.
+//! The two differ because a spool group also holds records of other sources, and is numbered batch
+//! by batch. The sidecar's records have no keys, so the records of one stream keep their order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use crate::common::ids::StreamId;
 
-/// Runs that are remembered. A request whose runs are forgotten is not acknowledged.
+/// The maximum number of runs kept. A request whose runs were evicted is not acknowledged.
 const RUNS_MAX: usize = 1 << 16;
 
-/// Consecutive queue positions, and what the first one maps to.
+/// A range of queue positions that maps to consecutive values from `first`.
 struct Run {
     positions: Range<u64>,
     first: u64,
 }
 
 #[derive(Default)]
-pub(crate) struct Numbers {
+pub(crate) struct RecordNumbers {
     is_enabled: bool,
-    /// Maps to indexes in the open slice.
+    /// Runs that map to indices in the open slice.
     open: Vec<Run>,
     /// For each uncommitted slice: its runs, and the stream of each record.
     sealed: VecDeque<(Vec<Run>, Vec<StreamId>)>,
-    /// Maps to record numbers.
+    /// Runs that map to record numbers.
     committed: VecDeque<Run>,
 }
 
-impl Numbers {
+impl RecordNumbers {
     /// Starts tracking, which costs a pass over each slice.
     pub(crate) fn enable(&mut self) {
         self.is_enabled = true;
     }
 
-    /// Notes that `positions` were appended to the open slice at `index`.
+    /// Records that `positions` were appended to the open slice at `index`.
     pub(super) fn drain(&mut self, positions: Range<u64>, index: u32) {
         self.open.extend(self.is_enabled.then_some(Run { positions, first: index.into() }));
     }
@@ -44,7 +44,8 @@ impl Numbers {
         self.sealed.push_back((std::mem::take(&mut self.open), streams));
     }
 
-    /// Takes the stream and record numbers of each batch of the oldest sealed slice.
+    /// Assigns record numbers to the oldest sealed slice, given the stream and numbers of each of
+    /// its batches.
     pub(super) fn commit(&mut self, batches: impl Iterator<Item = (StreamId, Range<u64>)>) {
         let oldest = self.sealed.pop_front();
         let Some((runs, streams)) = oldest.filter(|(runs, _)| !runs.is_empty()) else { return };
@@ -69,7 +70,7 @@ impl Numbers {
         self.committed.drain(..self.committed.len().saturating_sub(RUNS_MAX));
     }
 
-    /// The record number of a committed position, unless it is forgotten.
+    /// Returns the record number of a committed position, unless it was evicted.
     pub(crate) fn get(&self, position: u64) -> Option<u64> {
         let index = self.committed.partition_point(|run| run.positions.end <= position);
         let run = self.committed.get(index).filter(|run| run.positions.contains(&position))?;
@@ -89,7 +90,7 @@ mod tests {
 
     #[test]
     fn positions_follow_their_records_through_interleaved_streams_and_sources() {
-        let mut numbers = Numbers::default();
+        let mut numbers = RecordNumbers::default();
         numbers.seal([StreamId(0)].into_iter());
         numbers.enable();
         numbers.drain(5..8, 1);

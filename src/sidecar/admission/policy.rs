@@ -11,12 +11,12 @@ use crate::record::text::Text;
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind, Value};
 use crate::record::{Record, Severity, Structured, json};
 use crate::ring::Slice;
-use crate::sidecar::fields::Pairs;
-use crate::sidecar::wanted::Wanted;
+use crate::sidecar::filter::Filter;
+use crate::sidecar::settings::Pairs;
 
 /// Records are queued in chunks of about this size, so that one request can span many batches.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
-/// Numbers the parts of a split message, from 1.
+/// The attribute that numbers the parts of a split message, from 1.
 const PART: &str = "part";
 /// Space reserved for the `part` attribute.
 const PART_BYTES: usize = 20;
@@ -86,7 +86,7 @@ impl Records {
     }
 }
 
-/// What a destination can represent.
+/// The attribute model that a destination supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Model {
     Strings,
@@ -125,10 +125,11 @@ impl RecordLimits {
         }
     }
 
-    /// How much of `text` fits one record beside `attributes`; `None` if they alone are too large.
+    /// Returns how many bytes of `text` fit in one record with `attributes`, or `None` if the
+    /// attributes alone are too large.
     fn text_bytes(self, attributes: Fields<'_>, text: &[u8]) -> Option<usize> {
         let used = attributes.as_bytes().len() + PART_BYTES;
-        // Every part repeats the attributes, so parts at least their size bound the growth.
+        // Every part repeats the attributes. Making the text at least as large bounds the overhead.
         let wanted = self.record_bytes.saturating_sub(used).max(used);
         let doubles = attributes.filter(|(_, value)| value.kind() == Kind::Double).count();
         if (used + wanted.min(text.len())) * ESCAPE_FACTOR + doubles * DOUBLE_BYTES_MAX
@@ -199,7 +200,7 @@ pub(crate) struct Policy {
     pub stream: StreamId,
     /// Added to every record.
     pub attributes: Pairs,
-    pub wanted: Wanted,
+    pub filter: Filter,
     pub limits: RecordLimits,
 }
 
@@ -219,7 +220,7 @@ impl Policy {
         records: &mut Records,
     ) -> Option<u32> {
         let mut part = first_part.unwrap_or(1);
-        if part == 1 && !self.wanted.takes(message.severity, message.text) {
+        if part == 1 && !self.filter.accepts(message.severity, message.text) {
             records.filtered += 1;
             return None;
         }
@@ -261,7 +262,7 @@ impl Policy {
         Some(part)
     }
 
-    /// The attributes of one part. Parts with the same id would be taken for duplicates.
+    /// Returns the attributes of one part. Each gets its own ID, or it would look like a duplicate.
     fn numbered(&self, attributes: Fields<'_>, part: u32) -> FieldsBuf {
         let (mut out, number) = (FieldsBuf::unbounded(), part.to_string());
         for (name, value) in attributes {
@@ -298,7 +299,7 @@ mod tests {
         let policy = Policy {
             stream: StreamId(0),
             attributes: Vec::new(),
-            wanted: Wanted::default(),
+            filter: Filter::default(),
             limits,
         };
         let mut records = Records::default();

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::drops::Drops;
-use super::numbers::Numbers;
+use super::drops::DropReports;
+use super::numbers::RecordNumbers;
 use super::policy::{CHUNK_BYTES, Records};
 use crate::common::clock::Clock;
 use crate::common::ids::{Moment, PartId, SourceId, SourcePosition, StreamId};
@@ -31,7 +31,7 @@ use crate::sys::mutex::Mutex;
 
 /// Sources that can wait are paused above this backlog. One push may exceed it.
 const BACKLOG_BYTES: usize = 4 << 20;
-/// Separate space for datagrams, whose senders cannot wait. The second half is for WARN and above.
+/// A separate budget for datagrams, whose senders cannot wait. Half is reserved for WARN and above.
 const DATAGRAM_BYTES: usize = 8 << 20;
 /// Minimum time between loss records.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ pub(crate) enum Origin {
     Journal(String),
     /// Syslog over TCP, which has backpressure but no retry.
     Stream,
-    /// A datagram, which has neither.
+    /// A datagram, which has neither backpressure nor retry.
     Datagram(Severity),
 }
 
@@ -55,7 +55,7 @@ pub(crate) enum Origin {
 struct Chunk {
     records: Slice,
     datagram_bytes: usize,
-    /// Records that nobody would send again.
+    /// The number of records whose sender would not retry them.
     unrepeatable: u64,
     /// The cursor of the last journal entry that ends in this chunk.
     cursor: Option<String>,
@@ -68,7 +68,7 @@ struct State {
     datagram_bytes: usize,
     /// The number of the last record.
     pushed: u64,
-    /// Uncommitted records that nobody would send again.
+    /// The number of uncommitted records whose sender would not retry them.
     unrepeatable: u64,
     is_spool_full: bool,
     /// The batcher's thread, while it sleeps.
@@ -78,12 +78,12 @@ struct State {
 /// The sources' end of the queue.
 pub(crate) struct Queue {
     state: Mutex<State>,
-    drops: Mutex<Drops>,
+    drops: Mutex<DropReports>,
     counters: OnceLock<Arc<Counters>>,
     committed: watch::Sender<u64>,
     has_room: watch::Sender<bool>,
     pub checkpoint: Mutex<Checkpoint>,
-    pub numbers: Mutex<Numbers>,
+    pub numbers: Mutex<RecordNumbers>,
 }
 
 impl Queue {
@@ -98,7 +98,7 @@ impl Queue {
             numbers: Mutex::default(),
             checkpoint: Mutex::new(Checkpoint::new(is_durable)),
         });
-        let drain = Drain {
+        let drain = QueueIntake {
             queue: queue.clone(),
             clock: Clock::start(),
             drained: 0,
@@ -232,23 +232,23 @@ impl State {
 }
 
 /// The batcher's end of the queue.
-struct Drain {
+struct QueueIntake {
     queue: Arc<Queue>,
     clock: Clock,
     /// The number of the last record handed to the batcher.
     drained: u64,
     /// The number that the current flush waits for.
     marked: u64,
-    /// The newest drained journal cursor that no group carries yet.
+    /// The newest drained journal cursor that is not yet part of a spool group.
     cursor: Option<String>,
-    /// For each drained, uncommitted chunk: its last number and its unrepeatable records.
+    /// The last record number and the `unrepeatable` count of each drained, uncommitted chunk.
     in_flight: VecDeque<(u64, u64)>,
     /// The number of the newest loss record, until it is committed.
     report: Option<u64>,
     report_at: Moment,
 }
 
-impl Drain {
+impl QueueIntake {
     /// Queues loss records for new drops, unless earlier ones are still waiting for the spool.
     fn report_drops(&mut self) {
         if self.report.is_some() {
@@ -263,7 +263,7 @@ impl Drain {
     }
 }
 
-impl Intake for Drain {
+impl Intake for QueueIntake {
     fn begin(&mut self, slot: &Slot, clock: Clock) {
         self.clock = clock;
         let sources = SourcesDir::of(slot);

@@ -1,4 +1,4 @@
-//! One listener or the journal: its way into the queue, its health and its counters.
+//! The state that every listener and the journal have: queue access, health and counters.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::sys::mutex::Mutex;
 /// Minimum time between two warnings of one kind.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Why a request or connection was refused. The sender is told and keeps its data.
+/// Why a request or connection was refused. The sender sees the failure and keeps its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
     TooLarge,
@@ -52,7 +52,7 @@ impl Refusal {
 
 /// A running source.
 pub(crate) struct Source {
-    /// Names it in logs and metrics, such as `syslog 127.0.0.1:5140`.
+    /// The name in logs and metrics, such as `syslog 127.0.0.1:5140`.
     pub name: String,
     pub policy: Policy,
     pub queue: Arc<Queue>,
@@ -61,7 +61,7 @@ pub(crate) struct Source {
     /// Syslog messages that got the time of arrival because their own was uncertain.
     pub unparsed_times: Counter,
     problem: Mutex<Option<String>>,
-    /// By kind: when the next warning may be logged, and how many were suppressed.
+    /// For each kind of warning, the earliest time of the next one and the number suppressed.
     warnings: Mutex<BTreeMap<&'static str, (Moment, u64)>>,
 }
 

@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt;
 use flate2::read::DeflateDecoder;
 use flate2::read::MultiGzDecoder;
 
-/// The most that one call decompresses only to skip it.
+/// The maximum number of bytes that one call decompresses in order to skip them.
 const SKIP_BYTES_MAX: u64 = 1 << 20;
 /// Limits the memory of a zstd decoder to 32 MiB.
 const ZSTD_WINDOW_LOG_MAX: u32 = 25;
@@ -47,7 +47,7 @@ pub(crate) struct Archive {
     /// The offset of `window` in the content.
     start: u64,
     is_ended: bool,
-    /// Why the content ends early, if it does.
+    /// The error that ended decompression early, if any.
     pub(crate) damage: Option<io::Error>,
 }
 
@@ -81,8 +81,8 @@ impl Archive {
         Ok(Self { decoder, window: Vec::new(), start: 0, is_ended: false, damage: None })
     }
 
-    /// Up to `length` bytes from `offset`, which must not decrease between calls. Returns `None` if
-    /// more calls are needed to get there.
+    /// Returns up to `length` bytes from `offset`, which must not decrease between calls. Returns
+    /// `None` if more calls are needed to reach `offset`.
     pub(crate) fn read(&mut self, offset: u64, length: usize) -> Option<&[u8]> {
         let reachable = offset.min(self.start + self.window.len() as u64 + SKIP_BYTES_MAX);
         self.fill(reachable);

@@ -44,9 +44,9 @@ impl Stamp {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Being read. Its disappearance is a loss.
+    /// The generation is being read. If its file disappears, that is a loss.
     Active = 1,
-    /// Not a file but a glob. `since` is when it was last scanned.
+    /// The entry describes a glob, not a file. `since` is the time of its last scan.
     Glob = 2,
     /// Rotated, read to its end and quiet. Still followed, but its disappearance is no loss.
     Drained = 3,
@@ -61,7 +61,7 @@ pub(crate) enum State {
 /// What is stored about one generation of a log file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
-    /// Identifies it in spool groups.
+    /// The number that identifies the generation in spool groups.
     pub(crate) number: u32,
     pub(crate) state: State,
     /// The path that matched a glob. It stays the same through rotations.
@@ -76,15 +76,15 @@ pub(crate) struct Checkpoint {
     pub(crate) end: Mark,
     /// Generations of one path are read in this order.
     pub(crate) rank: u32,
-    /// When the head last grew, or when the file was found to be gone, in nanoseconds since the
-    /// epoch.
+    /// When the head last grew or the file was found to be gone, in Unix nanoseconds.
     pub(crate) since: u64,
 }
 
 /// The content of a checkpoint file.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Decoded {
-    /// The slot that wrote it, and the next unused number. `None` if the header is damaged.
+    /// The instance that wrote the file, and the next unused checkpoint number. `None` if the
+    /// header is damaged.
     pub(crate) header: Option<(InstanceId, u32)>,
     pub(crate) checkpoints: Vec<Checkpoint>,
     pub(crate) is_damaged: bool,
@@ -145,7 +145,7 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Decoded> {
     let is_damaged = header.is_none() && !bytes.is_empty();
     let (mut decoded, mut at) =
         (Decoded { header, checkpoints: Vec::new(), is_damaged }, HEADER_BYTES);
-    // The checksum tells the versions apart, so entries survive a damaged header.
+    // The checksum distinguishes the versions, so entries survive a damaged header.
     while let Some(rest @ [_, ..]) = bytes.get(at..) {
         if let Some((checkpoint, length)) = decode_v2(rest).or_else(|| decode_v1(rest)) {
             decoded.checkpoints.push(checkpoint);

@@ -9,12 +9,12 @@ use serde::Deserialize;
 use crate::Client;
 use crate::config::{parse_bytes, parse_duration};
 use crate::record::Severity;
-use crate::sidecar::fields::{self, Attributes};
 use crate::sidecar::files::globs;
-use crate::sidecar::files::parse::multiline::Records;
+use crate::sidecar::files::parse::multiline::Multiline;
 use crate::sidecar::files::parse::timestamp::Timestamps;
 use crate::sidecar::files::parse::{Format, encoding};
 use crate::sidecar::files::rules::Rule;
+use crate::sidecar::settings::{self, Attributes};
 
 const FLUSH_TIMEOUT: &str = "2s";
 const FLUSH_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
@@ -34,7 +34,7 @@ pub(crate) struct TailFlags {
     archives: Vec<String>,
     /// Initial read position in files that exist when a glob is first used [default: end]
     #[arg(long, value_name = "POSITION", help_heading = HEADING)]
-    start: Option<From>,
+    start: Option<StartPosition>,
     /// Multiline mode: lines, traces to join stack traces, or a regex or glob for the
     /// first line of a record, as in '^\d{4}-' [default: lines]
     #[arg(long, value_name = "MODE", help_heading = HEADING)]
@@ -98,7 +98,7 @@ pub(crate) struct Tail {
     severity_min: Option<String>,
     #[serde(default)]
     leave_out: Vec<String>,
-    start: Option<From>,
+    start: Option<StartPosition>,
     records: Option<String>,
     flush_timeout: Option<String>,
     parse: Option<Parse>,
@@ -132,7 +132,7 @@ impl Globs {
         }
     }
 
-    /// Compiles them, making those absolute for which `is_path` holds.
+    /// Compiles the globs. Those for which `is_path` returns true are made absolute first.
     fn compile(&self, is_path: fn(&str) -> bool) -> Result<Vec<Pattern>, Box<dyn Error>> {
         let mut patterns = Vec::new();
         for glob in self.texts() {
@@ -152,7 +152,7 @@ impl Globs {
 /// Where a source starts when it has no checkpoint.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum From {
+pub(crate) enum StartPosition {
     /// Skip the existing content
     End,
     /// Read the existing content
@@ -179,7 +179,7 @@ impl Tail {
             .map_err(|error| format!("{}: {error}", self.path.texts().join(", ")).into())
     }
 
-    /// Excludes the file that its records are written to, which would otherwise grow without end.
+    /// Excludes the destination's own output file, which would otherwise be read back endlessly.
     pub(crate) fn exclude_output(&mut self, path: &std::path::Path) {
         let glob = path.to_string_lossy().replace(['*', '[', ']', '{', '}'], "?");
         let own = [format!("{glob}.????-??-??T*"), glob];
@@ -217,7 +217,7 @@ impl Tail {
             pattern: Pattern::default(),
             exclude: self.exclude.compile(|glob| glob.contains('/') && !glob.starts_with("**/"))?,
             archives: self.archives.compile(|_| true)?,
-            starts_at_end: self.start != Some(From::Beginning),
+            starts_at_end: self.start != Some(StartPosition::Beginning),
             deleted_bytes_max: self.deleted_bytes_max.as_deref().map(size).transpose()?,
             format: self.format(client)?,
         };
@@ -244,12 +244,12 @@ impl Tail {
             [&self.timestamp, &self.timezone, &self.timestamp_field].map(Option::as_deref);
         let has_times = format.map_or(parses_json || zone.or(field).is_some(), |it| it != "none");
         Ok(Format {
-            stream: fields::stream(client, self.topic.as_deref())?,
-            attributes: fields::attributes(&self.attributes)?,
+            stream: settings::stream(client, self.topic.as_deref())?,
+            attributes: settings::attributes(&self.attributes)?,
             severity: self.severity.as_deref().map_or(Ok(Severity::Info), str::parse)?,
             detects_severity: self.detect_severity.unwrap_or(true),
-            wanted: fields::wanted(self.severity_min.as_deref(), &self.leave_out)?,
-            records: self.records.as_deref().map_or(Ok(Records::Lines), Records::parse)?,
+            filter: settings::filter(self.severity_min.as_deref(), &self.leave_out)?,
+            records: self.records.as_deref().map_or(Ok(Multiline::Lines), Multiline::parse)?,
             flush_timeout,
             encoding: self.encoding.as_deref().map(encoding::by_label).transpose()?,
             timestamps: has_times.then(|| Timestamps::new(format, zone, field)).transpose()?,

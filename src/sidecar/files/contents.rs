@@ -1,7 +1,7 @@
-//! Answers questions about the content of files on disk.
+//! Reads file contents for the `reconcile` module.
 //!
-//! An answer about an archive may need all of it decompressed. That happens in small steps between
-//! reads of other files; until then the answer is `Pending`.
+//! A query about an archive may require decompressing all of it. That is done in small steps
+//! between reads of other files, and the query returns `Pending` until it is finished.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::fs::File;
@@ -15,20 +15,20 @@ use crate::sidecar::files::archive::{Archive, Compression};
 use crate::sidecar::files::checkpoint::Stamp;
 use crate::sidecar::files::fingerprint::{self, Head, Mark};
 use crate::sidecar::files::handles::Handles;
-use crate::sidecar::files::listing::Found;
+use crate::sidecar::files::listing::ListedFile;
 use crate::sidecar::files::notice::unreadable;
 use crate::sidecar::files::parse::encoding::Charset;
-use crate::sidecar::files::reconcile::{Answer, Contents, Unavailable};
+use crate::sidecar::files::reconcile::{Contents, QueryResult, Unavailable};
 use crate::sidecar::files::rules::Rule;
 use crate::sys::file_id::FileId;
 
-/// Decompressed in one step of an inspection.
+/// The number of bytes decompressed in one step of an inspection.
 const STEP_BYTES: usize = 256 << 10;
 /// An archive is inspected once it has not changed for this long.
 const SETTLE_TIME: u64 = SECOND / 10;
 /// An incomplete archive counts as damaged once it has not changed for this long.
 const ABANDON_TIME: u64 = 3 * SECOND;
-/// How far before the end of a file the start of its last line is looked for.
+/// How far back from the end of a file to search for the start of its last line.
 const LOOK_BACK_BYTES: u64 = 64 << 10;
 const PADDING_BLOCK_BYTES: u64 = 512;
 
@@ -55,7 +55,7 @@ fn before(file: &File, end: u64, length: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// `size` without the NULs that a preallocating writer has yet to fill.
+/// Returns `size` without the trailing NULs that a preallocating writer has yet to fill.
 pub(crate) fn data_length(file: &File, size: u64) -> io::Result<u64> {
     let mut last = [1; 4];
     file.read_at(&mut last, size.saturating_sub(4))?;
@@ -76,16 +76,16 @@ pub(crate) fn data_length(file: &File, size: u64) -> io::Result<u64> {
     Ok(length.next_multiple_of(unit as u64))
 }
 
-/// What decompressing an archive has shown.
+/// The results of decompressing one archive.
 #[derive(Default)]
 struct Inspection {
     stamp: Stamp,
-    /// The length of the content, and why it ends early.
+    /// The decompressed length, and the error if the archive is damaged. `None` until it is known.
     end: Option<(u64, Option<String>)>,
-    /// The bytes before the end and before each offset that was asked about.
+    /// The bytes before the end and before each offset in `wanted`, for comparing marks.
     windows: BTreeMap<u64, Vec<u8>>,
     wanted: BTreeSet<u64>,
-    /// Where it is, while it is queued.
+    /// The archive's path, while the inspection is queued.
     path: Option<Arc<Path>>,
     is_used: bool,
 }
@@ -149,8 +149,9 @@ impl Inspector {
         Some(Job { offset: end, ..job })
     }
 
-    /// The finished inspection of `file`, with the window before `offset` if it is that long.
-    fn result(&mut self, file: &Found, offset: u64, now: u64) -> Answer<&Inspection> {
+    /// Returns the finished inspection of `file`. It includes the window before `offset`, unless
+    /// the content is shorter.
+    fn result(&mut self, file: &ListedFile, offset: u64, now: u64) -> QueryResult<&Inspection> {
         let inspection = self.inspections.entry(file.id).or_default();
         if inspection.stamp != file.stamp {
             *inspection = Inspection { stamp: file.stamp, ..Inspection::default() };
@@ -177,27 +178,27 @@ impl Inspector {
     }
 }
 
-/// [`Contents`] for one scan.
-pub(crate) struct Disk<'a> {
+/// The implementation of [`Contents`] that reads from disk. It lives for one scan.
+pub(crate) struct DiskContents<'a> {
     handles: &'a Handles,
     inspector: &'a mut Inspector,
     now: u64,
-    /// Questions come in runs about one file.
+    /// The file opened last, since consecutive queries usually concern the same one.
     last: Option<(FileId, Arc<File>, Option<Compression>)>,
     /// The files that cannot be read, or not completely.
     pub(crate) failures: BTreeMap<FileId, String>,
 }
 
-impl<'a> Disk<'a> {
+impl<'a> DiskContents<'a> {
     pub(crate) fn new(handles: &'a Handles, inspector: &'a mut Inspector, now: u64) -> Self {
         Self { handles, inspector, now, last: None, failures: BTreeMap::new() }
     }
 
     fn ask<T>(
         &mut self,
-        found: &Found,
+        found: &ListedFile,
         question: impl FnOnce(&File, Option<Compression>) -> io::Result<T>,
-    ) -> Answer<T> {
+    ) -> QueryResult<T> {
         let open = || -> io::Result<_> {
             let file = self.handles.open(found.id, &found.path)?;
             let compression = Compression::of(&file)?;
@@ -220,12 +221,12 @@ impl<'a> Disk<'a> {
         })
     }
 
-    fn is_young(&self, found: &Found) -> bool {
+    fn is_young(&self, found: &ListedFile) -> bool {
         self.now.abs_diff(found.stamp.modified) < ABANDON_TIME
     }
 
     /// Like [`Contents::is_compressed`], but fails if the archive cannot be decompressed.
-    fn is_archive(&mut self, found: &Found) -> Answer<bool> {
+    fn is_archive(&mut self, found: &ListedFile) -> QueryResult<bool> {
         self.ask(found, |file, compression| {
             Ok(compression.map(|kind| Archive::new(file, kind)).transpose()?.is_some())
         })
@@ -240,12 +241,12 @@ fn mark_at(file: &File, offset: u64) -> io::Result<Mark> {
     Ok(Mark::new(offset, &before(file, offset, Mark::BYTES as u64)?))
 }
 
-impl Contents for Disk<'_> {
-    fn is_compressed(&mut self, found: &Found) -> Answer<bool> {
+impl Contents for DiskContents<'_> {
+    fn is_compressed(&mut self, found: &ListedFile) -> QueryResult<bool> {
         self.ask(found, |_, compression| Ok(compression.is_some()))
     }
 
-    fn prefix(&mut self, found: &Found) -> Answer<Vec<u8>> {
+    fn prefix(&mut self, found: &ListedFile) -> QueryResult<Vec<u8>> {
         let is_young = self.is_young(found);
         self.ask(found, |file, compression| {
             let Some(compression) = compression else {
@@ -262,7 +263,7 @@ impl Contents for Disk<'_> {
         })
     }
 
-    fn end(&mut self, found: &Found) -> Answer<Mark> {
+    fn end(&mut self, found: &ListedFile) -> QueryResult<Mark> {
         if !self.is_archive(found)? {
             return self.ask(found, |file, _| mark_at(file, length_of(file)?));
         }
@@ -274,7 +275,7 @@ impl Contents for Disk<'_> {
         last.map(|(end, window)| Mark::new(*end, window)).ok_or(Unavailable::Pending)
     }
 
-    fn contains(&mut self, found: &Found, mark: Mark) -> Answer<bool> {
+    fn contains(&mut self, found: &ListedFile, mark: Mark) -> QueryResult<bool> {
         if mark.offset == 0 {
             return Ok(true);
         }
@@ -289,7 +290,7 @@ impl Contents for Disk<'_> {
         Ok(inspection.windows.get(&mark.offset).is_some_and(|window| mark.matches(window)))
     }
 
-    fn last_line_end(&mut self, found: &Found, rule: &Rule) -> Answer<Mark> {
+    fn last_line_end(&mut self, found: &ListedFile, rule: &Rule) -> QueryResult<Mark> {
         self.ask(found, |file, _| {
             let length = length_of(file)?;
             // An even offset is the start of a code unit in every encoding.

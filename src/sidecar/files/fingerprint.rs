@@ -23,7 +23,7 @@ impl Mark {
     /// The size of the checksummed window.
     pub(crate) const BYTES: usize = 1024;
 
-    /// `before` ends at `offset` and covers the window.
+    /// Creates the mark for `offset`. `before` must end at `offset` and cover the window.
     pub(crate) fn new(offset: u64, before: &[u8]) -> Self {
         Self { offset, checksum: crc32c(suffix(before, Self::BYTES)) }
     }
@@ -33,8 +33,9 @@ impl Mark {
         [Self::BYTES, V1_BYTES].iter().any(|bytes| crc32c(suffix(before, *bytes)) == self.checksum)
     }
 
-    /// Encodes the mark for a spool group. The spool keeps the highest value of each position, so
-    /// both carry the offset (up to 256 TiB) above half of the checksum.
+    /// Encodes the mark as two source positions for a spool group. The spool keeps the highest
+    /// value of each position, so each has the offset (up to 256 TiB) in its high bits and half of
+    /// the checksum in its low bits.
     pub(crate) fn to_positions(self, number: u32) -> [SourcePosition; 2] {
         let (low, high) = (self.checksum & 0xffff, self.checksum >> HALF_BITS);
         [(SourceId::FILES, low), (SourceId::FILE_MARKS, high)].map(|(source, half)| {
@@ -67,9 +68,9 @@ pub(crate) fn suffix(bytes: &[u8], bytes_max: usize) -> &[u8] {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Head {
     pub(crate) length: u16,
-    /// Of the first `length` bytes.
+    /// The checksum of the first `length` bytes.
     pub(crate) checksum: u32,
-    /// Of the first 32, 64, ... 8,192 bytes, to recognize a copy that is shorter than `length`.
+    /// Checksums of the first 32, 64, ... 8,192 bytes, to recognize a copy shorter than `length`.
     pub(crate) steps: [u32; 9],
 }
 
@@ -94,7 +95,8 @@ impl Head {
         prefix.get(..self.length.into()).is_some_and(|start| crc32c(start) == self.checksum)
     }
 
-    /// Whether `prefix` matches as far as it can be compared: whole, or at least half of it.
+    /// Returns whether `prefix` matches the head. A shorter prefix is compared up to the last step
+    /// that it covers.
     pub(crate) fn overlaps(&self, prefix: &[u8]) -> bool {
         if prefix.len() >= self.length.into() {
             return self.matches(prefix);

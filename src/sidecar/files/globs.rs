@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use glob::MatchOptions;
 use glob::Pattern;
 
-/// As in a shell.
+/// Matches as a shell does.
 const OPTIONS: MatchOptions = MatchOptions {
     case_sensitive: true,
     require_literal_separator: true,

@@ -15,7 +15,7 @@ use crate::sys::file_id::FileId;
 /// Descriptors that the spool and the connections need at least.
 const RESERVE: u64 = 64;
 
-/// The number of files that may be open. Every clone counts as one of them.
+/// A shared limit on open files. Each clone counts as one open file.
 #[derive(Clone)]
 pub(crate) struct Budget(Arc<usize>);
 

@@ -33,25 +33,25 @@ pub(crate) struct Target {
 
 /// One file, however many paths reach it.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct ListedFile {
     /// Where to open it.
     pub(crate) path: Arc<Path>,
     pub(crate) id: FileId,
     pub(crate) stamp: Stamp,
     /// Set if a glob matches it.
     pub(crate) target: Option<Target>,
-    /// The followed paths that it may be a rotation of, going by its name. The closest is first.
+    /// The followed paths that its name suggests it is a rotation of, closest first.
     pub(crate) origins: Vec<(Target, Style)>,
-    /// Whether only an open descriptor keeps it.
+    /// Whether the file is deleted and reachable only through an open descriptor.
     pub(crate) is_deleted: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
-    pub(crate) files: Vec<Found>,
+    pub(crate) files: Vec<ListedFile>,
     /// Indexes into `files`.
     pub(crate) by_id: HashMap<FileId, usize>,
-    /// For each generation whose file is not where it was: the directories that were searched.
+    /// The directories searched for each generation whose file is missing, by generation number.
     pub(crate) searched: HashMap<u32, Rc<[PathBuf]>>,
     /// The directories to watch.
     pub(crate) directories: BTreeSet<PathBuf>,
@@ -93,14 +93,14 @@ impl Listing {
     }
 
     /// Adds a file, unless it is listed under another path.
-    pub(crate) fn add(&mut self, found: Found) {
+    pub(crate) fn add(&mut self, found: ListedFile) {
         if *self.by_id.entry(found.id).or_insert(self.files.len()) == self.files.len() {
             self.files.push(found);
         }
     }
 }
 
-impl Found {
+impl ListedFile {
     pub(crate) fn new(path: Arc<Path>, metadata: &fs::Metadata) -> Self {
         let (id, stamp) = (FileId::of(metadata), Stamp::of(metadata));
         Self { path, id, stamp, target: None, origins: Vec::new(), is_deleted: false }
@@ -123,13 +123,13 @@ struct Scan<'a> {
     listing: Listing,
     /// The directories that were read.
     entries: BTreeMap<PathBuf, Rc<Vec<Entry>>>,
-    /// By matched path, and by the destination of a matched symlink.
+    /// The targets, keyed by matched path and by the destination of a matched symlink.
     targets: HashMap<Arc<Path>, Target>,
     /// The directory that each matched symlink points into.
     link_dirs: HashMap<Arc<Path>, PathBuf>,
     /// The directories that `archives` options reach.
     archives: BTreeSet<PathBuf>,
-    /// Of each directory, before it was read.
+    /// The stamp of each directory before it was read, to detect concurrent changes.
     stamps: Vec<(PathBuf, Stamp)>,
 }
 
@@ -243,7 +243,8 @@ impl Scan<'_> {
         match metadata {
             Ok(metadata) if metadata.is_file() => {
                 self.targets.entry(path).or_insert_with(|| target.clone());
-                self.listing.add(Found { target: Some(target), ..Found::new(real, &metadata) });
+                self.listing
+                    .add(ListedFile { target: Some(target), ..ListedFile::new(real, &metadata) });
                 return true;
             }
             Ok(metadata) if metadata.is_dir() => {}
@@ -253,7 +254,7 @@ impl Scan<'_> {
         false
     }
 
-    /// The followed path that `path` is or was.
+    /// Returns the target that `path` matches now or matched in an earlier scan.
     fn target(&self, path: &Path) -> Option<Target> {
         self.targets.get(path).cloned().or_else(|| {
             let known = self.table.at(path).next()?;
@@ -284,7 +285,7 @@ impl Scan<'_> {
         origins
     }
 
-    /// Whether a file has numbered or dated rotations, which makes it a log of its own.
+    /// Returns whether a file has numbered or dated rotations, in which case it is a separate log.
     fn has_rotations(&self, path: &Path) -> bool {
         let (name, Some(entries)) = (names::of(path), self.entries.get(names::directory(path)))
         else {
@@ -300,7 +301,7 @@ impl Scan<'_> {
         if let Ok(metadata) = fs::symlink_metadata(&path)
             && metadata.is_file()
         {
-            self.listing.add(Found { origins, ..Found::new(path.into(), &metadata) });
+            self.listing.add(ListedFile { origins, ..ListedFile::new(path.into(), &metadata) });
         }
     }
 
@@ -387,7 +388,8 @@ impl Scan<'_> {
         young.collect()
     }
 
-    /// The last by name, which for dated directories are the newest.
+    /// Returns the subdirectories that sort last by name, which for dated directories are the
+    /// newest.
     fn subdirectories(&mut self, dir: &Path) -> Vec<PathBuf> {
         let entries = self.read(dir, DIRECTORY_ENTRIES_MAX).unwrap_or_default();
         let below =

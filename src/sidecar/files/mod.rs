@@ -6,7 +6,7 @@
 //!
 //! | step | modules |
 //! |---|---|
-//! | configure and observe | `config`, `rules`, `preview`, `link`, `notice`, `start` |
+//! | configure and observe | `config`, `rules`, `preview`, `control`, `notice`, `start` |
 //! | schedule | `tailer`, `queue`, `watch` |
 //! | find files | `listing`, `globs`, `names`, `symlinks` |
 //! | identify them | `reconcile` (the decisions), `contents` (their I/O), `fingerprint` |
@@ -31,12 +31,12 @@ mod archive;
 pub(crate) mod checkpoint;
 pub(crate) mod config;
 mod contents;
+mod control;
 mod fingerprint;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 mod globs;
 mod handles;
-mod link;
 mod listing;
 mod names;
 mod notice;
@@ -55,7 +55,7 @@ mod tailer;
 #[cfg_attr(not(target_os = "linux"), path = "watch_by_polling.rs")]
 mod watch;
 
-pub(crate) use link::{Link, Metrics};
+pub(crate) use control::{Control, Metrics};
 
 use fingerprint::Mark;
 use handles::{Budget, Handles};
@@ -82,13 +82,13 @@ impl Now {
     }
 }
 
-/// The level that a message of another source states, or INFO.
+/// Detects the severity in a message from a source other than a file. Defaults to INFO.
 pub(crate) fn severity_of(text: &[u8]) -> Severity {
     parse::severity::of(text, Severity::Info).unwrap_or(Severity::Info)
 }
 
-/// The times of records that state none. They increase strictly, because stores sort by time, and
-/// some keep only one of several equal lines with equal times.
+/// Generates timestamps for records without one. They increase strictly, because stores sort by
+/// time and some deduplicate equal lines with equal timestamps.
 #[derive(Default)]
 struct ReadTimes {
     last: u64,
@@ -110,7 +110,7 @@ impl ReadTimes {
 
 /// Connects the source to the batcher.
 pub(crate) struct Files {
-    link: Arc<Link>,
+    control: Arc<Control>,
     record_bytes_max: usize,
     is_durable: bool,
     slot: Option<(SourcesDir, InstanceId)>,
@@ -122,16 +122,17 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    /// Follows nothing until the link has rules. With `is_durable`, checkpoints are synced to disk.
-    pub(crate) fn new(record_bytes_max: usize, is_durable: bool) -> (Self, Arc<Link>) {
-        let link = Arc::new(Link::default());
-        link.update(|status| {
+    /// Creates the source and its handle. It follows nothing until rules are set. With
+    /// `is_durable`, checkpoints are synced to disk.
+    pub(crate) fn new(record_bytes_max: usize, is_durable: bool) -> (Self, Arc<Control>) {
+        let control = Arc::new(Control::default());
+        control.update(|status| {
             status.problem = Some("the first scan of the files has not finished".to_owned())
         });
         let (clock, retry_at) = (Clock::start(), Moment(0));
         (
             Self {
-                link: link.clone(),
+                control: control.clone(),
                 record_bytes_max,
                 is_durable,
                 slot: None,
@@ -140,7 +141,7 @@ impl Files {
                 retry_at,
                 read_times: ReadTimes::default(),
             },
-            link,
+            control,
         )
     }
 
@@ -152,14 +153,15 @@ impl Files {
         let (mut store, decoded) =
             Store::open(&dir.path(), instance, self.is_durable)?.ok_or_else(locked)?;
         if decoded.is_damaged {
-            self.link
+            self.control
                 .warn(&dir.path(), "some file checkpoints are damaged; their files are read again");
         }
         let previous =
             decoded.header.map(|(previous, _)| previous).filter(|previous| *previous != instance);
         let mut table = Table::new(decoded);
         if let Some(previous) = previous {
-            // Checked first: recovery saves the slot's positions before it removes the slot.
+            // Check this first, because recovery saves the slot's positions before it removes the
+            // slot.
             let has_slot = dir.has_slot(previous);
             match dir.kept(previous)? {
                 Some(kept) => Mark::from_positions(&kept)
@@ -172,11 +174,11 @@ impl Files {
         dir.forget_kept();
         let reader =
             Reader::new(Parser::new(self.record_bytes_max), Handles::new(Budget::of_process()));
-        Ok(Some(Tailer::new(self.link.clone(), table, store, reader, boot_time())))
+        Ok(Some(Tailer::new(self.control.clone(), table, store, reader, boot_time())))
     }
 
     fn running(&mut self) -> Option<&mut Tailer> {
-        self.tailer.as_mut().filter(|_| !self.link.is_stopped())
+        self.tailer.as_mut().filter(|_| !self.control.is_stopped())
     }
 }
 
@@ -189,7 +191,7 @@ impl Intake for Files {
         let (now, ticks) = (Now::of(self.clock), self.clock.ticks());
         self.read_times.advance(now.wall);
         let mut sink = SliceSink { slice, limits, ticks, read_times: &mut self.read_times };
-        let tailer = self.tailer.as_mut().filter(|_| !self.link.is_stopped());
+        let tailer = self.tailer.as_mut().filter(|_| !self.control.is_stopped());
         tailer.is_some_and(|tailer| tailer.drain(&mut sink, now))
     }
 
@@ -211,19 +213,19 @@ impl Intake for Files {
             self.retry_at = moment.after(RETRY_INTERVAL);
             self.tailer = self.open(dir, *instance).unwrap_or_else(|error| {
                 let text = format!("cannot open the file checkpoints: {error}");
-                self.link.warn(&dir.path(), &text);
-                self.link.update(|status| status.problem = Some(text));
+                self.control.warn(&dir.path(), &text);
+                self.control.update(|status| status.problem = Some(text));
                 None
             });
         }
         let now = Now::of(self.clock);
         if let Some(tailer) = self.running() {
-            tailer.tend(now);
+            tailer.maintain(now);
         }
     }
 
     fn unread(&self) -> Option<Unread> {
-        Some(self.link.unread())
+        Some(self.control.unread())
     }
 }
 

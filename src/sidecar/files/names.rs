@@ -1,6 +1,6 @@
-//! The names that rotation gives to files.
+//! Recognizes the names that log rotation gives to files.
 //!
-//! A name only nominates a file. Whether it is read, and from where, depends on its content.
+//! A name only makes a file a candidate. Its content decides whether it is read, and from where.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;

@@ -1,4 +1,4 @@
-//! What the file source reports about a file.
+//! Warnings and losses that the file source reports about a file.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,17 +23,17 @@ pub(crate) enum Notice {
         offset: u64,
         cause: String,
     },
-    /// No file has the end of the content, but no unread line is known.
+    /// The file was truncated and no copy has its end, but no unread line is known.
     Truncated,
     Replaced,
     Compressed,
-    /// Named like a rotation of this path, which was not rotated.
+    /// The file is named like a rotation of this path, but that path was not rotated.
     NoRotation(Arc<Path>),
     TooManyFiles,
 }
 
 impl Notice {
-    /// If this is a loss, the bytes that are known to be lost.
+    /// Returns the number of bytes known to be lost, or `None` if this is not a loss.
     pub(crate) fn lost_bytes(&self) -> Option<u64> {
         match self {
             Self::Lost { bytes, .. } | Self::NeverRead { bytes } => Some(*bytes),

@@ -16,10 +16,10 @@ use crate::sidecar::files::archive::Compression;
 use crate::sidecar::files::config::Tail;
 use crate::sidecar::files::contents::{data_length, read_range};
 use crate::sidecar::files::fingerprint::Mark;
-use crate::sidecar::files::listing::{Found, Listing, Target};
+use crate::sidecar::files::listing::{ListedFile, Listing, Target};
 use crate::sidecar::files::notice::{Notice, unreadable};
 use crate::sidecar::files::parse::emitter::{Counts, Sink};
-use crate::sidecar::files::parse::multiline::Records;
+use crate::sidecar::files::parse::multiline::Multiline;
 use crate::sidecar::files::parse::{Boundary, Input, Parser, Progress};
 use crate::sidecar::files::symlinks;
 use crate::sidecar::files::table::Table;
@@ -65,7 +65,7 @@ pub(crate) fn describe(
 }
 
 fn preview(
-    found: &Found,
+    found: &ListedFile,
     target: &Target,
     parser: &mut Parser,
     now: Now,
@@ -91,7 +91,7 @@ fn preview(
         true => "no JSON object or no usable timestamp",
         false => "no matching timestamp",
     };
-    let has_pattern = matches!(format.records, Records::Glob(_) | Records::Regex(_));
+    let has_pattern = matches!(format.records, Multiline::Glob(_) | Multiline::Regex(_));
     let remarks = [
         (filtered > 0).then(|| format!("{} filtered out", counted(filtered, "record"))),
         (unparsed > 0).then(|| format!("warning: {lack} in {unparsed} of these records")),

@@ -1,4 +1,4 @@
-//! Whose turn it is. Files take turns; the generations of one path are read oldest first.
+//! Schedules reads: round robin across files, and oldest first among the generations of one path.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -10,16 +10,16 @@ use crate::sidecar::files::table::{Generation, Table};
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(crate) struct Queue {
+pub(crate) struct ReadQueue {
     order: VecDeque<u32>,
     queued: BTreeSet<u32>,
-    /// The generations that could not take their turn, and since when.
+    /// The deferred generations, with the time at which each started to wait.
     waiting: BTreeMap<u32, Moment>,
-    /// See `Outcome::held`.
+    /// Generations that must not start yet, because an older one may still turn up.
     pub(crate) held: BTreeSet<u32>,
 }
 
-impl Queue {
+impl ReadQueue {
     pub(crate) fn push(&mut self, number: u32) {
         if self.queued.insert(number) {
             self.order.push_back(number);
@@ -30,7 +30,7 @@ impl Queue {
         self.order.is_empty()
     }
 
-    /// Sets a generation aside until [`Queue::retry`].
+    /// Sets a generation aside until [`ReadQueue::retry`].
     pub(crate) fn defer(&mut self, number: u32, now: Moment) {
         self.waiting.insert(number, now);
     }
@@ -39,7 +39,8 @@ impl Queue {
         self.order.extend(self.waiting.keys().filter(|number| self.queued.insert(**number)));
     }
 
-    /// The next generation to read, with its predecessor if a record `continues` from there.
+    /// Returns the next generation to read, and also its predecessor if that ends within a record,
+    /// according to `continues`.
     pub(crate) fn pop(
         &mut self,
         table: &Table,

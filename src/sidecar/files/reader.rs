@@ -16,9 +16,9 @@ use crate::sidecar::files::Now;
 use crate::sidecar::files::archive::{Archive, Compression};
 use crate::sidecar::files::checkpoint::{Stamp, State};
 use crate::sidecar::files::contents::{data_length, read_range};
+use crate::sidecar::files::control::Finish;
 use crate::sidecar::files::fingerprint::{Head, Mark};
 use crate::sidecar::files::handles::Handles;
-use crate::sidecar::files::link::Finish;
 use crate::sidecar::files::notice::Notice;
 use crate::sidecar::files::parse::emitter::Sink;
 use crate::sidecar::files::parse::{Boundary, Input, Parser, Progress};
@@ -26,18 +26,18 @@ use crate::sidecar::files::symlinks;
 use crate::sidecar::files::table::{Generation, Table};
 use crate::sys::file_id::FileId;
 
-/// Read from one file before the next has its turn, unless a record is longer.
+/// The bytes read from one file per turn, unless a record is longer.
 const TURN_BYTES: usize = 128 << 10;
-/// The most archives that are being decompressed for reading.
+/// The maximum number of archives open for reading.
 const ARCHIVES_MAX: usize = 4;
 /// A rotated file that has been quiet for this long has no writer: its last line is complete.
 pub(crate) const ROTATED_QUIET: Duration = Duration::from_secs(5);
-/// The same for any file, at shutdown.
+/// Replaces [`ROTATED_QUIET`] at shutdown, and then applies to every file.
 const FINISHING_QUIET: Duration = Duration::from_millis(200);
 
-/// The result of a turn.
+/// The result of one read turn.
 #[derive(Debug)]
-pub(crate) enum Turn {
+pub(crate) enum ReadResult {
     /// There is more to read.
     More,
     /// Nothing more can be consumed now.
@@ -51,7 +51,7 @@ pub(crate) enum Turn {
     Failed(io::Error),
 }
 
-impl From<io::Error> for Turn {
+impl From<io::Error> for ReadResult {
     fn from(error: io::Error) -> Self {
         Self::Failed(error)
     }
@@ -77,10 +77,10 @@ impl Window {
     }
 }
 
-/// Kept only for generations with unconsumed bytes.
+/// The parser state of a generation. It is kept only while there are unconsumed bytes.
 struct Session {
     progress: Progress,
-    /// Resolved when the parser first asks for them.
+    /// The file's symlink chain, resolved when the parser first needs it.
     links: OnceCell<Arc<[PathBuf]>>,
     turn_bytes: usize,
 }
@@ -98,7 +98,7 @@ pub(crate) struct Reader {
     pub(crate) finish: Option<Finish>,
     sessions: BTreeMap<u32, Box<Session>>,
     archives: BTreeMap<u32, OpenArchive>,
-    /// Of the generation that is read, and of the one before it.
+    /// The windows of the generation being read and of its predecessor.
     windows: [Window; 2],
 }
 
@@ -138,7 +138,7 @@ impl Reader {
         previous: Option<&Generation>,
         sink: &mut dyn Sink,
         now: Now,
-    ) -> Turn {
+    ) -> ReadResult {
         let (number, first) = (known.saved.number, previous.unwrap_or(known));
         let mut session = self.sessions.remove(&first.saved.number).unwrap_or_else(|| {
             let rotated = || table.at(&first.saved.path).filter_map(|other| other.previous).max();
@@ -157,7 +157,7 @@ impl Reader {
         }
         let mut damage = None;
         for read in previous.into_iter().chain([known]).map(|read| read.saved.number) {
-            if matches!(turn, Turn::End | Turn::More)
+            if matches!(turn, ReadResult::End | ReadResult::More)
                 && let Some(offset) = table
                     .get(read)
                     .filter(|read| read.unread_bytes() == 0)
@@ -173,7 +173,7 @@ impl Reader {
                     .map(|error| Notice::Damaged { offset, cause: error.to_string() }));
             }
         }
-        damage.map_or(turn, Turn::Damaged)
+        damage.map_or(turn, ReadResult::Damaged)
     }
 
     fn consume(
@@ -184,16 +184,17 @@ impl Reader {
         session: &mut Session,
         sink: &mut dyn Sink,
         now: Now,
-    ) -> Result<Turn, Turn> {
+    ) -> Result<ReadResult, ReadResult> {
         let bytes_max = self.parser.input_bytes_max();
         if previous.is_some_and(|previous| {
             self.load(previous, 1, bytes_max).is_err() || !self.windows[1].is_end
         }) {
             session.progress.may_continue = false;
-            return Err(Turn::Deferred);
+            return Err(ReadResult::Deferred);
         }
         self.load(known, 0, session.turn_bytes)?;
-        let ([window, earlier], rule) = (&self.windows, known.rule.as_ref().ok_or(Turn::End)?);
+        let ([window, earlier], rule) =
+            (&self.windows, known.rule.as_ref().ok_or(ReadResult::End)?);
         let joined = previous.map(|_| [earlier.unread(), window.unread()].concat());
         let bytes = joined.as_deref().unwrap_or(window.unread());
         let changed_at =
@@ -236,25 +237,29 @@ impl Reader {
         }
         let is_stuck = consumed == 0 && boundary == Boundary::BufferFull;
         session.turn_bytes = if consumed == 0 { bytes_max } else { TURN_BYTES };
-        Ok(if (window.is_end || is_stuck) && !sink.is_full() { Turn::End } else { Turn::More })
+        Ok(if (window.is_end || is_stuck) && !sink.is_full() {
+            ReadResult::End
+        } else {
+            ReadResult::More
+        })
     }
 
     /// Fills `windows[slot]` with up to `length` bytes after the cursor.
-    fn load(&mut self, known: &Generation, slot: usize, length: usize) -> Result<(), Turn> {
+    fn load(&mut self, known: &Generation, slot: usize, length: usize) -> Result<(), ReadResult> {
         let file =
-            self.handles.keep(known.saved.id, known.location.as_deref().ok_or(Turn::End)?)?;
+            self.handles.keep(known.saved.id, known.location.as_deref().ok_or(ReadResult::End)?)?;
         let (stamp, head) = (Stamp::of(&file.metadata()?), &known.saved.head);
         let start = known.cursor.offset.saturating_sub(Mark::BYTES as u64);
         let (end, compression) = (known.cursor.offset + length as u64, Compression::of(&file)?);
         let window = &mut self.windows[slot];
         if let Some(compression) = compression {
             if stamp != known.saved.stamp {
-                return Err(Turn::Changed);
+                return Err(ReadResult::Changed);
             }
             let open = open_archive(&mut self.archives, known, &file, compression)?;
             open.archive
                 .read(start, (end - start) as usize)
-                .ok_or(Turn::More)?
+                .ok_or(ReadResult::More)?
                 .clone_into(&mut window.bytes);
             window.prefix.clone_from(&open.prefix);
             let reached = start + window.bytes.len() as u64;
@@ -266,13 +271,13 @@ impl Reader {
                 start..end.min(window.length.max(known.cursor.offset)),
                 &mut window.bytes,
             )?;
-            // Read last, so that it shows a truncation during the read above.
+            // Read the prefix last, so that it reveals a truncation during the read above.
             let is_settled = usize::from(head.length) == Head::BYTES && start > Head::BYTES as u64;
             let prefix_bytes = if is_settled { Mark::BYTES } else { Head::BYTES };
             read_range(&file, 0..window.length.min(prefix_bytes as u64), &mut window.prefix)?;
             let shared = &window.bytes[..window.bytes.len().min(prefix_bytes)];
             if start == 0 && !window.prefix.starts_with(shared) {
-                return Err(Turn::Changed);
+                return Err(ReadResult::Changed);
             }
         }
         window.cursor = (known.cursor.offset - start) as usize;
@@ -282,7 +287,7 @@ impl Reader {
             window.bytes.get(..window.cursor).is_some_and(|before| known.cursor.matches(before))
                 && window.length >= head.length.into()
                 && head.overlaps(&window.prefix);
-        if is_same { Ok(()) } else { Err(Turn::Changed) }
+        if is_same { Ok(()) } else { Err(ReadResult::Changed) }
     }
 }
 
@@ -291,11 +296,11 @@ fn open_archive<'a>(
     known: &Generation,
     file: &File,
     compression: Compression,
-) -> Result<&'a mut OpenArchive, Turn> {
+) -> Result<&'a mut OpenArchive, ReadResult> {
     let (number, identity) = (known.saved.number, (known.saved.id, known.saved.stamp));
     let open = match archives.remove(&number).filter(|open| open.file == identity) {
         Some(open) => open,
-        None if archives.len() >= ARCHIVES_MAX => return Err(Turn::Deferred),
+        None if archives.len() >= ARCHIVES_MAX => return Err(ReadResult::Deferred),
         None => {
             let mut archive = Archive::new(file, compression)?;
             let prefix = archive.read(0, Head::BYTES).unwrap_or_default().to_vec();

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crate::sidecar::files::checkpoint::{Checkpoint, Stamp, State};
 use crate::sidecar::files::fingerprint::{Head, Mark};
-use crate::sidecar::files::listing::{Found, Listing, Target};
+use crate::sidecar::files::listing::{ListedFile, Listing, Target};
 use crate::sidecar::files::names::{self, Style};
 use crate::sidecar::files::notice::Notice;
 use crate::sidecar::files::rules::Rule;
@@ -32,7 +32,7 @@ const COMPRESSION_DELAY_MAX: u64 = 600 * SECOND;
 const TRUNCATION_DELAY_MAX: u64 = 8 * SECOND;
 /// A listing may miss a file that is being renamed, so a loss is reported only after this long.
 const MISSING_GRACE: Duration = Duration::from_millis(500);
-/// The same while the directory keeps changing.
+/// Replaces [`MISSING_GRACE`] while the directory keeps changing.
 const TORN_GRACE: Duration = Duration::from_secs(5);
 /// This much equal content identifies a file whatever its name and age.
 const DISTINCTIVE_BYTES: u64 = 4096;
@@ -40,7 +40,7 @@ const DISTINCTIVE_BYTES: u64 = 4096;
 const REPLACEMENT_BYTES: u64 = 256;
 const MAGIC_BYTES: u64 = 4;
 
-/// Why a question about a file has no answer.
+/// Why a query about a file's content has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unavailable {
     /// The file is being renamed, written or decompressed. Ask again soon.
@@ -49,17 +49,17 @@ pub(crate) enum Unavailable {
     Failed,
 }
 
-pub(crate) type Answer<T> = Result<T, Unavailable>;
+pub(crate) type QueryResult<T> = Result<T, Unavailable>;
 
 /// The decompressed content of files.
 pub(crate) trait Contents {
-    fn is_compressed(&mut self, file: &Found) -> Answer<bool>;
+    fn is_compressed(&mut self, file: &ListedFile) -> QueryResult<bool>;
     /// Up to [`Head::BYTES`] from the start.
-    fn prefix(&mut self, file: &Found) -> Answer<Vec<u8>>;
-    fn end(&mut self, file: &Found) -> Answer<Mark>;
-    fn contains(&mut self, file: &Found, mark: Mark) -> Answer<bool>;
+    fn prefix(&mut self, file: &ListedFile) -> QueryResult<Vec<u8>>;
+    fn end(&mut self, file: &ListedFile) -> QueryResult<Mark>;
+    fn contains(&mut self, file: &ListedFile, mark: Mark) -> QueryResult<bool>;
     /// The end of the last complete line of an uncompressed file.
-    fn last_line_end(&mut self, file: &Found, rule: &Rule) -> Answer<Mark>;
+    fn last_line_end(&mut self, file: &ListedFile, rule: &Rule) -> QueryResult<Mark>;
 }
 
 #[derive(Debug, Default)]
@@ -68,7 +68,7 @@ pub(crate) struct Outcome {
     pub(crate) is_pending: bool,
     /// Generations that should not be started yet, because an older one may still turn up.
     pub(crate) held: BTreeSet<u32>,
-    /// Matched files that are copies so far. A change to one calls for a scan.
+    /// Matched files that are currently copies of another. A change to one triggers a scan.
     pub(crate) copies: Vec<(Arc<Path>, Stamp)>,
     pub(crate) notices: Vec<(Arc<Path>, Notice)>,
 }
@@ -101,7 +101,7 @@ pub(crate) fn reconcile(
     pass.taken.iter_mut().zip(files).for_each(|(taken, file)| *taken = *taken || is_stub(file));
     pass.relocate_all();
     pass.admit_all();
-    // A missing generation may be in a file that another one's open question has reserved.
+    // A missing generation may be in a file that is reserved by another generation's pending query.
     let waiting = pass.unsettled.iter().flat_map(|path| pass.table.at(path));
     pass.undecided.extend(waiting.map(|known| known.saved.number));
     numbers.iter().for_each(|number| pass.report_if_lost(*number));
@@ -114,13 +114,13 @@ pub(crate) fn reconcile(
 struct Pass<'a> {
     table: &'a mut Table,
     listing: &'a Listing,
-    files: &'a [Found],
+    files: &'a [ListedFile],
     contents: &'a mut dyn Contents,
     now: Now,
     booted_at: u64,
-    /// By file: whether it holds a generation, or may turn out to.
+    /// For each file, whether it holds a generation or is reserved by a pending query.
     taken: Vec<bool>,
-    /// Generations that wait for an answer.
+    /// Generations with a pending or failed content query.
     undecided: BTreeSet<u32>,
     /// Paths whose generations are not all known.
     unsettled: BTreeSet<Arc<Path>>,
@@ -130,7 +130,7 @@ struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
-    fn holder(&self, known: &Generation) -> Option<&'a Found> {
+    fn holder(&self, known: &Generation) -> Option<&'a ListedFile> {
         let index = self.listing.by_id.get(&known.saved.id).filter(|_| known.location.is_some());
         index.map(|index| &self.files[*index])
     }
@@ -147,7 +147,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Step 1.
+    /// Step 1: checks whether a generation is still in the file with its inode.
     fn locate(&mut self, number: u32) {
         let Some(known) = self.table.get(number).cloned() else { return };
         let Some(&index) = self.listing.by_id.get(&known.saved.id) else {
@@ -182,14 +182,15 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Keeps a generation with its inode, or returns false.
-    fn verify(&mut self, known: &Generation, index: usize) -> Answer<bool> {
+    /// Keeps a generation in the file at `index` if the fingerprint matches. Returns false
+    /// otherwise.
+    fn verify(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
         let (file, saved) = (&self.files[index], &known.saved);
         if self.taken[index] {
             return Ok(false);
         }
         if file.stamp == saved.stamp && !known.is_truncated {
-            self.place(saved.number, index);
+            self.assign(saved.number, index);
             return Ok(true);
         }
         // Sampled before the check, so that a truncation in between cannot go unnoticed.
@@ -197,11 +198,11 @@ impl<'a> Pass<'a> {
         if !saved.head.matches(&prefix) || !self.contents.contains(file, proof(known))? {
             // A power failure may have cut off the end of the file.
             let is_before_boot = saved.since.max(saved.stamp.modified) < self.booted_at;
-            let is_first_look = known.location.is_none() && !known.is_truncated;
+            let is_first_check = known.location.is_none() && !known.is_truncated;
             let is_cut = end.offset < saved.end.offset
                 && saved.head.length > 0
                 && saved.head.overlaps(&prefix);
-            if !(is_before_boot && is_first_look && is_cut) {
+            if !(is_before_boot && is_first_check && is_cut) {
                 return Ok(false);
             }
             self.table.update(saved.number, |known| {
@@ -209,16 +210,16 @@ impl<'a> Pass<'a> {
                 known.cursor = if end.offset < known.cursor.offset { end } else { known.cursor };
             });
         }
-        self.adopt(saved.number, index, &prefix, end);
+        self.assign_sampled(saved.number, index, &prefix, end);
         Ok(true)
     }
 
-    fn holds(&mut self, file: &Found, known: &Generation) -> Answer<bool> {
+    fn holds(&mut self, file: &ListedFile, known: &Generation) -> QueryResult<bool> {
         Ok(known.saved.head.matches(&self.contents.prefix(file)?)
             && self.contents.contains(file, proof(known))?)
     }
 
-    fn place(&mut self, number: u32, index: usize) {
+    fn assign(&mut self, number: u32, index: usize) {
         let (file, now) = (&self.files[index], self.now.moment);
         self.taken[index] = true;
         self.table.update(number, |known| {
@@ -243,9 +244,9 @@ impl<'a> Pass<'a> {
         });
     }
 
-    /// Places a generation in a file whose content was just sampled.
-    fn adopt(&mut self, number: u32, index: usize, prefix: &[u8], end: Mark) {
-        self.place(number, index);
+    /// Assigns a generation to a file, and updates its head and end from the content just sampled.
+    fn assign_sampled(&mut self, number: u32, index: usize, prefix: &[u8], end: Mark) {
+        self.assign(number, index);
         self.table.update(number, |known| {
             known.extend_head(prefix, self.now.wall);
             known.saved.end = end;
@@ -255,7 +256,8 @@ impl<'a> Pass<'a> {
         });
     }
 
-    /// Step 2. Longer fingerprints choose first, because a bare header matches many files.
+    /// Step 2: finds new files for generations without one. Longer fingerprints choose first,
+    /// because a bare header matches many files.
     fn relocate_all(&mut self) {
         let mut by_path: HashMap<&Path, Vec<usize>> = HashMap::new();
         for (index, file) in self.files.iter().enumerate().filter(|(index, _)| !self.taken[*index])
@@ -267,16 +269,16 @@ impl<'a> Pass<'a> {
                 by_path.entry(path).or_default().push(index);
             }
         }
-        let homeless = self.table.iter().filter(|known| {
+        let unlocated = self.table.iter().filter(|known| {
             let needs_file = self.holder(known).is_none_or(|file| file.is_deleted);
             needs_file && known.rule.is_some() && !self.undecided.contains(&known.saved.number)
         });
-        let mut homeless: Vec<_> = homeless
+        let mut unlocated: Vec<_> = unlocated
             .map(|known| (Reverse(evidence(known)), known.saved.rank, known.saved.number))
             .collect();
-        homeless.sort_unstable();
+        unlocated.sort_unstable();
         for accepts_shorter in [false, true] {
-            for (.., number) in homeless.iter().filter(|_| !by_path.is_empty()) {
+            for (.., number) in unlocated.iter().filter(|_| !by_path.is_empty()) {
                 let Some(known) = self.table.get(*number).cloned() else { continue };
                 let is_open = known.location.is_none()
                     && known.is_followed()
@@ -307,8 +309,8 @@ impl<'a> Pass<'a> {
                 let was_absent = known.is_deleted && known.changed_at < self.now.moment;
                 let extends =
                     evidence(known) >= REPLACEMENT_BYTES && file.stamp.size > saved.end.offset;
-                let is_telling = extends && !was_absent || file.stamp == saved.stamp;
-                return is_telling && !matches!(saved.state, State::Complete | State::Ignored);
+                let is_conclusive = extends && !was_absent || file.stamp == saved.stamp;
+                return is_conclusive && !matches!(saved.state, State::Complete | State::Ignored);
             }
             let is_named = match evidence(known) {
                 0 => {
@@ -360,7 +362,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Moves a generation to a file that has all of its known content.
-    fn move_to(&mut self, known: &Generation, index: usize) -> Answer<bool> {
+    fn move_to(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
         let (file, saved) = (&self.files[index], &known.saved);
         let prefix = self.contents.prefix(file)?;
         if !saved.head.matches(&prefix) || !self.contents.contains(file, proof(known))? {
@@ -380,7 +382,7 @@ impl<'a> Pass<'a> {
             if replaces(file, known) {
                 self.notify(&saved.path, Notice::Replaced);
             }
-            self.adopt(saved.number, index, &prefix, end);
+            self.assign_sampled(saved.number, index, &prefix, end);
         }
         Ok(fits)
     }
@@ -395,7 +397,7 @@ impl<'a> Pass<'a> {
 
     /// Moves a generation to a copy that lacks its end: `copytruncate` drops the lines that are
     /// written between its two steps, and some of them may have been read.
-    fn move_to_shorter(&mut self, known: &Generation, index: usize) -> Answer<bool> {
+    fn move_to_shorter(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
         let (file, saved) = (&self.files[index], &known.saved);
         let prefix = self.contents.prefix(file)?;
         if replaces(file, known) || saved.head.length == 0 || !saved.head.overlaps(&prefix) {
@@ -419,12 +421,12 @@ impl<'a> Pass<'a> {
             known.saved.head = Head::of(&prefix);
             known.saved.state = if is_read { State::Complete } else { State::Active };
         });
-        self.adopt(saved.number, index, &prefix, end);
+        self.assign_sampled(saved.number, index, &prefix, end);
         Ok(true)
     }
 
     /// The generations that a file may be a copy of, going by its name and first bytes.
-    fn possible_originals(&self, file: &Found, prefix: &[u8]) -> Vec<Generation> {
+    fn possible_originals(&self, file: &ListedFile, prefix: &[u8]) -> Vec<Generation> {
         let origins = || file.origins.iter().map(|(origin, _)| &*origin.path);
         let index = || {
             let mut index: HashMap<PathBuf, Vec<u32>> = HashMap::new();
@@ -446,7 +448,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Whether all of a file's content is also in the file of a related generation.
-    fn is_copy(&mut self, file: &Found, prefix: &[u8]) -> Answer<bool> {
+    fn is_copy(&mut self, file: &ListedFile, prefix: &[u8]) -> QueryResult<bool> {
         for known in self.possible_originals(file, prefix) {
             let Some(original) = self.holder(&known) else {
                 if self.undecided.contains(&known.saved.number)
@@ -474,7 +476,8 @@ impl<'a> Pass<'a> {
         Ok(false)
     }
 
-    /// Steps 3 and 4. Originals go first, so that their copies and archives are recognized.
+    /// Steps 3 and 4: creates generations for the remaining files. Originals go first, so that
+    /// their copies and archives are recognized.
     fn admit_all(&mut self) {
         let files = self.files;
         let mut unknown: Vec<usize> =
@@ -502,7 +505,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn admit_match(&mut self, index: usize, target: &Target) -> Answer<()> {
+    fn admit_match(&mut self, index: usize, target: &Target) -> QueryResult<()> {
         let file = &self.files[index];
         if self.contents.is_compressed(file)? {
             if file.origins.is_empty() {
@@ -513,7 +516,7 @@ impl<'a> Pass<'a> {
         let (end, prefix) = (self.contents.end(file)?, self.contents.prefix(file)?);
         // A symlink may point to a file that is named like a rotation of the link.
         let is_live = file.origins.iter().any(|(origin, _)| origin.path == target.path);
-        // `app-2.log` is a log of its own unless `app.log` is truncated soon after.
+        // `app-2.log` is a separate log, unless `app.log` is truncated soon after it appears.
         let is_own_log = file.origins.iter().all(|(origin, style)| {
             let is_stale = self.now.wall.abs_diff(file.stamp.modified) >= TRUNCATION_DELAY_MAX;
             *style == Style::Ambiguous
@@ -527,13 +530,13 @@ impl<'a> Pass<'a> {
         let start =
             if skips { self.contents.last_line_end(file, &target.rule)? } else { Mark::default() };
         if let Some(number) = self.add(target, State::Active, start) {
-            self.adopt(number, index, &prefix, end);
+            self.assign_sampled(number, index, &prefix, end);
         }
         self.relatives.take();
         Ok(())
     }
 
-    fn admit_rotation(&mut self, index: usize) -> Answer<()> {
+    fn admit_rotation(&mut self, index: usize) -> QueryResult<()> {
         let file = &self.files[index];
         let (name, Some((closest, _))) = (names::of(&file.path), file.origins.first()) else {
             return Ok(());
@@ -546,9 +549,9 @@ impl<'a> Pass<'a> {
         }
         let is_compressed = names::is_compressed(&name) || self.contents.is_compressed(file)?;
         if is_compressed && (is_old || scanned_at.is_none()) {
-            // Its age, or else its inode, keeps it out of later scans without decompressing it.
+            // Later scans skip the archive by its age or its inode, without decompressing it.
             if !is_old && let Some(number) = self.add(closest, State::Ignored, Mark::default()) {
-                self.place(number, index);
+                self.assign(number, index);
             }
             return Ok(());
         }
@@ -572,7 +575,7 @@ impl<'a> Pass<'a> {
         let (origin, state) =
             rotated.map_or((closest, State::Ignored), |(origin, _)| (origin, State::Active));
         if let Some(number) = self.add(origin, state, Mark::default()) {
-            self.adopt(number, index, &prefix, end);
+            self.assign_sampled(number, index, &prefix, end);
             self.order_before_newer(file, &origin.path);
         }
         Ok(())
@@ -599,9 +602,10 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn order_before_newer(&mut self, file: &Found, path: &Path) {
+    fn order_before_newer(&mut self, file: &ListedFile, path: &Path) {
         let newer = self.table.at(path).filter(|known| {
-            let is_newer = |other: &Found| !known.is_rotated || age(other, path) > age(file, path);
+            let is_newer =
+                |other: &ListedFile| !known.is_rotated || age(other, path) > age(file, path);
             // A generation has no file while it is being renamed or its archive is inspected.
             let was_newer = known.saved.stamp.modified > file.stamp.modified;
             known.cursor.offset == 0
@@ -629,7 +633,7 @@ impl<'a> Pass<'a> {
         number
     }
 
-    /// Step 5.
+    /// Step 5: reports a generation that no file holds, after a grace period.
     fn report_if_lost(&mut self, number: u32) {
         let missing =
             self.table.get(number).filter(|known| known.is_followed() && known.location.is_none());
@@ -658,7 +662,7 @@ impl<'a> Pass<'a> {
 }
 
 /// Whether a file is an archive that does not have its magic bytes yet.
-fn is_stub(file: &Found) -> bool {
+fn is_stub(file: &ListedFile) -> bool {
     let name = names::of(&file.path);
     file.stamp.size < MAGIC_BYTES
         && (names::is_compressed(&name) || names::is_temporary(&name) && !file.origins.is_empty())
@@ -672,16 +676,16 @@ fn proof(known: &Generation) -> Mark {
     }
 }
 
-/// How far into the content the fingerprint reaches.
+/// Returns the length of content that the fingerprint covers.
 fn evidence(known: &Generation) -> u64 {
     proof(known).offset.max(known.saved.head.length.into())
 }
 
 /// Whether `file` has the generation's own path.
-fn replaces(file: &Found, known: &Generation) -> bool {
+fn replaces(file: &ListedFile, known: &Generation) -> bool {
     file.target.as_ref().is_some_and(|target| target.path == known.saved.path)
 }
 
-fn age(file: &Found, original: &Path) -> impl Ord + use<> {
+fn age(file: &ListedFile, original: &Path) -> impl Ord + use<> {
     names::age_key(&names::of(&file.path), &names::of(original), file.stamp.modified)
 }

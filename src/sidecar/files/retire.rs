@@ -14,17 +14,17 @@ use crate::sys::file_id::FileId;
 
 /// A deleted file stays open for this long after its last write, since its writer may go on.
 const DELETED_QUIET: Duration = Duration::from_secs(30);
-/// How long, and for how many generations, a fingerprint outlives its file.
+/// How long the fingerprint of a deleted file is kept, and how many are kept.
 const RETENTION: u64 = 30 * 86_400 * SECOND;
 const RETAINED_MAX: usize = 10_000;
-/// Each new archive is compared with all fingerprints of its path.
+/// A small limit, because each new archive is compared with all fingerprints of its path.
 const RETAINED_PER_PATH_MAX: usize = 16;
 
 /// Deleted files that are still open.
 #[derive(Debug, Default)]
 pub(crate) struct Deleted {
     pub(crate) bytes: u64,
-    /// Whether one was closed before it was read, so that a scan has to look for its archive.
+    /// Whether one was closed before it was fully read, so that a scan must look for its archive.
     pub(crate) has_abandoned: bool,
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn rotated_files(table: &mut Table, handles: &mut Handles, now: Now) 
         .iter()
         .rev()
         .filter(|known| known.is_rotated && known.is_followed() && known.location.is_some());
-    // Nothing is urgent about a drained file until a scan fails to find it.
+    // A drained file needs no attention until a scan fails to find it.
     let rotated = rotated.filter(|known| known.saved.state == State::Active || known.is_deleted);
     let rotated: Vec<Generation> = rotated.cloned().collect();
     let (mut deleted, mut by_glob) = (Deleted::default(), HashMap::<&str, u64>::new());

@@ -22,7 +22,7 @@ use crate::sys::lock::SlotLock;
 
 const FILE_NAME: &str = "files";
 const NEW_FILE_NAME: &str = "files.new";
-/// More than a full table of the longest paths takes.
+/// Exceeds the size of a full table with the longest possible paths.
 const FILE_BYTES_MAX: u64 = 512 << 20;
 
 pub(crate) struct Store {
@@ -40,9 +40,9 @@ struct Entries {
     file: File,
     length: u64,
     next_number: u32,
-    /// Offset and length by checkpoint number.
+    /// The offset and length of each entry, by checkpoint number.
     used: HashMap<u32, (u64, usize)>,
-    /// Offsets by length.
+    /// The offsets of free entries, by length.
     free: HashMap<usize, Vec<u64>>,
     is_synced: bool,
     /// Whether an entry was added since the last sync.
@@ -84,7 +84,8 @@ impl Store {
                 None => entries.remove(number)?,
             }
         }
-        // A glob's entry declares all files without an entry to be new, so it is written last.
+        // Write globs last: once a glob has an entry, every matching file without one counts as
+        // new.
         let has_new_glob = globs.iter().any(|glob| !entries.used.contains_key(&glob.number));
         entries.sync(self.is_durable && has_new_glob)?;
         globs.iter().try_for_each(|glob| entries.write(glob))?;

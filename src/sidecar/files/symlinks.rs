@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Kubernetes needs two.
+/// The maximum length of a symlink chain. Kubernetes uses two links.
 const LINKS_MAX: usize = 8;
 
 /// The target of each link from `path` on, and last the resolved `location` of the file.
@@ -20,7 +20,7 @@ pub(crate) fn follow(path: &Path, location: &Path) -> Arc<[PathBuf]> {
         current = directory.join(target);
         paths.push(current.clone());
     }
-    // By now the links may lead to another container's file.
+    // The links may have been changed to point to another container's file since the scan.
     if !paths.is_empty()
         && current.canonicalize().is_ok_and(|end| end.parent() != resolved.parent())
     {

@@ -19,7 +19,7 @@ use crate::sidecar::files::fingerprint::Head;
 use crate::sidecar::files::fingerprint::Mark;
 use crate::sidecar::files::globs;
 use crate::sidecar::files::rules::Rule;
-use crate::sidecar::time::Previous;
+use crate::sidecar::time::PreviousTime;
 
 pub(crate) const GENERATIONS_MAX: usize = 100_000;
 
@@ -36,15 +36,15 @@ pub(crate) struct Generation {
     pub(crate) location: Option<Arc<Path>>,
     /// Whether its writer has moved on to another file.
     pub(crate) is_rotated: bool,
-    /// Whether only an open descriptor keeps its file.
+    /// Whether the file is deleted and reachable only through an open descriptor.
     pub(crate) is_deleted: bool,
     /// Whether its file was truncated or overwritten while it was being followed.
     pub(crate) is_truncated: bool,
     pub(crate) missing_since: Option<Moment>,
     /// When it was last found, written to or rotated.
     pub(crate) changed_at: Moment,
-    /// Its last record that had a time.
-    pub(crate) previous: Option<Previous>,
+    /// The time of its last record that had a timestamp.
+    pub(crate) previous: Option<PreviousTime>,
 }
 
 impl Generation {
@@ -141,7 +141,8 @@ impl Table {
         self.by_path.get_key_value(path).map(|(path, _)| path.clone())
     }
 
-    /// Changes anything but a generation's path, and notes whether it has to be saved.
+    /// Applies `change`, which must not alter the path, and marks the checkpoint for saving if it
+    /// differs.
     pub(crate) fn update(&mut self, number: u32, change: impl FnOnce(&mut Generation)) {
         let Some(generation) = self.generations.get_mut(&number) else { return };
         let before = generation.checkpoint();
@@ -211,7 +212,7 @@ impl Table {
         matching.map(|(_, saved)| saved.since).max()
     }
 
-    /// The latest such time of any path.
+    /// Returns the time of the most recent scan of any glob.
     pub(crate) fn last_scan(&self) -> u64 {
         self.globs.iter().map(|(_, saved)| saved.since).max().unwrap_or(0)
     }

@@ -12,19 +12,19 @@ use std::{fs, io, mem};
 use crate::common::ids::{Moment, SourcePosition};
 use crate::pipeline::intake::Unread;
 use crate::sidecar::files::checkpoint::Stamp;
-use crate::sidecar::files::contents::{Disk, Inspector};
+use crate::sidecar::files::contents::{DiskContents, Inspector};
+use crate::sidecar::files::control::{Control, Finish};
 use crate::sidecar::files::fingerprint::Mark;
-use crate::sidecar::files::link::{Finish, Link};
-use crate::sidecar::files::listing::{self, Found, Listing};
+use crate::sidecar::files::listing::{self, ListedFile, Listing};
 use crate::sidecar::files::notice::{Notice, unreadable};
 use crate::sidecar::files::parse::emitter::Sink;
-use crate::sidecar::files::queue::Queue;
-use crate::sidecar::files::reader::{Reader, Turn};
+use crate::sidecar::files::queue::ReadQueue;
+use crate::sidecar::files::reader::{ReadResult, Reader};
 use crate::sidecar::files::reconcile::{TIME_SLACK, reconcile};
 use crate::sidecar::files::rules::{self, Rule};
 use crate::sidecar::files::store::Store;
 use crate::sidecar::files::table::{Generation, Table};
-use crate::sidecar::files::watch::Watch;
+use crate::sidecar::files::watch::Watcher;
 use crate::sidecar::files::{Now, names, retire, start};
 use crate::sys::file_id::FileId;
 
@@ -33,11 +33,11 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 const BUSY_TIME: Duration = Duration::from_secs(2);
 /// How often files without write events are polled, and metrics are updated.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often directories are scanned when no event asks for it.
+/// How often directories are scanned when no event requests it.
 const SCAN_INTERVAL: Duration = Duration::from_secs(10);
 /// The pause between scans grows by this much per file and directory, which bounds their CPU share.
 const SCAN_PAUSE_PER_ENTRY: Duration = Duration::from_micros(50);
-/// Scans that no event asks for are this many pauses apart: 30 s with 10,000 files.
+/// Periodic scans are at least this many pauses apart: 30 s with 10,000 files.
 const IDLE_PAUSES: u32 = 60;
 /// Turns that produce no record do not fill the sink, so their number per call is limited.
 const FRUITLESS_TURNS_MAX: usize = 8;
@@ -45,7 +45,7 @@ const FRUITLESS_TURNS_MAX: usize = 8;
 const LARGEST_MAX: usize = 10;
 
 pub(crate) struct Tailer {
-    link: Arc<Link>,
+    control: Arc<Control>,
     table: Table,
     store: Store,
     reader: Reader,
@@ -53,8 +53,8 @@ pub(crate) struct Tailer {
     booted_at: u64,
     rules: Vec<Arc<Rule>>,
     inspector: Inspector,
-    watch: Watch,
-    queue: Queue,
+    watch: Watcher,
+    queue: ReadQueue,
     scans: Scans,
     /// Generations that were written to recently.
     busy: BTreeSet<u32>,
@@ -69,10 +69,10 @@ pub(crate) struct Tailer {
     ticked_at: Moment,
 }
 
-/// What the last scan left for the next.
+/// The scan schedule and the results of the last scan.
 #[derive(Default)]
 struct Scans {
-    /// `None` if the rules have changed since.
+    /// The time of the last scan. `None` if the rules have changed since.
     last: Option<Moment>,
     pause: Duration,
     requested_at: Option<Moment>,
@@ -108,7 +108,7 @@ impl Scans {
 
 impl Tailer {
     pub(crate) fn new(
-        link: Arc<Link>,
+        control: Arc<Control>,
         table: Table,
         store: Store,
         reader: Reader,
@@ -116,9 +116,9 @@ impl Tailer {
     ) -> Self {
         let (rules, inspector, queue, scans, busy, advanced, goals, store_problem) =
             Default::default();
-        let (watch, polled_at, ticked_at) = (Watch::new(), Moment(0), Moment(0));
+        let (watch, polled_at, ticked_at) = (Watcher::new(), Moment(0), Moment(0));
         Self {
-            link,
+            control,
             table,
             store,
             reader,
@@ -138,14 +138,15 @@ impl Tailer {
         }
     }
 
-    /// Does everything but read: it runs even while the spool is full.
-    pub(crate) fn tend(&mut self, now: Now) {
-        let has_new_rules = self.link.take_rules().map(|rules| self.set_rules(rules)).is_some();
-        if let Some(finish) = self.link.take_finish() {
+    /// Handles commands, scans and polls, but reads no records. It runs even while the spool is
+    /// full.
+    pub(crate) fn maintain(&mut self, now: Now) {
+        let has_new_rules = self.control.take_rules().map(|rules| self.set_rules(rules)).is_some();
+        if let Some(finish) = self.control.take_finish() {
             (self.reader.finish, self.scans.last, self.goals) = (Some(finish), None, None);
         }
-        let news = self.watch.news();
-        if news.names || news.everything {
+        let changes = self.watch.take_events();
+        if changes.names || changes.overflowed {
             self.scans.request(now);
         }
         self.inspector.step(&self.reader.handles);
@@ -155,8 +156,8 @@ impl Tailer {
         } else if is_scan_due {
             self.scan(now);
         }
-        if !news.written.is_empty() {
-            self.poll_where(now, |dir| news.written.contains(dir));
+        if !changes.written.is_empty() {
+            self.poll_where(now, |dir| changes.written.contains(dir));
         }
         if now.moment.since(self.polled_at) >= BUSY_INTERVAL {
             self.polled_at = now.moment;
@@ -174,7 +175,7 @@ impl Tailer {
                         && (known.is_followed() || !known.is_committed())
                 })
             });
-            self.link.update(|status| status.is_finished = goals.is_empty());
+            self.control.update(|status| status.is_finished = goals.is_empty());
         }
     }
 
@@ -195,12 +196,12 @@ impl Tailer {
             if self.reader.parser.counts.emitted > emitted {
                 self.advanced.extend(previous.iter().chain([&known]).map(|read| read.saved.number));
             } else {
-                fruitless += usize::from(matches!(turn, Turn::More));
+                fruitless += usize::from(matches!(turn, ReadResult::More));
             }
             self.end_turn(&known, turn, now);
         }
         if counts != self.reader.parser.counts {
-            self.link.update(|status| status.metrics.records = self.reader.parser.counts);
+            self.control.update(|status| status.metrics.records = self.reader.parser.counts);
         }
         !self.queue.is_empty() || self.inspector.is_busy()
     }
@@ -225,13 +226,13 @@ impl Tailer {
         }
     }
 
-    fn end_turn(&mut self, known: &Generation, turn: Turn, now: Now) {
+    fn end_turn(&mut self, known: &Generation, turn: ReadResult, now: Now) {
         let (number, path) =
             (known.saved.number, known.location.as_ref().unwrap_or(&known.saved.path));
         self.read_failures.remove(&number);
         match turn {
-            Turn::More => self.queue.push(number),
-            Turn::End => {
+            ReadResult::More => self.queue.push(number),
+            ReadResult::End => {
                 // What is left is an unterminated line, which the next run completes.
                 if self.reader.finish == Some(Finish::CompleteLines)
                     && let Some(goal) = self.goals.as_mut().and_then(|goals| goals.get_mut(&number))
@@ -240,25 +241,25 @@ impl Tailer {
                         self.table.get(number).map_or(0, |known| known.cursor.offset).min(*goal);
                 }
             }
-            Turn::Deferred => self.queue.defer(number, now.moment),
-            Turn::Damaged(notice) => self.link.notify(path, &notice),
-            Turn::Changed => {
+            ReadResult::Deferred => self.queue.defer(number, now.moment),
+            ReadResult::Damaged(notice) => self.control.notify(path, &notice),
+            ReadResult::Changed => {
                 self.table.update(number, |known| known.is_truncated = true);
                 self.scans.request(now);
             }
-            Turn::Failed(error) if error.kind() == io::ErrorKind::NotFound => {
+            ReadResult::Failed(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.scans.request(now)
             }
-            Turn::Failed(error) => {
+            ReadResult::Failed(error) => {
                 // The descriptor may be stale, as on NFS. The next scan tries again.
                 self.reader.handles.close(known.saved.id);
-                self.link.warn(path, &unreadable(&error));
+                self.control.warn(path, &unreadable(&error));
                 self.read_failures.insert(number, unreadable(&error));
             }
         }
     }
 
-    /// Generations that no rule matches keep their checkpoints.
+    /// Replaces the rules. Generations that no rule matches any more keep their checkpoints.
     fn set_rules(&mut self, rules: Vec<Rule>) {
         self.rules = rules.into_iter().map(Arc::new).collect();
         let numbers: Vec<u32> = self.table.iter().map(|known| known.saved.number).collect();
@@ -276,15 +277,15 @@ impl Tailer {
         self.scan(now);
         let describe = |rule| start::describe(rule, &self.table, last_known);
         let starts = self.rules.iter().filter_map(describe).collect();
-        self.link.update(|status| status.starts = starts);
+        self.control.update(|status| status.starts = starts);
     }
 
     fn scan(&mut self, now: Now) {
         let listing = self.list();
-        let mut disk = Disk::new(&self.reader.handles, &mut self.inspector, now.wall);
+        let mut disk = DiskContents::new(&self.reader.handles, &mut self.inspector, now.wall);
         let outcome = reconcile(&mut self.table, &listing, &mut disk, now, self.booted_at);
         let mut failures = disk.failures;
-        outcome.notices.iter().for_each(|(path, notice)| self.link.notify(path, notice));
+        outcome.notices.iter().for_each(|(path, notice)| self.control.notify(path, notice));
         failures.extend(self.open_and_queue());
         self.report(&listing, |id| failures.get(&id));
         self.track_never_read(&listing, &failures);
@@ -294,7 +295,8 @@ impl Tailer {
         let has_new_watch = self.watch.follow(&listing.directories);
         self.scans.requested_at = (outcome.is_pending || has_new_watch).then_some(now.moment);
         (self.scans.last, self.scans.copies) = (Some(now.moment), outcome.copies);
-        // A torn listing confirms no order, and accounts for no rotation.
+        // A listing that changed while it was read cannot confirm the order of generations or
+        // account for rotations.
         self.queue.held.retain(|number| {
             self.table.get(*number).is_some_and(|known| {
                 known.cursor.offset == 0 && listing.is_torn_at(&known.saved.path)
@@ -341,9 +343,9 @@ impl Tailer {
                     self.reader.handles.get(known.saved.id).map(fs::File::metadata)
             {
                 let path = known.location.as_ref().unwrap_or(&known.saved.path).clone();
-                listing.add(Found {
+                listing.add(ListedFile {
                     is_deleted: metadata.nlink() == 0,
-                    ..Found::new(path, &metadata)
+                    ..ListedFile::new(path, &metadata)
                 });
             }
         }
@@ -373,9 +375,9 @@ impl Tailer {
         failures
     }
 
-    /// Warns about unreadable paths, and notes those that keep content from being shipped.
+    /// Warns about unreadable paths, and records those that keep content from being shipped.
     fn report<'a>(&mut self, listing: &Listing, failure: impl Fn(FileId) -> Option<&'a String>) {
-        listing.warnings.iter().for_each(|(path, text)| self.link.warn(path, text));
+        listing.warnings.iter().for_each(|(path, text)| self.control.warn(path, text));
         let (mut working, mut failing) = (BTreeSet::new(), Vec::new());
         self.scans.unreadable.clone_from(&listing.unreadable);
         let behind =
@@ -388,7 +390,7 @@ impl Tailer {
                 Some(text)
                     if rule.is_some() || !file.origins.is_empty() || behind.contains(&file.id) =>
                 {
-                    self.link.warn(&file.path, text);
+                    self.control.warn(&file.path, text);
                     // A rotation creates an empty file before it sets the permissions.
                     if rule.is_some() && file.stamp.size > 0 || behind.contains(&file.id) {
                         self.scans.unreadable.insert(file.path.to_path_buf(), text.clone());
@@ -403,8 +405,8 @@ impl Tailer {
         self.scans.problem = listing.problem.clone().or(problem);
     }
 
-    /// Keeps a file that was never read a problem after its rotation, and counts its disappearance
-    /// as a loss. No generation would do that for it.
+    /// Tracks matched files that were never readable, and so have no generation. They remain a
+    /// problem after rotation, and their disappearance counts as a loss.
     fn track_never_read(&mut self, listing: &Listing, failures: &BTreeMap<FileId, String>) {
         let Scans { never_read, unreadable, .. } = &mut self.scans;
         for file in &listing.files {
@@ -425,7 +427,7 @@ impl Tailer {
                     |error| error.kind() == io::ErrorKind::NotFound,
                     |now| FileId::of(&now) != *id,
                 ) {
-                    self.link.notify(path, &Notice::NeverRead { bytes: *bytes });
+                    self.control.notify(path, &Notice::NeverRead { bytes: *bytes });
                 }
                 return false;
             }
@@ -483,12 +485,12 @@ impl Tailer {
     fn tick(&mut self, now: Now) {
         self.ticked_at = now.moment;
         // Only a rotated file can be outside the watched directories.
-        let hears_all = self.watch.hears_all();
-        let unsure = self.table.iter().filter(|known| !hears_all || known.is_rotated);
-        let unwatched = due_in(unsure, |dir| self.watch.is_deaf(dir));
+        let reports_all_writes = self.watch.reports_all_writes();
+        let unsure = self.table.iter().filter(|known| !reports_all_writes || known.is_rotated);
+        let unwatched = due_in(unsure, |dir| self.watch.needs_polling(dir));
         let busy =
             self.busy.iter().filter_map(|number| self.table.get(*number)?.location.as_deref());
-        self.watch.hear_writes_except(&busy.map(names::directory).collect());
+        self.watch.enable_writes_except(&busy.map(names::directory).collect());
         unwatched.into_iter().for_each(|number| self.poll(number, now));
         let deleted = retire::rotated_files(&mut self.table, &mut self.reader.handles, now);
         retire::idle_files(&self.table, &mut self.reader.handles);
@@ -517,7 +519,7 @@ impl Tailer {
                 .is_some_and(|known| known.is_followed() && known.unread_bytes() > 0)
         });
         let problem = self.problem();
-        self.link.update(|status| {
+        self.control.update(|status| {
             (status.unread, status.metrics.deleted_bytes) = (unread, deleted.bytes);
             status.problem = problem;
         });
@@ -526,7 +528,7 @@ impl Tailer {
     fn save(&mut self, sync: bool) {
         self.store_problem = self.store.save(&mut self.table, sync).err().map(|error| {
             let text = format!("cannot save file checkpoints: {error}; reading is paused");
-            self.link.warn(self.store.dir(), &text);
+            self.control.warn(self.store.dir(), &text);
             text
         });
     }
@@ -544,7 +546,7 @@ fn due_in<'a>(
     generations: impl Iterator<Item = &'a Generation>,
     is_due: impl Fn(&Path) -> bool,
 ) -> Vec<u32> {
-    // Neighbours usually share their directory.
+    // Consecutive generations usually share a directory, so cache the last result.
     let mut last: Option<(&Path, bool)> = None;
     let due = generations.filter(|known| known.is_followed()).filter_map(|known| {
         let dir = names::directory(known.location.as_deref()?);

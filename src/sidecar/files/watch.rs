@@ -1,7 +1,7 @@
-//! When to look at files: the kernel tells of new names, and of the first write after a pause.
+//! Watches directories with inotify for name changes and for the first write after a pause.
 //!
-//! While a file of a directory grows, nobody is told of writes there: each would cost the writer a
-//! microsecond. Then all files of it are looked at instead.
+//! Write events are turned off for a directory while one of its files is growing, because each
+//! event costs the writer about a microsecond. The tailer polls that directory's files instead.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -16,12 +16,12 @@ use inotify::WatchMask;
 use crate::sys::file::FileSystem;
 use crate::sys::file::FileSystemKind;
 
-/// Room for the events of one look; further ones are for the next.
+/// The size of the event buffer. Further events are returned by the next read.
 const EVENT_BYTES: usize = 16 << 10;
 
-/// See the module's head.
-pub(crate) struct Watch {
-    /// None where the system has no instance left.
+/// The inotify watches of the directories that the globs reach.
+pub(crate) struct Watcher {
+    /// `None` if no inotify instance could be created.
     inotify: Option<Inotify>,
     directories: BTreeMap<PathBuf, Directory>,
     events: Vec<u8>,
@@ -29,22 +29,21 @@ pub(crate) struct Watch {
 
 struct Directory {
     descriptor: Option<WatchDescriptor>,
-    hears_writes: bool,
+    reports_writes: bool,
 }
 
-/// What happened since the last look.
+/// The events since the last call of [`Watcher::take_events`].
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct News {
-    /// A name came, went or changed somewhere.
+pub(crate) struct Events {
+    /// Whether a file was created, renamed or deleted in a watched directory.
     pub(crate) names: bool,
-    /// Directories with a file that was written to, after a pause.
+    /// The directories in which a file was written after a pause.
     pub(crate) written: BTreeSet<PathBuf>,
-    /// Too much happened to be told.
-    pub(crate) everything: bool,
+    /// Whether the kernel's event queue overflowed.
+    pub(crate) overflowed: bool,
 }
 
-impl Watch {
-    /// Nothing is watched yet.
+impl Watcher {
     pub(crate) fn new() -> Self {
         let (inotify, directories) = (Inotify::init().ok(), BTreeMap::new());
         Self { inotify, directories, events: vec![0; EVENT_BYTES] }
@@ -57,7 +56,7 @@ impl Watch {
         for path in unwanted {
             let descriptor = self.directories.remove(&path).and_then(|known| known.descriptor);
             if let (Some(inotify), Some(descriptor)) = (&self.inotify, descriptor) {
-                // A directory that is gone has no watch any more.
+                // This fails if the directory was deleted, which has already removed the watch.
                 let _gone = inotify.watches().remove(descriptor);
             }
         }
@@ -66,7 +65,7 @@ impl Watch {
             let is_watched =
                 self.directories.get(path).is_some_and(|known| known.descriptor.is_some());
             if !is_watched {
-                self.hear(path, true);
+                self.add_watch(path, true);
                 has_new |= self.directories[path].descriptor.is_some();
             }
         }
@@ -74,38 +73,39 @@ impl Watch {
     }
 
     /// Whether every watched directory reports writes.
-    pub(crate) fn hears_all(&self) -> bool {
-        self.directories.values().all(|known| known.hears_writes)
+    pub(crate) fn reports_all_writes(&self) -> bool {
+        self.directories.values().all(|known| known.reports_writes)
     }
 
     /// Turns write events back on in all directories but the `busy` ones.
-    pub(crate) fn hear_writes_except(&mut self, busy: &BTreeSet<&Path>) {
+    pub(crate) fn enable_writes_except(&mut self, busy: &BTreeSet<&Path>) {
         let quiet = self.directories.iter().filter(|(path, known)| {
-            !known.hears_writes && known.descriptor.is_some() && !busy.contains(path.as_path())
+            !known.reports_writes && known.descriptor.is_some() && !busy.contains(path.as_path())
         });
         let quiet: Vec<PathBuf> = quiet.map(|(path, _)| path.clone()).collect();
-        quiet.iter().for_each(|path| self.hear(path, true));
+        quiet.iter().for_each(|path| self.add_watch(path, true));
     }
 
-    /// Whether nobody would tell of a write there.
-    pub(crate) fn is_deaf(&self, path: &Path) -> bool {
-        self.directories.get(path).is_none_or(|known| !known.hears_writes)
+    /// Returns whether writes in the directory `path` produce no events.
+    pub(crate) fn needs_polling(&self, path: &Path) -> bool {
+        self.directories.get(path).is_none_or(|known| !known.reports_writes)
     }
 
-    /// What was told since the last call. Does not wait.
-    pub(crate) fn news(&mut self) -> News {
-        let mut news = News::default();
-        let Some(inotify) = &mut self.inotify else { return news };
+    /// Returns the events since the last call, without blocking.
+    pub(crate) fn take_events(&mut self) -> Events {
+        let mut changes = Events::default();
+        let Some(inotify) = &mut self.inotify else { return changes };
         let mut written = Vec::new();
-        // Nothing happened, or it is told by the next look at everything.
+        // An error usually means that there are no events. Periodic scans cover any that are
+        // missed.
         let events = inotify.read_events(&mut self.events).into_iter().flatten();
         for event in events {
             if event.mask.contains(EventMask::Q_OVERFLOW) {
-                news.everything = true;
+                changes.overflowed = true;
             } else if event.mask.contains(EventMask::MODIFY) {
                 written.push(event.wd);
             } else {
-                news.names = true;
+                changes.names = true;
                 if event.mask.contains(EventMask::IGNORED) {
                     // The directory was deleted. If it is recreated, it needs a new watch.
                     self.directories
@@ -114,34 +114,35 @@ impl Watch {
             }
         }
         if written.is_empty() {
-            return news;
+            return changes;
         }
         for (path, known) in &self.directories {
-            if known.hears_writes
+            if known.reports_writes
                 && known.descriptor.as_ref().is_some_and(|wd| written.contains(wd))
             {
-                news.written.insert(path.clone());
+                changes.written.insert(path.clone());
             }
         }
-        for path in &news.written {
-            self.hear(path, false);
+        for path in &changes.written {
+            self.add_watch(path, false);
         }
-        news
+        changes
     }
 
-    fn hear(&mut self, path: &Path, writes: bool) {
+    fn add_watch(&mut self, path: &Path, writes: bool) {
         let names = WatchMask::CREATE | WatchMask::MOVE | WatchMask::DELETE | WatchMask::ONLYDIR;
         let mask = if writes { names | WatchMask::MODIFY } else { names };
-        // The same directory keeps its descriptor, and only the mask changes. Without one (too many
-        // watches, a directory that is gone) it is looked at from time to time.
+        // Adding an existing watch only changes its mask. If adding fails, because of the watch
+        // limit or a deleted directory, the directory is polled.
         let descriptor =
             self.inotify.as_ref().and_then(|inotify| inotify.watches().add(path, mask).ok());
-        let hears_writes = writes && descriptor.is_some() && !is_remote(path);
-        self.directories.insert(path.to_owned(), Directory { descriptor, hears_writes });
+        let reports_writes = writes && descriptor.is_some() && !is_remote(path);
+        self.directories.insert(path.to_owned(), Directory { descriptor, reports_writes });
     }
 }
 
-/// Whether others may write there without our kernel knowing: NFS, FUSE and the like.
+/// Returns whether the file system may be written without the local kernel's knowledge, like NFS or
+/// FUSE.
 fn is_remote(path: &Path) -> bool {
     FileSystem::of(path).is_ok_and(|system| matches!(system.kind, FileSystemKind::Other(_)))
 }
@@ -156,18 +157,18 @@ mod tests {
     fn the_first_write_after_a_pause_is_told_and_names_always() {
         let dir = tempfile::tempdir().unwrap();
         let mut file = fs::File::create(dir.path().join("a")).unwrap();
-        let mut watch = Watch::new();
+        let mut watch = Watcher::new();
         watch.follow(&BTreeSet::from([dir.path().to_owned()]));
-        assert_eq!(watch.news(), News::default());
+        assert_eq!(watch.take_events(), Events::default());
         file.write_all(b"x").unwrap();
-        assert_eq!(watch.news().written, BTreeSet::from([dir.path().to_owned()]));
+        assert_eq!(watch.take_events().written, BTreeSet::from([dir.path().to_owned()]));
         file.write_all(b"x").unwrap();
-        assert_eq!(watch.news(), News::default());
-        assert!(watch.is_deaf(dir.path()));
+        assert_eq!(watch.take_events(), Events::default());
+        assert!(watch.needs_polling(dir.path()));
         fs::rename(dir.path().join("a"), dir.path().join("b")).unwrap();
-        assert!(watch.news().names);
-        watch.hear_writes_except(&BTreeSet::new());
+        assert!(watch.take_events().names);
+        watch.enable_writes_except(&BTreeSet::new());
         file.write_all(b"x").unwrap();
-        assert_eq!(watch.news().written.len(), 1);
+        assert_eq!(watch.take_events().written.len(), 1);
     }
 }

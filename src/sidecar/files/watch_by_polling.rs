@@ -4,17 +4,17 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-pub(crate) struct Watch;
+pub(crate) struct Watcher;
 
 /// Always empty.
 #[derive(Default)]
-pub(crate) struct News {
+pub(crate) struct Events {
     pub(crate) names: bool,
     pub(crate) written: BTreeSet<PathBuf>,
-    pub(crate) everything: bool,
+    pub(crate) overflowed: bool,
 }
 
-impl Watch {
+impl Watcher {
     pub(crate) fn new() -> Self {
         Self
     }
@@ -23,17 +23,17 @@ impl Watch {
         false
     }
 
-    pub(crate) fn hears_all(&self) -> bool {
+    pub(crate) fn reports_all_writes(&self) -> bool {
         false
     }
 
-    pub(crate) fn hear_writes_except(&mut self, _busy: &BTreeSet<&Path>) {}
+    pub(crate) fn enable_writes_except(&mut self, _busy: &BTreeSet<&Path>) {}
 
-    pub(crate) fn is_deaf(&self, _path: &Path) -> bool {
+    pub(crate) fn needs_polling(&self, _path: &Path) -> bool {
         true
     }
 
-    pub(crate) fn news(&mut self) -> News {
-        News::default()
+    pub(crate) fn take_events(&mut self) -> Events {
+        Events::default()
     }
 }

@@ -1,10 +1,10 @@
 //! The journal cursor, committed atomically with the entries before it.
 //!
 //! A cursor is an opaque string, but a spool group stores only numbers and recovery keeps the
-//! highest for each index. So the cursor is spread over positions 1 and up, three bytes each, below
-//! a generation that grows with every group. After the commit it is copied to the file
-//! `journal/last` as `INSTANCE GENERATION CURSOR`, which outlives the spool. An empty cursor means
-//! the start of the journal.
+//! highest for each index. The cursor is therefore split over positions 1 and up. Each holds three
+//! bytes in its low bits and, in its high bits, a generation number that increases with every
+//! group. After the commit it is copied to the file `journal/last` as `INSTANCE GENERATION CURSOR`,
+//! which outlives the spool. An empty cursor means the start of the journal.
 //!
 //! The older format is `INSTANCE s=ID;i=NUMBER`, with a newer number in position 0.
 
@@ -24,7 +24,7 @@ const FILE: &str = "last";
 const BYTES_PER_POSITION: usize = 3;
 const GENERATION_SHIFT: usize = 8 * BYTES_PER_POSITION;
 
-/// The read position in the journal. One process per `name` holds it.
+/// The read position in the journal. A lock limits it to one process per `name`.
 #[derive(Default)]
 pub(crate) struct Checkpoint {
     is_durable: bool,
@@ -52,7 +52,8 @@ impl Checkpoint {
     pub(super) fn open(&mut self) -> io::Result<Option<String>> {
         if let (None, Some((sources, _))) = (&self.lock, &self.place) {
             let directory = sources.path().join(DIRECTORY);
-            // As a mere parent, root would give it to the owner of the spool directory.
+            // Create it explicitly: if root created it only as a parent, it would be given to the
+            // owner of the spool directory.
             create_private_directory(&sources.path())?;
             create_private_directory(&directory)?;
             let busy = || io::Error::other("another sidecar with this name and spool holds it");
@@ -72,12 +73,12 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// Notes that the entry at `cursor` is queued.
+    /// Records that the entry at `cursor` is queued.
     pub(super) fn advance(&mut self, cursor: String) {
         self.queued = Some(cursor);
     }
 
-    /// Adds `cursor` to the group that is made of `slice`.
+    /// Adds `cursor` to `slice`, so that both are committed in one spool group.
     pub(crate) fn seal(&mut self, cursor: &str, slice: &mut Slice) {
         self.generation += 1;
         encode(self.generation, cursor).for_each(|position| slice.note(position));
@@ -158,7 +159,8 @@ fn encode(generation: u64, cursor: &str) -> impl Iterator<Item = SourcePosition>
     })
 }
 
-/// `positions` are in index order. The tail of an older, longer cursor may be among them.
+/// Decodes the newest cursor from `positions`, which are in index order. They may end with the tail
+/// of an older, longer cursor.
 fn decode(positions: &[SourcePosition]) -> Option<(u64, String)> {
     let mut words =
         SourcePosition::of_source(positions, SourceId::JOURNAL).map(|(_, word)| word).peekable();

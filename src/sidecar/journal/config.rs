@@ -6,9 +6,9 @@ use serde::Deserialize;
 
 use crate::Client;
 use crate::sidecar::admission::{Policy, RecordLimits};
-use crate::sidecar::fields;
-use crate::sidecar::fields::Attributes;
-use crate::sidecar::files::config::From;
+use crate::sidecar::files::config::StartPosition;
+use crate::sidecar::settings;
+use crate::sidecar::settings::Attributes;
 
 /// Journal fields that every record keeps, with their attribute names.
 const DEFAULT_FIELDS: [(&str, &str); 4] = [
@@ -34,7 +34,7 @@ pub(crate) struct Journal {
     fields: Vec<String>,
     /// Extra arguments for `journalctl`.
     arguments: Vec<String>,
-    start: Option<From>,
+    start: Option<StartPosition>,
 }
 
 impl Journal {
@@ -54,15 +54,15 @@ impl Journal {
             .into());
         }
         Ok(Policy {
-            stream: fields::stream(client, self.topic.as_deref())?,
-            attributes: fields::attributes(&self.attributes)?,
-            wanted: fields::wanted(self.severity_min.as_deref(), &self.leave_out)?,
+            stream: settings::stream(client, self.topic.as_deref())?,
+            attributes: settings::attributes(&self.attributes)?,
+            filter: settings::filter(self.severity_min.as_deref(), &self.leave_out)?,
             limits,
         })
     }
 
     pub(super) fn starts_at_beginning(&self) -> bool {
-        self.start == Some(From::Beginning)
+        self.start == Some(StartPosition::Beginning)
     }
 
     pub(super) fn greps(&self) -> bool {

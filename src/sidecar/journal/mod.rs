@@ -7,4 +7,4 @@ mod reader;
 
 pub(crate) use checkpoint::Checkpoint;
 pub(crate) use config::Journal;
-pub(crate) use reader::Reading;
+pub(crate) use reader::JournalSource;

@@ -14,7 +14,7 @@ use super::export::Entry;
 use super::{Journal, checkpoint};
 use crate::common::loss::DropReason;
 use crate::sidecar::admission::{Attribute, Message, Origin, Records, Source};
-use crate::sidecar::fields;
+use crate::sidecar::settings;
 use crate::sys::mutex::{Condvar, Mutex};
 
 const RESTART_DELAY: Duration = Duration::from_secs(5);
@@ -23,11 +23,11 @@ const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a full queue is checked for room.
 const BACKPRESSURE_POLL: Duration = Duration::from_millis(10);
 const STDERR_LINE_BYTES_MAX: u64 = 1_024;
-/// For entries without a priority.
+/// The priority of entries that have none.
 const PRIORITY_INFO: u8 = 6;
 
 /// A running journal source. Dropping it stops `journalctl` and the thread.
-pub(crate) struct Reading {
+pub(crate) struct JournalSource {
     reader: Arc<Reader>,
     thread: Option<JoinHandle<()>>,
 }
@@ -50,11 +50,11 @@ struct State {
 struct Start {
     /// The last entry that must not be shipped.
     cursor: String,
-    /// Whether that entry has been deleted from the journal.
+    /// Whether that entry has been deleted from the journal, so that later ones may be missing.
     has_gap: bool,
 }
 
-impl Reading {
+impl JournalSource {
     /// Starts reading. Returns once the start position is saved or the source's problem is set.
     pub(crate) fn start(config: Journal, source: Arc<Source>) -> io::Result<Self> {
         let reader = Arc::new(Reader {
@@ -84,7 +84,7 @@ impl Reading {
     }
 }
 
-impl Drop for Reading {
+impl Drop for JournalSource {
     fn drop(&mut self) {
         self.reader.state.lock().is_stopping = true;
         self.reader.changed.notify_all();
@@ -199,7 +199,7 @@ impl Reader {
             .filter_map(|(field, name)| Some(Attribute::new(name, entry.get(field)?)))
             .collect();
         let message = Message {
-            severity: fields::severity_of_priority(priority.unwrap_or(PRIORITY_INFO)),
+            severity: settings::severity_of_priority(priority.unwrap_or(PRIORITY_INFO)),
             wall_nanos: micros.map_or_else(
                 || self.source.clock.wall_nanos(),
                 |micros| micros.saturating_mul(1_000),

@@ -54,7 +54,7 @@ impl Reservation<'_> {
         }
     }
 
-    /// Whether others may be waiting for this request to finish.
+    /// Returns whether this request holds the overdraft, for which others may be waiting.
     pub(crate) fn is_overdrawn(&self) -> bool {
         self.overdraft.is_some()
     }

@@ -10,8 +10,8 @@ use serde::Deserialize;
 use super::security::Credentials;
 use crate::Client;
 use crate::sidecar::admission::{Policy, RecordLimits};
-use crate::sidecar::fields;
-use crate::sidecar::fields::Attributes;
+use crate::sidecar::settings;
+use crate::sidecar::settings::Attributes;
 use crate::sidecar::time::Zone;
 
 /// Default connection limit for plain syslog, where an idle connection needs no buffer.
@@ -89,7 +89,7 @@ impl Listen {
         Self { listen: address.to_owned(), ..Self::default() }
     }
 
-    /// Its name in logs and metrics.
+    /// Returns the listener's name in logs and metrics.
     pub(crate) fn name(&self) -> String {
         let kind = match self.protocol {
             Protocol::Http => "http",
@@ -99,7 +99,7 @@ impl Listen {
         format!("{kind} {}", self.listen)
     }
 
-    /// Its name, transports and authentication.
+    /// Describes the listener's name, transports and authentication.
     pub(crate) fn describe(&self) -> String {
         let has_tls = self.tls_certificate.is_some();
         let mut features = vec![match (self.protocol, self.address()) {
@@ -155,9 +155,9 @@ impl Listen {
         limits: RecordLimits,
     ) -> Result<Policy, Box<dyn Error>> {
         Ok(Policy {
-            stream: fields::stream(client, self.topic.as_deref())?,
-            attributes: fields::attributes(&self.attributes)?,
-            wanted: fields::wanted(self.severity_min.as_deref(), &self.leave_out)?,
+            stream: settings::stream(client, self.topic.as_deref())?,
+            attributes: settings::attributes(&self.attributes)?,
+            filter: settings::filter(self.severity_min.as_deref(), &self.leave_out)?,
             limits,
         })
     }

@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::config::{Acknowledge, Address};
 use super::security::Credentials;
 use super::syslog::Datagrams;
-use super::{Listen, Protocol, Shared, http, syslog};
+use super::{Listen, ListenerContext, Protocol, http, syslog};
 use crate::common::{address, service};
 use crate::sidecar::admission::{Refusal, Source};
 use crate::sidecar::time::Zone;
@@ -49,7 +49,7 @@ type Sockets = (Option<TcpListener>, Option<Datagrams>);
 pub(super) struct Listener {
     pub config: Listen,
     pub source: Arc<Source>,
-    pub shared: Arc<Shared>,
+    pub context: Arc<ListenerContext>,
     pub credentials: Mutex<Credentials>,
     /// See [`Listen::zone`].
     pub zone: Option<Zone>,
@@ -58,19 +58,22 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    pub(crate) fn new(config: Listen, shared: Arc<Shared>) -> Result<Self, Box<dyn Error>> {
-        let policy = config.policy(Some(&shared.client), shared.limits)?;
+    pub(crate) fn new(
+        config: Listen,
+        context: Arc<ListenerContext>,
+    ) -> Result<Self, Box<dyn Error>> {
+        let policy = config.policy(Some(&context.client), context.limits)?;
         if config.ack == Acknowledge::Delivered && config.protocol != Protocol::Syslog {
-            shared.queue.numbers.lock().enable();
+            context.queue.numbers.lock().enable();
         }
         Ok(Self {
-            source: Source::new(config.name(), policy, shared.queue.clone()),
+            source: Source::new(config.name(), policy, context.queue.clone()),
             credentials: Mutex::new(Credentials::read(&config)?),
             zone: config.zone()?,
             address: config.address()?,
             is_stopping: watch::Sender::new(false),
             config,
-            shared,
+            context,
         })
     }
 
@@ -114,9 +117,9 @@ impl Listener {
 
     /// Waits until the record `number` may be acknowledged.
     pub(crate) async fn confirmation_of(&self, number: u64) {
-        self.shared.queue.commit_of(number).await;
+        self.context.queue.commit_of(number).await;
         if self.config.ack == Acknowledge::Delivered {
-            self.shared.delivery_of(number).await;
+            self.context.delivery_of(number).await;
         }
     }
 
@@ -127,10 +130,10 @@ impl Listener {
             return Some(0);
         }
         let numbers: Vec<u64> = {
-            let known = self.shared.queue.numbers.lock();
+            let known = self.context.queue.numbers.lock();
             positions.map(|position| known.get(position)).collect::<Option<_>>()?
         };
-        self.shared.client.count_rejected(&numbers)
+        self.context.client.count_rejected(&numbers)
     }
 
     pub(crate) fn reload_credentials(&self) {
@@ -163,8 +166,9 @@ impl Listener {
             self.config.protocol == Protocol::Syslog && self.config.tls_certificate.is_none();
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         socket.set_reuseaddr(true)?;
-        // Accepted sockets inherit these options. A zero linger turns every close into a reset,
-        // also after a crash, until `serve` has confirmed that a clean close is true.
+        // Accepted sockets inherit these options. A zero linger makes every close a reset, even
+        // after a crash, so that the sender does not assume success. `serve` restores the clean
+        // close once all input is confirmed.
         let _optional = socket.set_nodelay(true);
         let _optional = SockRef::from(&socket).set_tcp_keepalive(&KEEPALIVE);
         if self.config.protocol == Protocol::Syslog {
@@ -246,7 +250,7 @@ impl Listener {
         let is_confirmed = syslog::serve(&mut *stream, peer, &self).await;
         drop(stream);
         if is_confirmed {
-            // On failure the sender sees a reset, which is the safe side.
+            // If this fails, the sender sees a reset, which is safe.
             let _ = SockRef::from(&socket).set_linger(None);
         }
     }

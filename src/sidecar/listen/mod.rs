@@ -33,19 +33,20 @@ const FRAGMENTS_BYTES: usize = 16 << 20;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The state that the listeners of one destination share.
-struct Shared {
+struct ListenerContext {
     client: Client,
     queue: Arc<Queue>,
     limits: RecordLimits,
     bodies: Budget,
     fragments: Budget,
-    /// Connections decode and queue their input in turn. The holder may use the buffer.
+    /// A fair lock under which one connection at a time decodes and queues its input. It guards the
+    /// shared read buffer.
     turn: Mutex<Vec<u8>>,
-    /// The number of the last record known to be delivered. The holder runs the only flush.
+    /// The number of the last record known to be delivered. Only the lock's holder runs a flush.
     delivered: Arc<Mutex<u64>>,
 }
 
-impl Shared {
+impl ListenerContext {
     /// Waits, in order of arrival, until the caller may push to the queue.
     async fn take_turn(&self) -> MutexGuard<'_, Vec<u8>> {
         let turn = self.turn.lock().await;
@@ -72,7 +73,7 @@ impl Shared {
 
 /// The running listeners of one destination. Dropping it stops them gracefully.
 pub(crate) struct Listeners {
-    shared: Arc<Shared>,
+    context: Arc<ListenerContext>,
     /// Started with the first listener.
     runtime: Option<Runtime>,
     running: Vec<(Arc<Listener>, JoinHandle<()>)>,
@@ -80,7 +81,7 @@ pub(crate) struct Listeners {
 
 impl Listeners {
     pub(crate) fn new(client: Client, queue: Arc<Queue>, limits: RecordLimits) -> Self {
-        let shared = Shared {
+        let context = ListenerContext {
             client,
             queue,
             limits,
@@ -89,7 +90,7 @@ impl Listeners {
             turn: Mutex::default(),
             delivered: Arc::default(),
         };
-        Self { shared: Arc::new(shared), runtime: None, running: Vec::new() }
+        Self { context: Arc::new(context), runtime: None, running: Vec::new() }
     }
 
     /// Starts and stops listeners to match `configs`. Unchanged ones keep their connections.
@@ -114,7 +115,7 @@ impl Listeners {
                 ),
             };
             let _context = runtime.enter();
-            let listener = Arc::new(Listener::new(config.clone(), self.shared.clone())?);
+            let listener = Arc::new(Listener::new(config.clone(), self.context.clone())?);
             self.running.push((listener.clone(), listener.start()));
         }
         Ok(())

@@ -14,7 +14,7 @@ use crate::transport::tls::{Acceptor, Files};
 /// The content of a listener's certificate and token files.
 pub(super) struct Credentials {
     pub tls: Option<TlsAcceptor>,
-    /// Digests of the valid tokens: the time to compare them reveals nothing about a token.
+    /// Digests of the valid tokens. Comparing digests keeps timing from revealing a token.
     tokens: Option<Vec<digest::Digest>>,
 }
 

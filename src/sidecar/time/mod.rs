@@ -3,57 +3,57 @@
 //! A wrong event time is worse than the read time: it selects the daily index, and stores refuse
 //! entries that are far ahead or behind. Instants are nanoseconds since the Unix epoch.
 
+mod raw;
 mod suffix;
-mod written;
 mod zone;
 
-pub(crate) use suffix::{Stated, fraction, split_digits};
-pub(crate) use written::{Written, skip_spaces};
+pub(crate) use raw::{RawTimestamp, skip_spaces};
+pub(crate) use suffix::{ZoneSuffix, fraction, split_digits};
 pub(crate) use zone::Zone;
 
 pub(crate) const SECOND: u64 = 1_000_000_000;
 /// How far two clocks may differ. Less than the 15 minutes between the closest time zones.
 pub(crate) const SKEW_MAX: u64 = 600 * SECOND;
-/// How far concurrent writers may put a record behind the one before it.
+/// How much earlier than its predecessor a record's time may be because of concurrent writers.
 const DISORDER_MAX: u64 = 60 * SECOND;
 
-/// What a timestamp means.
+/// A timestamp converted to an instant, or to two if it is ambiguous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reading {
-    /// It states its zone.
-    Stated(u64),
-    /// It was read in the configured zone.
+pub(crate) enum ParsedTime {
+    /// The timestamp states its zone.
+    Explicit(u64),
+    /// The timestamp was interpreted in the configured zone.
     Local(u64),
-    /// It is in the hour that repeats at the end of summer time.
+    /// The timestamp is in the hour that repeats when daylight saving time ends.
     Repeated { first: u64, second: u64 },
 }
 
-/// The last record of the same file or connection that had a time.
+/// The event time and read time of the last timestamped record in a file or connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Previous {
+pub(crate) struct PreviousTime {
     time: u64,
     read_at: u64,
 }
 
-impl Reading {
-    /// The instant of a record that is read `now`. Updates `previous`.
+impl ParsedTime {
+    /// Returns the instant of a record that is read at `now`, and updates `previous`.
     ///
-    /// The previous record decides the repeated hour. Without one, the readings of the `following`
-    /// records do, or else the read time.
+    /// An ambiguous time is resolved by the previous record. Without one, the `following` records
+    /// decide, or else the read time.
     #[inline]
     pub(crate) fn resolve(
         self,
-        previous: &mut Option<Previous>,
+        previous: &mut Option<PreviousTime>,
         following: impl Iterator<Item = Self>,
         now: u64,
     ) -> Option<u64> {
         let time = match self {
-            Self::Stated(time) | Self::Local(time) => time,
+            Self::Explicit(time) | Self::Local(time) => time,
             Self::Repeated { first, second } => {
                 let is_recent = second.abs_diff(now) <= SKEW_MAX;
                 let is_second = match *previous {
                     _ if second > now.saturating_add(SKEW_MAX) => false,
-                    Some(Previous { time, read_at }) => {
+                    Some(PreviousTime { time, read_at }) => {
                         let is_live = time.abs_diff(read_at) <= SKEW_MAX;
                         goes_back(time, first) || is_live && is_recent
                     }
@@ -62,7 +62,7 @@ impl Reading {
                 if is_second { second } else { first }
             }
         };
-        *previous = Some(Previous { time, read_at: now });
+        *previous = Some(PreviousTime { time, read_at: now });
         Some(time)
     }
 }
@@ -71,14 +71,15 @@ fn goes_back(from: u64, to: u64) -> bool {
     from.saturating_sub(to) > DISORDER_MAX
 }
 
-/// After the first pass the clock goes back; after the second it leaves the repeated hour.
-fn is_second_pass(mut last: u64, following: impl Iterator<Item = Reading>) -> Option<bool> {
+/// Infers from the following records which occurrence of the repeated hour this is. After the
+/// first, the clock goes back; after the second, it leaves that hour.
+fn is_second_pass(mut last: u64, following: impl Iterator<Item = ParsedTime>) -> Option<bool> {
     for reading in following {
         match reading {
-            Reading::Repeated { first, .. } if goes_back(last, first) => return Some(false),
-            Reading::Repeated { first, .. } => last = first,
-            Reading::Local(time) if time > last => return Some(true),
-            Reading::Local(_) | Reading::Stated(_) => {}
+            ParsedTime::Repeated { first, .. } if goes_back(last, first) => return Some(false),
+            ParsedTime::Repeated { first, .. } => last = first,
+            ParsedTime::Local(time) if time > last => return Some(true),
+            ParsedTime::Local(_) | ParsedTime::Explicit(_) => {}
         }
     }
     None

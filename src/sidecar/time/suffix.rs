@@ -4,7 +4,8 @@ use jiff::tz::Offset;
 
 use super::skip_spaces;
 
-/// Those of the IANA database since 2000, and the common ones that only Java still writes.
+/// The zone abbreviations in the IANA database since 2000, and common ones that only Java still
+/// writes.
 #[rustfmt::skip]
 const ABBREVIATIONS: [&str; 74] = [
     "ACDT", "ACST", "ADT", "AEDT", "AEST", "AKDT", "AKST", "AMT", "ART", "AST", "AWST", "BDT",
@@ -28,11 +29,11 @@ const NAME_ENDINGS: [&str; 5] =
 
 /// The zone that a timestamp states.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Stated<'a> {
+pub(crate) enum ZoneSuffix<'a> {
     #[default]
     None,
     Offset(Offset),
-    /// An offset that may as well be a number of the message, as in `-10 credits`.
+    /// An offset that could also be a number in the message, as in `-10 credits`.
     Number(Offset),
     /// An IANA name.
     Name(&'a str),
@@ -41,7 +42,7 @@ pub(crate) enum Stated<'a> {
     Unknown,
 }
 
-impl<'a> Stated<'a> {
+impl<'a> ZoneSuffix<'a> {
     pub(crate) const UTC: Self = Self::Offset(Offset::UTC);
 
     /// Splits a zone, which may be in brackets, off the `text` after a time of day.
@@ -83,7 +84,7 @@ impl<'a> Stated<'a> {
                 let (name, rest) = text.split_at(text.iter().take_while(is_name).count());
                 Some((Self::Name(str::from_utf8(name).ok()?), rest))
             }
-            // The last letter excludes most levels without a search.
+            // Checking the last letter rules out most level names without a search.
             ([_, _, .., b'T' | b'D' | b'K' | b'B' | b'A'], _) => {
                 let name = find(&ABBREVIATIONS)?;
                 // POSIX and RFC 822 give such an offset opposite signs.
@@ -207,13 +208,15 @@ mod tests {
         let names = names.iter().filter(|name| name.contains('/') && name.as_bytes()[0] <= b'Z');
         assert!(names.clone().count() > 400);
         for name in names {
-            assert_eq!(Stated::parse(name.as_bytes()), (Stated::Name(name), &b""[..]));
+            assert_eq!(ZoneSuffix::parse(name.as_bytes()), (ZoneSuffix::Name(name), &b""[..]));
             let zone = jiff::tz::TimeZone::get(name).unwrap();
             for at in ["2026-01-15T00:00Z", "2026-07-15T00:00Z"] {
                 let info = zone.to_offset_info(at.parse().unwrap());
-                let known =
-                    [Stated::Offset(info.offset()), Stated::Abbreviation(info.abbreviation())];
-                let (stated, _) = Stated::parse(info.abbreviation().as_bytes());
+                let known = [
+                    ZoneSuffix::Offset(info.offset()),
+                    ZoneSuffix::Abbreviation(info.abbreviation()),
+                ];
+                let (stated, _) = ZoneSuffix::parse(info.abbreviation().as_bytes());
                 assert!(known.contains(&stated), "{name}: {info:?}");
             }
         }

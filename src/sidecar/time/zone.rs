@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 
-use super::{Reading, SECOND, SKEW_MAX, Stated, Written};
+use super::{ParsedTime, RawTimestamp, SECOND, SKEW_MAX, ZoneSuffix};
 
 const DAY: u64 = 86_400 * SECOND;
 
@@ -16,7 +16,7 @@ impl Zone {
     /// `name` is `local`, an IANA name or an offset. The default is `local`.
     pub(crate) fn new(name: Option<&str>) -> Result<Self, String> {
         let Some(name) = name.filter(|name| !name.eq_ignore_ascii_case("local")) else {
-            // Like the C library, which the writers use.
+            // Fall back to UTC, like the C library that the writers use.
             return Ok(Self(TimeZone::try_system().unwrap_or(TimeZone::UTC)));
         };
         let offset = || {
@@ -31,50 +31,53 @@ impl Zone {
         })
     }
 
-    /// Returns `None` if the time does not exist or is uncertain.
+    /// Converts a timestamp to an instant. Returns `None` if the time does not exist or is
+    /// uncertain.
     ///
-    /// Nothing is read before it is written, so a local time after `now` is of another zone.
+    /// A line cannot be read before it is written, so a local time after `now` must be from another
+    /// zone.
     #[inline(always)]
-    pub(crate) fn read(&self, written: &Written<'_>, now: u64) -> Option<Reading> {
+    pub(crate) fn read(&self, written: &RawTimestamp<'_>, now: u64) -> Option<ParsedTime> {
         let time = match written.year {
             Some(year) => written.in_year(year)?,
             None => latest(written, now)?,
         };
         let reading = match written.zone {
-            Stated::Offset(offset) => Reading::Stated(instant(time, offset)?),
-            Stated::Number(offset) => {
+            ZoneSuffix::Offset(offset) => ParsedTime::Explicit(instant(time, offset)?),
+            ZoneSuffix::Number(offset) => {
                 let nanos = instant(time, offset)?;
                 let at = Timestamp::from_second((nanos / SECOND).cast_signed()).ok()?;
-                (self.0.to_offset(at) == offset).then_some(Reading::Stated(nanos))?
+                (self.0.to_offset(at) == offset).then_some(ParsedTime::Explicit(nanos))?
             }
-            Stated::None => local(&self.0, time)?,
-            Stated::Name(name) => named(name, time)?,
-            Stated::Abbreviation(name) => self.abbreviated(time, name)?,
-            Stated::Unknown => return None,
+            ZoneSuffix::None => local(&self.0, time)?,
+            ZoneSuffix::Name(name) => named(name, time)?,
+            ZoneSuffix::Abbreviation(name) => self.abbreviated(time, name)?,
+            ZoneSuffix::Unknown => return None,
         };
         match reading {
-            Reading::Local(time) | Reading::Repeated { first: time, .. } => {
+            ParsedTime::Local(time) | ParsedTime::Repeated { first: time, .. } => {
                 (time.saturating_sub(now) <= SKEW_MAX).then_some(reading)
             }
-            Reading::Stated(_) => Some(reading),
+            ParsedTime::Explicit(_) => Some(reading),
         }
     }
 
-    /// Abbreviations are not unique: `IST` is Indian, Irish and Israeli time.
+    /// Resolves an abbreviation only if the configured zone uses it, because abbreviations are not
+    /// unique: `IST` is Indian, Irish and Israeli time.
     #[inline(never)]
-    fn abbreviated(&self, time: DateTime, name: &str) -> Option<Reading> {
+    fn abbreviated(&self, time: DateTime, name: &str) -> Option<ParsedTime> {
         let is_named = |nanos: u64| {
             Timestamp::from_second((nanos / SECOND).cast_signed())
                 .is_ok_and(|at| self.0.to_offset_info(at).abbreviation() == name)
         };
         match local(&self.0, time)? {
-            Reading::Stated(time) | Reading::Local(time) => {
-                is_named(time).then_some(Reading::Stated(time))
+            ParsedTime::Explicit(time) | ParsedTime::Local(time) => {
+                is_named(time).then_some(ParsedTime::Explicit(time))
             }
-            Reading::Repeated { first, second } => match (is_named(first), is_named(second)) {
-                (true, true) => Some(Reading::Repeated { first, second }),
-                (true, false) => Some(Reading::Stated(first)),
-                (false, true) => Some(Reading::Stated(second)),
+            ParsedTime::Repeated { first, second } => match (is_named(first), is_named(second)) {
+                (true, true) => Some(ParsedTime::Repeated { first, second }),
+                (true, false) => Some(ParsedTime::Explicit(first)),
+                (false, true) => Some(ParsedTime::Explicit(second)),
                 (false, false) => None,
             },
         }
@@ -83,7 +86,7 @@ impl Zone {
 
 /// Supplies the latest year that does not put the date in the future, in any zone.
 #[inline(never)]
-fn latest(written: &Written<'_>, now: u64) -> Option<DateTime> {
+fn latest(written: &RawTimestamp<'_>, now: u64) -> Option<DateTime> {
     let tomorrow = Timestamp::from_second((now.saturating_add(DAY) / SECOND).cast_signed()).ok()?;
     let tomorrow = Offset::UTC.to_datetime(tomorrow).date();
     let this_year = written.in_year(tomorrow.year()).filter(|time| time.date() <= tomorrow);
@@ -91,24 +94,26 @@ fn latest(written: &Written<'_>, now: u64) -> Option<DateTime> {
 }
 
 #[inline(never)]
-fn named(name: &str, time: DateTime) -> Option<Reading> {
+fn named(name: &str, time: DateTime) -> Option<ParsedTime> {
     match local(&TimeZone::get(name).ok()?, time)? {
-        Reading::Local(time) => Some(Reading::Stated(time)),
+        ParsedTime::Local(time) => Some(ParsedTime::Explicit(time)),
         repeated => Some(repeated),
     }
 }
 
-fn local(zone: &TimeZone, time: DateTime) -> Option<Reading> {
+fn local(zone: &TimeZone, time: DateTime) -> Option<ParsedTime> {
     match zone.to_ambiguous_timestamp(time).offset() {
-        AmbiguousOffset::Unambiguous { offset } => instant(time, offset).map(Reading::Local),
-        AmbiguousOffset::Fold { before, after } => {
-            Some(Reading::Repeated { first: instant(time, before)?, second: instant(time, after)? })
-        }
+        AmbiguousOffset::Unambiguous { offset } => instant(time, offset).map(ParsedTime::Local),
+        AmbiguousOffset::Fold { before, after } => Some(ParsedTime::Repeated {
+            first: instant(time, before)?,
+            second: instant(time, after)?,
+        }),
         AmbiguousOffset::Gap { .. } => None,
     }
 }
 
-/// Records hold times from 1970 to 2262.
+/// Converts to Unix nanoseconds. Returns `None` outside the years 1970 to 2262, which records
+/// support.
 #[inline(always)]
 fn instant(time: DateTime, offset: Offset) -> Option<u64> {
     let instant = offset.to_timestamp(time).ok()?;

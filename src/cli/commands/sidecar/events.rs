@@ -43,7 +43,7 @@ pub(super) fn log(event: &Event, stats: Option<&Snapshot>, spool_dir: Option<&Pa
     }
 }
 
-/// Says what a run left for another destination, and how to deliver it.
+/// Describes an orphaned spool for a different destination, and how to deliver it.
 fn describe_stranded(dir: &Path, instance: InstanceId) -> Option<String> {
     let slots = slots::find(dir).ok()?;
     let slot = slots.into_iter().find(|slot| slot.instance == instance)?;

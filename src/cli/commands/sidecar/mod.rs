@@ -1,11 +1,11 @@
-//! `logdrive sidecar`: ships what others on this host log, all day, without touching their code.
+//! `logdrive sidecar`: collects and ships the logs of programs that do not link the library.
 
 mod events;
-mod heirs;
-mod observed;
+mod main_loop;
+mod orphans;
 mod pipeline;
 mod plan;
-mod running;
+mod view;
 
 use std::error::Error;
 use std::net::SocketAddr;
@@ -83,12 +83,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         stdio::print(&describe(&plan)?)?;
         return Ok(Outcome::Good);
     }
-    // Each followed file is open. Where the limit cannot be raised, what is beyond it is named.
-    let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
-    running::run(plan, arguments)
+    // Each followed file uses a descriptor. If the limit cannot be raised, files beyond it are
+    // reopened for each read.
+    let _best_effort = rlimit::increase_nofile_limit(rlimit::INFINITY);
+    main_loop::run(plan, arguments)
 }
 
-/// What would be done now.
+/// Describes the plan, for `--check`.
 fn describe(plan: &Plan) -> Result<String, Box<dyn Error>> {
     let mut text = String::new();
     for destination in plan.values() {

@@ -7,8 +7,8 @@ use std::thread;
 use std::time::Duration;
 
 use super::events;
-use super::observed::Observed;
 use super::plan::{ClientPlan, Destination};
+use super::view::PipelineView;
 use crate::cli::summary::Summary;
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
@@ -16,14 +16,15 @@ use crate::common::loss::DropReason;
 use crate::common::service;
 use crate::config::{SpoolFull, SpoolSync};
 use crate::sidecar::admission::{Queue, RecordLimits, Source};
-use crate::sidecar::files::{Files, Link};
-use crate::sidecar::journal::Reading;
+use crate::sidecar::files::{Control, Files};
+use crate::sidecar::journal::JournalSource;
 use crate::sidecar::listen::Listeners;
 use crate::stats::monitor::Monitor;
 use crate::stats::problem::ProblemKind;
 use crate::{Client, Event, WarningKind};
 
-/// Events that may wait for the main loop. Further ones are logged at once, with less detail.
+/// The maximum number of events queued for the main loop. Further ones are logged immediately, with
+/// less detail.
 const EVENTS_MAX: usize = 256;
 /// How long files are still read at shutdown, without `--drain-on-exit`.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -40,11 +41,11 @@ pub(super) struct Pipeline {
     close_deadline: Duration,
     clock: Clock,
     started_at: Moment,
-    files: Arc<Link>,
+    files: Arc<Control>,
     has_files: bool,
     queue: Arc<Queue>,
     listeners: Listeners,
-    journal: Option<Reading>,
+    journal: Option<JournalSource>,
     monitor: Monitor,
 }
 
@@ -95,19 +96,19 @@ impl Pipeline {
         let rules = destination.files.iter().map(|tail| tail.rules(Some(&self.client)));
         self.files.set_rules(rules.collect::<Result<Vec<_>, _>>()?.concat());
         self.has_files = !destination.files.is_empty();
-        if self.journal.as_ref().map(Reading::config) != destination.journal.as_ref() {
+        if self.journal.as_ref().map(JournalSource::config) != destination.journal.as_ref() {
             self.journal = None;
             if let Some(journal) = &destination.journal {
                 let policy = journal.policy(Some(&self.client), self.limits)?;
                 let source = Source::new("journal".to_owned(), policy, self.queue.clone());
-                self.journal = Some(Reading::start(journal.clone(), source)?);
+                self.journal = Some(JournalSource::start(journal.clone(), source)?);
             }
         }
         self.listeners.configure(&destination.listeners)
     }
 
-    pub(crate) fn observed(&self) -> Observed {
-        Observed {
+    pub(crate) fn view(&self) -> PipelineView {
+        PipelineView {
             name: self.name.clone(),
             client: self.client.clone(),
             files: self.files.clone(),
@@ -115,7 +116,7 @@ impl Pipeline {
             sources: self
                 .listeners
                 .sources()
-                .chain(self.journal.iter().map(Reading::source))
+                .chain(self.journal.iter().map(JournalSource::source))
                 .collect(),
         }
     }
@@ -126,7 +127,7 @@ impl Pipeline {
             events::log(&event, Some(&self.client.stats()), self.spool_dir.as_deref())
         });
         self.files.take_starts().iter().for_each(|text| service::info(text));
-        self.files.take_remarks().iter().for_each(|text| service::warn(text));
+        self.files.take_warnings().iter().for_each(|text| service::warn(text));
         // The number of lines in a lost file is unknown, so each file counts as one record.
         self.queue.count_dropped(DropReason::Unreadable, self.files.take_losses());
         self.check_health();
@@ -135,7 +136,7 @@ impl Pipeline {
     /// Publishes the state of the sources, and logs delays that no event reports.
     fn check_health(&mut self) {
         if let Some(account) = self.client.account() {
-            account.set_failed_sources(self.observed().failed_sources());
+            account.set_failed_sources(self.view().failed_sources());
         }
         let health = self.client.health();
         if health.problems.iter().any(|problem| problem.kind == ProblemKind::Offline) {

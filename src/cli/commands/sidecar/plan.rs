@@ -1,7 +1,7 @@
-//! What a sidecar is asked to do, by arguments and by a file: one pipeline for each destination,
-//! and the sources of each.
+//! Builds the sidecar's plan from its arguments and configuration file: one pipeline per
+//! destination, with its sources.
 //!
-//! Nothing is opened or started here. What is wrong is said with its place and cure.
+//! This only validates and starts nothing. Errors name the setting and how to fix it.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -26,35 +26,36 @@ use crate::sidecar::listen::Listen;
 use crate::sidecar::listen::Protocol;
 use crate::transport::local::Place;
 
-/// Files outlive a reboot, and no position may be more durable than its records: so the spool lies
-/// on a disk, and is synced. Nobody logs by calls here, so the rings are small.
+/// The sidecar's default options. A checkpoint must not be more durable than its records, and log
+/// files survive a reboot, so the spool is on disk and synced. The rings are small because sources
+/// bypass them.
 const SIDECAR: Defaults = Defaults {
     name: "sidecar",
     options: "level=trace&spool.full=block&spool.sync=batch&ring.bytes_max=1MiB",
     spool_dir: || Some(state_directory()),
 };
-/// Where the state of a service belongs, by systemd.
+/// The variable in which systemd passes a service's state directories.
 const STATE_DIRECTORY: &str = "STATE_DIRECTORY";
-/// The longest configuration that is read.
+/// The maximum size of the configuration file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// All that a sidecar does, by the names of its destinations. That of `to` has none.
+/// The destinations by name. The default destination has the empty name.
 pub(crate) type Plan = BTreeMap<String, Destination>;
 
-/// One pipeline, and what it reads.
+/// One pipeline's client settings and sources.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Destination {
-    /// What its client is made of. Another one means another pipeline.
+    /// If these change in a reload, the pipeline is restarted.
     pub client: ClientPlan,
     /// Files to follow.
     pub files: Vec<Tail>,
-    /// Whether to read the journal of systemd, and how.
+    /// The journal source, if it is enabled.
     pub journal: Option<Journal>,
     /// Sockets to listen on.
     pub listeners: Vec<Listen>,
 }
 
-/// What a client is made of.
+/// The settings from which a pipeline's client is created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClientPlan {
     to: String,
@@ -91,11 +92,7 @@ struct FileDestination {
     set: Vec<String>,
 }
 
-/// The plan of the arguments, and of the file that they name.
-///
-/// # Errors
-///
-/// What is wrong, where, and what would be right.
+/// Builds the plan from the arguments and the configuration file that they name.
 pub(crate) fn read(arguments: &Arguments) -> Result<Plan, Box<dyn Error>> {
     let mut file = match &arguments.config {
         Some(path) => read_file(path).map_err(|error| format!("{}: {error}", path.display()))?,
@@ -146,7 +143,7 @@ fn fix(error: &toml::de::Error, text: &str) -> String {
     }
 }
 
-/// What serde says of an unknown field is a list of all; most are mistyped.
+/// Suggests the closest valid name for serde's "unknown field" error, which is usually a typo.
 fn nearest_field(message: &str) -> String {
     let Some((_, unknown)) = message.split_once("unknown field `") else { return String::new() };
     let mut quoted = unknown.split('`').step_by(2);
@@ -172,7 +169,8 @@ fn plan(file: File) -> Result<Plan, Box<dyn Error>> {
     }
     for (name, FileDestination { to, set: own }) in file.destination {
         let called = format!("name={}-{name}", SIDECAR.name);
-        // The name selects the spool and checkpoints, so the URL's would abandon existing ones.
+        // Ignore a name in the URL: it selects the spool and checkpoints, so it would abandon the
+        // existing ones.
         if to.split(['?', '&']).skip(1).any(|option| option.starts_with("name=")) {
             service::warn(&format!(
                 "destination `{name}`: ignoring `name=` in the URL; use set = [\"name=...\"] \
@@ -254,20 +252,16 @@ impl ClientPlan {
         Ok(RecordLimits::of(&self.config()?.settings()?))
     }
 
-    /// The client's configuration.
-    ///
-    /// # Errors
-    ///
-    /// Which option or part of the URL is wrong, and what is allowed.
+    /// Builds the client's configuration. An error names the invalid option or part of the URL.
     pub(crate) fn config(&self) -> Result<Config, Box<dyn Error>> {
         Target::new(self.to.clone(), self.set.clone()).config(&SIDECAR, self.spool.as_deref())
     }
 }
 
-/// Where a program of this user keeps what outlives it.
+/// Returns the default directory for this user's spools and checkpoints.
 fn state_directory() -> PathBuf {
     let variable = |name: &str| env::var_os(name).map(PathBuf::from);
-    // Several are separated by colons: the first one is ours.
+    // systemd separates several directories with colons. Use the first.
     let of_service = variable(STATE_DIRECTORY).and_then(|dirs| {
         let first = dirs.to_str()?.split(':').next().map(PathBuf::from);
         first.filter(|dir| dir.is_absolute())

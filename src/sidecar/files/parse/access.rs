@@ -1,23 +1,23 @@
-//! Finds the user name in an access log's line. The client chooses it, so it is never a level or
-//! a time.
+//! Finds the user name in an access log line. The client controls that name, so it must never be
+//! parsed as a level or a time.
 
 use std::ops::Range;
 
 use memchr::{memchr_iter, memchr2, memrchr};
 
 use crate::sidecar::files::parse::header::is_address;
-use crate::sidecar::time::Written;
+use crate::sidecar::time::RawTimestamp;
 
 /// Room for a timestamp with nanoseconds and an offset, and its opening bracket.
 const TIME_BYTES_MAX: usize = 40;
 
 /// `HOST - USER [TIME] "REQUEST"`, which may follow another logger's header.
 pub(super) struct AccessLog<'a> {
-    /// Starts after the dash. It may contain spaces and further dashes.
+    /// The position of the user name, after the dash. It may contain spaces and further dashes.
     pub(super) user: Range<usize>,
-    /// If not, the user may start at an earlier dash.
+    /// Whether a client address precedes the dash. If not, the name may start at an earlier dash.
     pub(super) has_address: bool,
-    pub(super) time: Written<'a>,
+    pub(super) time: RawTimestamp<'a>,
 }
 
 impl<'a> AccessLog<'a> {
@@ -27,7 +27,7 @@ impl<'a> AccessLog<'a> {
             let header = line[..quote].strip_suffix(b"] ")?;
             let from = header.len().saturating_sub(TIME_BYTES_MAX);
             let open = from + memrchr(b'[', &header[from..])?;
-            Some((open, Written::parse(&header[open + 1..])?.0))
+            Some((open, RawTimestamp::parse(&header[open + 1..])?.0))
         })?;
         // After a quote or an equals sign, it is the value of a field.
         let names = &line[..memchr2(b'"', b'=', &line[..open]).unwrap_or(open)];

@@ -16,11 +16,11 @@ use crate::common::clock;
 use crate::sidecar::files::parse::json::Members;
 use crate::sidecar::files::parse::json::Value;
 use crate::sidecar::files::parse::lines::without_line_ending;
-use crate::sidecar::files::parse::multiline::Records;
+use crate::sidecar::files::parse::multiline::Multiline;
 use crate::sidecar::files::parse::multiline::Trace;
 
 pub(crate) const STREAMS: [&str; 2] = ["stdout", "stderr"];
-/// The lines that decide whether a file at an unknown path is a container's.
+/// The number of lines sampled to decide whether a file at an unknown path is a container log.
 const SAMPLE_LINES: usize = 8;
 const DOCKER_START: &[u8] = b"{\"log\":";
 
@@ -40,9 +40,9 @@ pub(crate) struct Envelope {
 /// One record, joined from entries of one stream.
 #[derive(Clone, Debug)]
 pub(crate) struct Joined {
-    /// That of the first entry, with `is_partial` of the last.
+    /// The envelope of the first entry, with `is_partial` taken from the last.
     pub(crate) envelope: Envelope,
-    /// From its first entry to its last, in the input.
+    /// The input range from the start of the first entry to the end of the last.
     pub(crate) span: Range<usize>,
     /// Whether later entries may still extend it.
     pub(crate) is_open: bool,
@@ -85,8 +85,9 @@ impl Joiner {
         }
     }
 
-    /// Replaces the records with those of `input`. An unterminated entry counts if `is_last`.
-    pub(crate) fn join(&mut self, input: &[u8], records: &Records, is_last: bool) {
+    /// Replaces `self.records` with the records of `input`. An unterminated entry is included if
+    /// `is_last`.
+    pub(crate) fn join(&mut self, input: &[u8], records: &Multiline, is_last: bool) {
         self.records.clear();
         self.texts.iter_mut().for_each(Vec::clear);
         let unterminated = (is_last && !input.ends_with(b"\n")).then_some(input.len());

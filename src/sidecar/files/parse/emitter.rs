@@ -15,8 +15,8 @@ use crate::sidecar::files::parse::multiline;
 use crate::sidecar::files::parse::severity;
 use crate::sidecar::files::parse::severity::Level;
 use crate::sidecar::files::parse::timestamp::{Rank, Timestamps};
-use crate::sidecar::time::Previous;
-use crate::sidecar::time::Reading;
+use crate::sidecar::time::ParsedTime;
+use crate::sidecar::time::PreviousTime;
 
 /// A JSON line with more fields, or with a longer field name, is shipped as text.
 const FIELDS_MAX: usize = 256;
@@ -33,7 +33,7 @@ pub(crate) trait Sink {
     fn is_full(&self) -> bool;
 }
 
-/// What became of the records so far.
+/// Counts of the records parsed so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     pub(crate) emitted: u64,
@@ -57,15 +57,15 @@ pub(crate) struct Raw<'a> {
     pub(crate) labels: Option<Members<'a>>,
 }
 
-/// What the parts of a split record share.
+/// The severity, time and filter decision that all parts of a split record share.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Heading {
+pub(crate) struct RecordMeta {
     severity: Option<Severity>,
     time: Option<u64>,
     is_filtered: bool,
 }
 
-/// What the members of a JSON line state.
+/// The message, severity and time found in the members of a JSON line.
 #[derive(Default)]
 struct Special<'a> {
     message: Option<Value<'a>>,
@@ -83,7 +83,7 @@ pub(crate) struct Scratch {
     /// How many of `fields` come from JSON.
     count: usize,
     unescaped: Vec<u8>,
-    /// By position: the member names of earlier lines, which the next line mostly repeats.
+    /// The member names of earlier lines by position, cached because most lines repeat them.
     names: Vec<Name>,
 }
 
@@ -95,7 +95,7 @@ impl Default for Scratch {
 }
 
 impl Scratch {
-    /// Forgets what depends on the file.
+    /// Clears the state that is specific to one file.
     pub(crate) fn reset(&mut self) -> &mut Self {
         self.resource.clear();
         self.names.iter_mut().for_each(|name| name.is_valid = false);
@@ -103,7 +103,7 @@ impl Scratch {
     }
 }
 
-/// What the name of a JSON member means.
+/// A JSON member name and its role, such as message, level or time.
 #[derive(Debug, Default)]
 struct Name {
     is_valid: bool,
@@ -126,8 +126,9 @@ pub(crate) struct Emitter<'a> {
     pub(crate) bytes_max: usize,
     /// Nanoseconds since the epoch.
     pub(crate) now: u64,
-    pub(crate) previous: Option<Previous>,
-    /// The input, if it is plain text. It is searched at most once, to decide the repeated hour.
+    pub(crate) previous: Option<PreviousTime>,
+    /// The input, if it is plain text. It is searched at most once, to resolve a time in the hour
+    /// that repeats when daylight saving time ends.
     pub(crate) lookahead: &'a [u8],
     pub(crate) scratch: &'a mut Scratch,
     pub(crate) counts: &'a mut Counts,
@@ -147,10 +148,10 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    pub(crate) fn emit(&mut self, mut raw: Raw<'_>, heading: &mut Heading) {
+    pub(crate) fn emit(&mut self, mut raw: Raw<'_>, meta: &mut RecordMeta) {
         self.start_fields(&raw);
-        let message = if raw.part <= 1 { self.interpret(&raw, heading) } else { None };
-        if heading.is_filtered {
+        let message = if raw.part <= 1 { self.interpret(&raw, meta) } else { None };
+        if meta.is_filtered {
             self.counts.filtered += u64::from(raw.part <= 1);
             return;
         }
@@ -164,14 +165,14 @@ impl<'a> Emitter<'a> {
         }
         let text = message.map_or(raw.text, |message| message.text(&mut self.scratch.unescaped));
         let record = Record {
-            severity: heading.severity.unwrap_or(self.format.severity),
+            severity: meta.severity.unwrap_or(self.format.severity),
             stream: self.format.stream,
             ticks: 0,
             key: None,
             attributes: &self.common,
             body: Structured { fields: self.scratch.fields.fields(), time: None, text },
         };
-        self.sink.push(record, heading.time.or(raw.time));
+        self.sink.push(record, meta.time.or(raw.time));
     }
 
     /// Resets the fields to those that do not come from JSON.
@@ -189,16 +190,17 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    /// Fills in `heading` and the JSON fields. Returns the message, unless it is the text.
-    fn interpret<'r>(&mut self, raw: &Raw<'r>, heading: &mut Heading) -> Option<Value<'r>> {
+    /// Fills in `meta` and the JSON fields. Returns the JSON message, or `None` if the whole text
+    /// is the message.
+    fn interpret<'r>(&mut self, raw: &Raw<'r>, meta: &mut RecordMeta) -> Option<Value<'r>> {
         let format = self.format;
         let (mut message, mut has_time_field, mut is_json) = (None, false, false);
-        *heading = Heading::default();
+        *meta = RecordMeta::default();
         if format.parses_json {
             let mut special = Special::default();
             is_json = self.parse_json(raw, &mut special).is_some();
             if is_json {
-                (heading.severity, heading.time) = (special.severity, special.time);
+                (meta.severity, meta.time) = (special.severity, special.time);
                 (message, has_time_field) = (special.message, special.has_time_field);
             } else {
                 self.start_fields(raw);
@@ -207,24 +209,24 @@ impl<'a> Emitter<'a> {
         let mut is_unparsed = format.parses_json && !is_json;
         if let Some(timestamps) = &format.timestamps {
             if !is_json {
-                heading.time = self.time_of(timestamps, raw);
+                meta.time = self.time_of(timestamps, raw);
             }
-            is_unparsed |= heading.time.is_none() && (timestamps.is_requested || has_time_field);
+            is_unparsed |= meta.time.is_none() && (timestamps.is_requested || has_time_field);
         }
-        if heading.severity.is_none() && format.detects_severity {
-            heading.severity =
+        if meta.severity.is_none() && format.detects_severity {
+            meta.severity =
                 match format.records.is_multiline() && multiline::is_bare_trace(raw.text) {
                     true => Some(Severity::Error),
                     false if is_json && format.level_field.is_some() => None,
                     false => severity::of(raw.whole, format.severity),
                 };
         }
-        let severity = heading.severity.unwrap_or(format.severity);
-        let takes = |text: &[u8]| format.wanted.takes(severity, text);
-        heading.is_filtered = !takes(raw.text)
-            || !format.wanted.leave_out.is_empty()
+        let severity = meta.severity.unwrap_or(format.severity);
+        let takes = |text: &[u8]| format.filter.accepts(severity, text);
+        meta.is_filtered = !takes(raw.text)
+            || !format.filter.leave_out.is_empty()
                 && message.is_some_and(|message| !takes(message.text(&mut self.scratch.unescaped)));
-        self.counts.unparsed += u64::from(is_unparsed && !heading.is_filtered);
+        self.counts.unparsed += u64::from(is_unparsed && !meta.is_filtered);
         message
     }
 
@@ -240,9 +242,9 @@ impl<'a> Emitter<'a> {
     }
 
     #[inline(always)]
-    fn resolve(&mut self, reading: Reading, raw: &Raw<'_>) -> Option<u64> {
+    fn resolve(&mut self, reading: ParsedTime, raw: &Raw<'_>) -> Option<u64> {
         match reading {
-            Reading::Stated(_) | Reading::Local(_) if raw.time.is_none() => {
+            ParsedTime::Explicit(_) | ParsedTime::Local(_) if raw.time.is_none() => {
                 reading.resolve(&mut self.previous, iter::empty(), self.now)
             }
             _ => self.resolve_in_context(reading, raw),
@@ -250,7 +252,7 @@ impl<'a> Emitter<'a> {
     }
 
     #[inline(never)]
-    fn resolve_in_context(&mut self, reading: Reading, raw: &Raw<'_>) -> Option<u64> {
+    fn resolve_in_context(&mut self, reading: ParsedTime, raw: &Raw<'_>) -> Option<u64> {
         let (timestamps, now) = (self.format.timestamps.as_ref()?, self.now);
         if let Some(runtime) = raw.time {
             let is_credible = timestamps.is_credible(reading, runtime);
@@ -315,7 +317,8 @@ impl<'a> Emitter<'a> {
         members.is_complete().then_some(())
     }
 
-    /// Sets the name at `index`, unless it is too long. One that is taken gets a `_` prefix.
+    /// Caches the member name at `index`, or returns `None` if it is too long. A name that collides
+    /// with another attribute gets a `_` prefix.
     fn learn_name(&mut self, index: usize, escaped: &[u8], raw: &Raw<'_>) -> Option<()> {
         if escaped.len() > NAME_BYTES_MAX {
             return None;

@@ -7,7 +7,7 @@ use encoding_rs::UTF_16LE;
 use memchr::memchr;
 use memchr::memchr_iter;
 
-/// How much text decides the encoding of a file without a byte order mark.
+/// The number of bytes sampled to guess the encoding of a file without a byte order mark.
 const SAMPLE_BYTES: usize = 1_024;
 
 /// Resolves the `encoding` option. Stateful encodings are refused: they cannot resume at an offset.
@@ -67,8 +67,8 @@ pub(crate) struct Charset {
 }
 
 impl Charset {
-    /// Decides by the start of the file and the `bytes` to decode. A byte order mark overrides
-    /// `configured`.
+    /// Detects the charset from the start of the file and the `bytes` to decode. A byte order mark
+    /// overrides `configured`.
     pub(crate) fn detect(
         prefix: &[u8],
         bytes: &[u8],
@@ -115,7 +115,7 @@ impl Charset {
         out
     }
 
-    /// How many of `bytes` decode to `text`, which is a prefix of their text.
+    /// Returns how many of `bytes` decode to `text`, which must be a prefix of their decoded form.
     pub(crate) fn encoded_length(self, bytes: &[u8], text: &[u8]) -> usize {
         if self.encoding == UTF_8 {
             return text.len();

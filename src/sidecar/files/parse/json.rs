@@ -176,7 +176,7 @@ fn value(text: &[u8]) -> Option<(Value<'_>, &[u8])> {
         }
         _ if text.starts_with(b"true") || text.starts_with(b"null") => 4,
         _ if text.starts_with(b"false") => 5,
-        // Python writes these.
+        // Python's `json` module writes these non-standard literals.
         _ => ["NaN", "Infinity", "-Infinity"]
             .iter()
             .find(|it| text.starts_with(it.as_bytes()))?

@@ -3,20 +3,21 @@
 
 use memchr::memchr;
 
-use crate::sidecar::files::parse::multiline::Records;
+use crate::sidecar::files::parse::multiline::Multiline;
 use crate::sidecar::files::parse::multiline::Trace;
 
-/// How to split.
+/// Splits text into records according to the multiline mode and the size limit.
 #[derive(Clone, Copy)]
 pub(crate) struct Splitter<'a> {
-    pub(crate) records: &'a Records,
+    pub(crate) records: &'a Multiline,
     /// Longer records are split into parts.
     pub(crate) bytes_max: usize,
 }
 
 impl Splitter<'_> {
-    /// Passes each record or part, the record from there on, and the part number (0 if whole) to
-    /// `emit` until that returns false. Returns the bytes consumed.
+    /// Calls `emit` for each record or part until it returns false, and returns the bytes consumed.
+    /// The arguments of `emit` are the part, the rest of its record from that part on, and the part
+    /// number (0 for a whole record).
     ///
     /// With `flush`, the end of `text` ends a record. `parts` counts the parts of the open record.
     pub(crate) fn split(
@@ -53,7 +54,7 @@ impl Splitter<'_> {
     /// Removes the line ending, and blank lines after a stack trace.
     pub(crate) fn trim(self, record: &[u8]) -> &[u8] {
         let mut record = without_line_ending(record);
-        while matches!(self.records, Records::Traces) && record.ends_with(b"\n") {
+        while matches!(self.records, Multiline::Traces) && record.ends_with(b"\n") {
             record = without_line_ending(record);
         }
         record

@@ -13,8 +13,8 @@ use crate::common::ids::Moment;
 use crate::common::ids::StreamId;
 use crate::record::Severity;
 use crate::sidecar::files::Now;
-use crate::sidecar::time::Previous;
-use crate::sidecar::wanted::Wanted;
+use crate::sidecar::filter::Filter;
+use crate::sidecar::time::PreviousTime;
 
 mod access;
 pub(crate) mod containers;
@@ -32,13 +32,13 @@ pub(crate) mod timestamp;
 use containers::Joiner;
 use emitter::Counts;
 use emitter::Emitter;
-use emitter::Heading;
 use emitter::Raw;
+use emitter::RecordMeta;
 use emitter::Scratch;
 use emitter::Sink;
 use encoding::Charset;
 use lines::Splitter;
-use multiline::Records;
+use multiline::Multiline;
 use timestamp::Timestamps;
 
 /// A record that keeps growing, or stops in mid-line, is flushed after this many flush timeouts.
@@ -52,8 +52,8 @@ pub(crate) struct Format {
     /// The severity of records that state none.
     pub(crate) severity: Severity,
     pub(crate) detects_severity: bool,
-    pub(crate) wanted: Wanted,
-    pub(crate) records: Records,
+    pub(crate) filter: Filter,
+    pub(crate) records: Multiline,
     pub(crate) flush_timeout: Duration,
     pub(crate) encoding: Option<&'static Encoding>,
     pub(crate) timestamps: Option<Timestamps>,
@@ -73,7 +73,7 @@ pub(crate) enum Boundary {
     BufferFull,
     /// The current end of a file that may grow. With `flush`, open records time out at once.
     EndOfFile { flush: bool },
-    /// Nothing, ever.
+    /// The final end of the content.
     Final,
 }
 
@@ -81,7 +81,7 @@ pub(crate) enum Boundary {
 #[derive(Clone, Copy)]
 pub(crate) struct Input<'a> {
     pub(crate) path: &'a Path,
-    /// Gives the paths that `path` leads to through symlinks. Only a container's file needs them.
+    /// Resolves the symlinks of `path`. It is called only for container logs.
     pub(crate) links: &'a dyn Fn() -> Arc<[PathBuf]>,
     /// The first bytes of the file, which give its encoding.
     pub(crate) prefix: &'a [u8],
@@ -98,8 +98,9 @@ pub(crate) struct Progress {
     pub(crate) deadline: Option<Moment>,
     /// Whether the unconsumed bytes are whole container entries, which the next file may continue.
     pub(crate) may_continue: bool,
-    /// The caller keeps this while the file is idle, and across rotations.
-    pub(crate) previous: Option<Previous>,
+    /// The time of the last record. The caller preserves it while the file is idle and across
+    /// rotations.
+    pub(crate) previous: Option<PreviousTime>,
 }
 
 impl Progress {
@@ -114,8 +115,8 @@ impl Progress {
 struct OpenRecord {
     /// The number of parts already emitted.
     parts: u32,
-    heading: Heading,
-    /// Its offsets, when it was first seen, and when it last grew.
+    meta: RecordMeta,
+    /// The record's byte range, when it was first seen, and when it last grew.
     seen: Option<(Range<u64>, Moment, Moment)>,
 }
 
@@ -250,9 +251,9 @@ impl<'a> Pass<'a> {
     }
 
     fn split(&mut self, text: &[u8], flush: bool) -> usize {
-        let OpenRecord { parts, heading, .. } = &mut self.progress.streams[0];
+        let OpenRecord { parts, meta, .. } = &mut self.progress.streams[0];
         self.splitter.split(text, flush, parts, |text, whole, part| {
-            self.emitter.emit(Raw { text, whole, part, ..Raw::default() }, heading);
+            self.emitter.emit(Raw { text, whole, part, ..Raw::default() }, meta);
             !self.emitter.sink.is_full()
         })
     }
@@ -319,7 +320,7 @@ impl<'a> Pass<'a> {
             let (stream, labels) =
                 (Some(containers::STREAMS[envelope.stream]), record.labels(self.text));
             let raw = Raw { text, whole, part: open.parts, time: envelope.time, stream, labels };
-            self.emitter.emit(raw, &mut open.heading);
+            self.emitter.emit(raw, &mut open.meta);
             if rest.is_empty() {
                 break;
             }

@@ -11,7 +11,7 @@ use crate::sidecar::files::parse::severity;
 const GLOB_CHARS: usize = 64;
 /// Syntax that marks a start pattern as a regular expression even without a leading `^`.
 const REGEX_SIGNS: [&str; 9] = ["\\d", "\\s", "\\S", "\\w", "\\[", "]{", "]+", "(?", "|^"];
-/// Unindented lines that an exception message may have.
+/// The maximum number of unindented lines in an exception message.
 const MESSAGE_LINES_MAX: u8 = 16;
 /// Unindented lines that continue a trace in any state.
 const CONTINUATIONS: [&str; 18] = [
@@ -47,7 +47,7 @@ const PYTHON_CHAINS: [&str; 2] = ["During handling of the above", "The above exc
 
 /// The `records` option.
 #[derive(Clone, Debug, Default)]
-pub(crate) enum Records {
+pub(crate) enum Multiline {
     /// One record per line.
     #[default]
     Lines,
@@ -55,11 +55,11 @@ pub(crate) enum Records {
     Traces,
     /// A record starts at each line that matches.
     Glob(Pattern),
-    /// The same with a regular expression.
+    /// A record starts at each line that matches a regular expression.
     Regex(Regex),
 }
 
-impl Records {
+impl Multiline {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let invalid = |error: &dyn std::fmt::Display| format!("invalid records `{text}`: {error}");
         let is_regex = text.starts_with('^') || REGEX_SIGNS.iter().any(|sign| text.contains(sign));
@@ -100,7 +100,7 @@ impl Records {
     }
 }
 
-/// Where in a stack trace the last line of a record was.
+/// The state of the stack trace recognizer after the last line of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Trace {
     /// The record has one line, which is not classified yet.
@@ -179,8 +179,9 @@ impl Trace {
             (Self::Frames, None) => starts_with_any(line, &PYTHON_FATAL_DETAILS).then_some(self),
             (Self::Fields, None) => (!line.contains(&b' ') && !is_log_line(line)).then_some(self),
             (Self::Chained, header) => header.or(line.starts_with(b"^").then_some(self)),
-            // An uncaught exception must not hide in an unrelated INFO record. Java and .NET mark
-            // those, so their bare class names always belong to the log line.
+            // An uncaught exception must not be joined to an unrelated INFO record. Java and .NET
+            // prefix uncaught exceptions, so a bare class name from them always belongs to the log
+            // line.
             (Self::Log, Some(header)) => {
                 let is_class = header == Self::Message(MESSAGE_LINES_MAX);
                 (severity::of(record, Severity::Info)? >= Severity::Warn || is_class)

@@ -28,7 +28,8 @@ pub(super) fn is_container_path(path: &Path) -> bool {
     !of_path(path).is_empty()
 }
 
-/// Goes by the form of the names, since the directories may be mounted anywhere.
+/// Recognizes a container path by its last components, since the directories may be mounted
+/// anywhere.
 fn of_path(path: &Path) -> Vec<Attribute<'_>> {
     let mut parts = path.iter().rev().map(|part| part.to_str().unwrap_or_default());
     let [file, parent, grandparent, root] = [(); 4].map(|()| parts.next().unwrap_or_default());

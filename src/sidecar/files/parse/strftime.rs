@@ -4,7 +4,7 @@ use chrono::format::{Fixed, Item, Parsed, StrftimeItems, parse_and_remainder};
 use chrono::{Datelike, Timelike};
 use jiff::tz::Offset;
 
-use crate::sidecar::time::{Reading, Stated, Written, Zone, fraction};
+use crate::sidecar::time::{ParsedTime, RawTimestamp, Zone, ZoneSuffix, fraction};
 
 /// A compiled format.
 #[derive(Clone, Debug)]
@@ -36,14 +36,16 @@ impl Strftime {
     }
 
     /// Returns `None` unless `text` starts with the format, and `Some(None)` for an uncertain time.
-    pub(super) fn read(&self, text: &str, zone: &Zone, now: u64) -> Option<Option<Reading>> {
+    pub(super) fn read(&self, text: &str, zone: &Zone, now: u64) -> Option<Option<ParsedTime>> {
         let (mut parsed, mut named) = (Parsed::new(), None);
         let mut rest = parse_and_remainder(&mut parsed, text, self.items.iter()).ok()?;
         if let Some(items) = &self.after_zone {
-            let (stated, length) = match Stated::parse(rest.as_bytes()) {
-                (Stated::None, _) => (Stated::Unknown, rest.find(|it: char| !it.is_alphanumeric())),
-                (Stated::Number(offset), after) => {
-                    (Stated::Offset(offset), Some(rest.len() - after.len()))
+            let (stated, length) = match ZoneSuffix::parse(rest.as_bytes()) {
+                (ZoneSuffix::None, _) => {
+                    (ZoneSuffix::Unknown, rest.find(|it: char| !it.is_alphanumeric()))
+                }
+                (ZoneSuffix::Number(offset), after) => {
+                    (ZoneSuffix::Offset(offset), Some(rest.len() - after.len()))
                 }
                 (stated, after) => (stated, Some(rest.len() - after.len())),
             };
@@ -53,22 +55,22 @@ impl Strftime {
         }
         if parsed.timestamp().is_some() {
             let nanos = parsed.to_datetime().ok()?.timestamp_nanos_opt()?;
-            return Some(u64::try_from(nanos).ok().map(Reading::Stated));
+            return Some(u64::try_from(nanos).ok().map(ParsedTime::Explicit));
         }
         let mut written = fields(&parsed)?;
         // The line may state more than the format asks for.
         written.take_suffix(fraction(rest.as_bytes()).1);
         written.zone = match (parsed.offset(), named) {
-            (Some(seconds), _) => Stated::Offset(Offset::from_seconds(seconds).ok()?),
+            (Some(seconds), _) => ZoneSuffix::Offset(Offset::from_seconds(seconds).ok()?),
             (None, Some(named)) => named,
-            (None, None) if self.is_utc && written.zone == Stated::None => Stated::UTC,
+            (None, None) if self.is_utc && written.zone == ZoneSuffix::None => ZoneSuffix::UTC,
             (None, None) => written.zone,
         };
         Some(zone.read(&written, now))
     }
 }
 
-fn fields<'a>(parsed: &Parsed) -> Option<Written<'a>> {
+fn fields<'a>(parsed: &Parsed) -> Option<RawTimestamp<'a>> {
     let (year, month, day) = match parsed.year().or(parsed.year_mod_100()).or(parsed.isoyear()) {
         Some(_) => {
             let date = parsed.to_naive_date().ok()?;
@@ -80,7 +82,7 @@ fn fields<'a>(parsed: &Parsed) -> Option<Written<'a>> {
     let [month, day, hour, minute, second] =
         [month, day, time.hour(), time.minute(), time.second()].map(|field| field as i8);
     let nanos = time.nanosecond().cast_signed();
-    Some(Written { year, month, day, hour, minute, second, nanos, zone: Stated::None })
+    Some(RawTimestamp { year, month, day, hour, minute, second, nanos, zone: ZoneSuffix::None })
 }
 
 /// Describes an invalid format, naming its first unknown specifier.

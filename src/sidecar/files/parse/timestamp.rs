@@ -5,13 +5,13 @@ use crate::sidecar::files::parse::header::{self, Tokens};
 use crate::sidecar::files::parse::json::{self, Member, Members, Value};
 use crate::sidecar::files::parse::severity;
 use crate::sidecar::files::parse::strftime::Strftime;
-use crate::sidecar::time::{Reading, SECOND, SKEW_MAX, Written, Zone};
+use crate::sidecar::time::{ParsedTime, RawTimestamp, SECOND, SKEW_MAX, Zone};
 
 /// How far into a line the timestamp may start. With a format, it must end there too.
 const SEARCH_BYTES: usize = 160;
 /// The length of a current Unix time in nanoseconds.
 const NANOS_DIGITS: usize = 19;
-/// Names of the time field in JSON and logfmt.
+/// The usual names of the time field in JSON and logfmt, with their ranks.
 const FIELDS: [(&str, Rank); 8] = [
     ("time", Rank::Short),
     ("timestamp", Rank::Timestamp),
@@ -25,7 +25,7 @@ const FIELDS: [(&str, Rank); 8] = [
 /// Names that JSON also uses for other things. They hold a time only in an object.
 const OBJECT_FIELDS: [&[u8]; 2] = [b"instant", b"t"];
 
-/// Of several time fields, the first with the lowest rank is the logger's.
+/// The priority of a time field. Of several fields, the first with the lowest rank is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
     /// Configured, or a name or position that only loggers use.
@@ -37,7 +37,8 @@ pub(crate) enum Rank {
 }
 
 impl Rank {
-    /// Loggers that call the message `msg` (pino, Bunyan, slog, zap, logrus) use a short name.
+    /// Returns whether this rank beats `earlier`. Loggers that call the message `msg` (pino,
+    /// Bunyan, slog, zap, logrus) use a short name for the time.
     #[cold]
     fn precedes(self, earlier: Self, line: &[u8]) -> bool {
         let has_msg = || Members::of(line).is_some_and(|mut it| it.any(|(name, _)| name == b"msg"));
@@ -54,8 +55,8 @@ impl Rank {
 pub(crate) struct TimeField<'a> {
     rank: Rank,
     pub(crate) member: Member<'a>,
-    /// `None` if it is uncertain. An application's field is no substitute then.
-    pub(crate) reading: Option<Reading>,
+    /// `None` if the time is uncertain. A lower-priority field must not replace it even then.
+    pub(crate) reading: Option<ParsedTime>,
 }
 
 /// The `timestamp`, `timezone` and `timestamp_field` options.
@@ -109,7 +110,7 @@ impl Timestamps {
 
     /// The time of a text line or of a JSON object. `now` is the read time.
     #[inline]
-    pub(crate) fn of_line(&self, line: &[u8], now: u64) -> Option<Reading> {
+    pub(crate) fn of_line(&self, line: &[u8], now: u64) -> Option<ParsedTime> {
         let Some(members) = Members::of(line) else { return self.of_text(line, now) };
         let mut best = None;
         for (index, (name, value)) in members.enumerate() {
@@ -124,7 +125,8 @@ impl Timestamps {
         best?.reading
     }
 
-    /// Returns the member that will not be used: this one, or the `best` that it replaces.
+    /// Considers a time field. Returns the member that will not be used: this one, or the `best`
+    /// that it replaces.
     #[inline(always)]
     pub(crate) fn offer<'a>(
         &self,
@@ -149,7 +151,7 @@ impl Timestamps {
 
     /// The time in a JSON field, which may also be a number of seconds to nanoseconds.
     #[inline]
-    fn of_field(&self, value: Value<'_>, now: u64) -> Option<Reading> {
+    fn of_field(&self, value: Value<'_>, now: u64) -> Option<ParsedTime> {
         match value {
             Value::Plain(text) => self.of_scalar(text, now),
             Value::Escaped(raw) => self.of_escaped(raw, now),
@@ -158,36 +160,37 @@ impl Timestamps {
         }
     }
 
-    /// A container's zone is rarely the sidecar's. Unless the user vouches for it, a local time
-    /// must agree with the time at which the `runtime` received the line.
+    /// Returns whether a container line's time is plausible. A container's zone is rarely the
+    /// sidecar's, so unless the user configured a zone or format, a local time must agree with the
+    /// `runtime`'s timestamp.
     #[inline]
-    pub(crate) fn is_credible(&self, reading: Reading, runtime: u64) -> bool {
+    pub(crate) fn is_credible(&self, reading: ParsedTime, runtime: u64) -> bool {
         let agrees = |time: u64| !self.is_zone_assumed || time.abs_diff(runtime) <= SKEW_MAX;
         match reading {
-            Reading::Stated(_) => true,
-            Reading::Local(time) => agrees(time),
-            Reading::Repeated { first, second } => agrees(first) || agrees(second),
+            ParsedTime::Explicit(_) => true,
+            ParsedTime::Local(time) => agrees(time),
+            ParsedTime::Repeated { first, second } => agrees(first) || agrees(second),
         }
     }
 
-    fn of_scalar(&self, text: &[u8], now: u64) -> Option<Reading> {
+    fn of_scalar(&self, text: &[u8], now: u64) -> Option<ParsedTime> {
         let epoch = || {
             (self.format.is_none() && text.get(4) != Some(&b'-'))
                 .then(|| epoch(text))?
-                .map(Reading::Stated)
+                .map(ParsedTime::Explicit)
         };
         epoch().or_else(|| self.of_text(text, now))
     }
 
     #[cold]
-    fn of_escaped(&self, raw: &[u8], now: u64) -> Option<Reading> {
+    fn of_escaped(&self, raw: &[u8], now: u64) -> Option<ParsedTime> {
         let mut buffer = [0; SEARCH_BYTES];
         self.of_scalar(json::unescape_prefix(raw, &mut buffer), now)
     }
 
     /// MongoDB's `{"$date": …}` and Log4j's `{"epochSecond": …, "nanoOfSecond": …}`.
     #[inline(never)]
-    fn of_object(&self, object: &[u8], now: u64) -> Option<Reading> {
+    fn of_object(&self, object: &[u8], now: u64) -> Option<ParsedTime> {
         let (mut seconds, mut nanos) = (None, 0);
         for (name, value) in Members::of(object)? {
             let integer = || str::from_utf8(value.raw()).ok()?.parse::<u32>().ok().map(u64::from);
@@ -198,13 +201,13 @@ impl Timestamps {
                 _ => {}
             }
         }
-        Some(Reading::Stated(seconds? * SECOND + nanos))
+        Some(ParsedTime::Explicit(seconds? * SECOND + nanos))
     }
 
     #[inline(always)]
-    fn of_text(&self, line: &[u8], now: u64) -> Option<Reading> {
+    fn of_text(&self, line: &[u8], now: u64) -> Option<ParsedTime> {
         match &self.format {
-            None if let Some((written, _)) = Written::year_first(line) => {
+            None if let Some((written, _)) = RawTimestamp::year_first(line) => {
                 self.zone.read(&written, now)
             }
             None => self.in_header(line, now),
@@ -213,7 +216,7 @@ impl Timestamps {
     }
 
     #[inline(never)]
-    fn formatted(&self, format: &Strftime, line: &[u8], now: u64) -> Option<Reading> {
+    fn formatted(&self, format: &Strftime, line: &[u8], now: u64) -> Option<ParsedTime> {
         let text = line[..line.len().min(SEARCH_BYTES)].utf8_chunks().next()?.valid();
         // An `m` ends an ANSI colour sequence.
         let is_separator = |it: char| it.is_whitespace() || "m[(\"=|,;>".contains(it);
@@ -224,7 +227,7 @@ impl Timestamps {
     }
 
     #[inline(never)]
-    fn in_header(&self, line: &[u8], now: u64) -> Option<Reading> {
+    fn in_header(&self, line: &[u8], now: u64) -> Option<ParsedTime> {
         let written = parse(line).or_else(|| match AccessLog::of(line) {
             Some(log) => self.search(&line[..log.user.start]).or(Some(log.time)),
             None => self.search(line),
@@ -233,7 +236,7 @@ impl Timestamps {
     }
 
     /// The timestamp before the first word of the message.
-    fn search<'a>(&self, line: &'a [u8]) -> Option<Written<'a>> {
+    fn search<'a>(&self, line: &'a [u8]) -> Option<RawTimestamp<'a>> {
         let mut is_in_remark = false;
         for token in Tokens::of(line).take_while(|it| line.len() - it.onward.len() < SEARCH_BYTES) {
             is_in_remark &= token.is_bracketed && !token.gap.contains(&b']');
@@ -264,11 +267,12 @@ impl Timestamps {
 }
 
 #[inline]
-fn parse(text: &[u8]) -> Option<Written<'_>> {
-    Written::parse(text).map(|(written, _)| written)
+fn parse(text: &[u8]) -> Option<RawTimestamp<'_>> {
+    RawTimestamp::parse(text).map(|(written, _)| written)
 }
 
-/// The magnitude gives the unit. Other magnitudes are durations rather than dates.
+/// Parses a Unix time and infers its unit from its magnitude. Other magnitudes are rejected as
+/// durations.
 #[inline]
 fn epoch(text: &[u8]) -> Option<u64> {
     let (whole, rest) = significand(text, Digits::default());
@@ -285,7 +289,7 @@ fn epoch(text: &[u8]) -> Option<u64> {
 
 #[derive(Clone, Copy, Default)]
 struct Digits {
-    /// Of the first [`NANOS_DIGITS`].
+    /// The value of the first [`NANOS_DIGITS`] digits.
     value: u64,
     count: usize,
 }

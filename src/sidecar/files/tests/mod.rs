@@ -37,13 +37,13 @@ struct Rig {
     section: String,
     files_max: usize,
     booted_at: u64,
-    link: Arc<Link>,
+    control: Arc<Control>,
     now: Now,
     is_spool_full: bool,
     /// A sealed group, which the next round commits and a kill discards.
     in_flight: (Vec<String>, Vec<SourcePosition>),
     shipped: Vec<String>,
-    /// Of the records that were read.
+    /// The timestamps of the records that were read.
     times: Vec<Option<u64>>,
     warnings: String,
 }
@@ -57,7 +57,7 @@ impl Rig {
             section: format!("path = '~/{glob}'\n{start}\n{options}"),
             files_max: 100,
             booted_at: 0,
-            link: Arc::default(),
+            control: Arc::default(),
             now: Now { moment: Moment(0), wall: 1_700_000_000 * SECOND },
             is_spool_full: false,
             in_flight: Default::default(),
@@ -115,11 +115,11 @@ impl Rig {
         let (store, decoded) = Store::open(&state, InstanceId([1; 16]), false).unwrap().unwrap();
         assert!(!decoded.is_damaged);
         let logs = self.dir.path().join("logs");
-        self.link = Arc::default();
-        self.link.set_rules(rules_of(&self.section.replace('~', logs.to_str().unwrap())));
+        self.control = Arc::default();
+        self.control.set_rules(rules_of(&self.section.replace('~', logs.to_str().unwrap())));
         let reader = Reader::new(Parser::new(4096), Handles::new(Budget::new(self.files_max)));
         self.tailer = Some(Tailer::new(
-            self.link.clone(),
+            self.control.clone(),
             Table::new(decoded),
             store,
             reader,
@@ -147,8 +147,8 @@ impl Rig {
             self.shipped.extend(records);
             tailer.release(&positions);
         }
-        tailer.tend(self.now);
-        self.warnings.extend(self.link.take_remarks().into_iter().map(|line| line + "\n"));
+        tailer.maintain(self.now);
+        self.warnings.extend(self.control.take_warnings().into_iter().map(|line| line + "\n"));
     }
 
     fn run(&mut self, seconds: u64) {

@@ -103,7 +103,7 @@ impl Model {
         writer
     }
 
-    /// Notes what a writer did, and gives the source its chance.
+    /// Logs a writer's action, then randomly runs, stalls, kills or restarts the source.
     fn after(&mut self, event: String) {
         let (choice, is_running) = (self.below(20), self.rig.tailer.is_some());
         let reaction = match choice {

@@ -111,7 +111,7 @@ fn a_large_archive_does_not_delay_other_files() {
     (0..2).for_each(|_| rig.round(1));
     assert_eq!(rig.shipped[100..], ["other"]);
     assert_ships(&mut rig, &(lines(0..100) + "other\nlast\n"));
-    assert_eq!(rig.link.filtered(), 8000);
+    assert_eq!(rig.control.filtered(), 8000);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_truncated_archive_is_a_loss_only_without_its_source() {
         rig.start();
         rig.run(30);
         assert_warns(&rig, "app.log.1.gz: the archive is damaged");
-        assert_eq!(rig.link.take_losses(), u64::from(!has_source));
+        assert_eq!(rig.control.take_losses(), u64::from(!has_source));
         assert!(rig.shipped.iter().take(1000).eq(lines(0..1000).lines()));
         assert_eq!(
             (rig.shipped.len() == 5001, rig.shipped.last().unwrap().as_str()),
@@ -147,7 +147,7 @@ fn unsupported_compression_is_named_and_reading_resumes_once_it_is_unpacked() {
     rig.append("app.log.1.xz", b"\xfd7zXZ\0data");
     assert_ships(&mut rig, &lines(0..100));
     assert_warns(&rig, "xz compression is not supported");
-    assert_eq!(rig.link.take_losses(), 1);
+    assert_eq!(rig.control.take_losses(), 1);
     rig.append("app.log.1", lines(0..200));
     assert_ships(&mut rig, &lines(0..200));
 }
@@ -160,7 +160,7 @@ fn a_file_deleted_in_an_outage_is_reported_once_with_its_unread_bytes() {
         rig.append("app.log", lines(100..200));
         rig.remove("app.log");
         rig.run(3);
-        assert_eq!(rig.link.metrics().deleted_bytes, if option.is_empty() { 4200 } else { 0 });
+        assert_eq!(rig.control.metrics().deleted_bytes, if option.is_empty() { 4200 } else { 0 });
         for _ in 0..2 {
             rig.kill();
             assert_ships(&mut rig, &lines(0..100));
@@ -263,11 +263,11 @@ fn finishing_flushes_open_records_and_waits_for_their_commit() {
     for (unterminated, expected) in [(false, &["a\n b"][..]), (true, &["a\n b", "c"])] {
         let mut rig = following("*.log", "records = 'traces'");
         rig.append("late.log", "a\n b\nc");
-        rig.link.finish(unterminated);
+        rig.control.finish(unterminated);
         for is_spool_full in [true, false] {
             rig.is_spool_full = is_spool_full;
             (0..4).for_each(|_| rig.round(100));
-            assert_eq!(rig.link.is_finished(), !is_spool_full);
+            assert_eq!(rig.control.is_finished(), !is_spool_full);
         }
         assert_eq!(rig.shipped[100..], *expected);
     }
@@ -276,10 +276,10 @@ fn finishing_flushes_open_records_and_waits_for_their_commit() {
 #[test]
 fn a_path_that_cannot_work_is_a_problem_but_a_missing_file_is_not() {
     let mut rig = following("sub", "");
-    assert_eq!(rig.link.problem(), None);
+    assert_eq!(rig.control.problem(), None);
     rig.append("sub/app.log", "x\n");
     rig.run(1);
-    assert!(rig.link.problem().unwrap().contains("sub: is a directory"));
+    assert!(rig.control.problem().unwrap().contains("sub: is a directory"));
 }
 
 #[test]
@@ -287,10 +287,10 @@ fn an_unreadable_path_beside_a_readable_one_is_a_problem_while_it_lasts() {
     let mut rig = following("*.log", "");
     symlink("loop.log", rig.path("loop.log")).unwrap();
     rig.run(11);
-    assert!(rig.link.problem().unwrap().contains("loop.log: cannot read"));
+    assert!(rig.control.problem().unwrap().contains("loop.log: cannot read"));
     rig.remove("loop.log");
     rig.run(11);
-    assert_eq!(rig.link.problem(), None);
+    assert_eq!(rig.control.problem(), None);
 }
 
 #[test]

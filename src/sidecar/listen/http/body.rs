@@ -37,7 +37,7 @@ pub(super) async fn receive(
     let no_memory = || Failure::unavailable("too many uploads are in progress; retry later");
     let mut deadline = Instant::now() + UPLOAD_TIMEOUT;
     let (mut blocks, mut received) = (Vec::<Vec<u8>>::new(), 0);
-    let mut patience = MEMORY_TIMEOUT;
+    let mut memory_wait_left = MEMORY_TIMEOUT;
     loop {
         let frame = match timeout_at(deadline, body.frame()).await {
             Ok(Some(frame)) => frame.map_err(Failure::malformed)?,
@@ -54,8 +54,8 @@ pub(super) async fn receive(
             return Err(too_large());
         }
         let asked_at = Instant::now();
-        timeout(patience, memory.grow(data.len() as u32)).await.map_err(|_| no_memory())?;
-        patience = patience.saturating_sub(asked_at.elapsed());
+        timeout(memory_wait_left, memory.grow(data.len() as u32)).await.map_err(|_| no_memory())?;
+        memory_wait_left = memory_wait_left.saturating_sub(asked_at.elapsed());
         if memory.is_overdrawn() {
             deadline = deadline.min(Instant::now() + OVERDRAFT_TIMEOUT);
         }

@@ -44,9 +44,9 @@ pub(super) async fn serve(stream: &mut dyn Stream, peer: IpAddr, listener: &Arc<
     }
     let (reader, writer) = tokio::io::split(&mut *stream);
     let io = TokioIo::new(tokio::io::join(start.as_slice().chain(reader), writer));
-    let shared = listener.clone();
+    let context = listener.clone();
     let service = service_fn(move |request| {
-        let listener = shared.clone();
+        let listener = context.clone();
         async move { Ok::<_, Infallible>(request::handle(request, peer, &listener).await) }
     });
     let result = if start == HTTP2_PREFACE {

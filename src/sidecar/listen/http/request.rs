@@ -84,7 +84,7 @@ fn payload_of(head: &Parts, protocol: Protocol) -> Payload {
     }
 }
 
-/// The checks that need no body.
+/// Runs the checks that do not need the body.
 fn check(head: &Parts, payload: Payload, listener: &Listener) -> Result<(), Failure> {
     if head.method != Method::POST {
         return Err(Failure::new(StatusCode::METHOD_NOT_ALLOWED, "send logs with POST"));
@@ -108,13 +108,14 @@ fn check(head: &Parts, payload: Payload, listener: &Listener) -> Result<(), Fail
             "only logs are accepted, at /v1/logs or over gRPC; export traces and metrics elsewhere";
         return Err(Failure::new(StatusCode::NOT_FOUND, text));
     }
-    if listener.shared.queue.is_spool_full() {
+    if listener.context.queue.is_spool_full() {
         return Err(Failure::unavailable("the spool is full; retry later"));
     }
     Ok(())
 }
 
-/// Returns the counts of rejected records once the others may be acknowledged.
+/// Receives and queues a request. Returns when it may be acknowledged, with the counts of rejected
+/// records.
 async fn admit(
     head: &Parts,
     body: Incoming,
@@ -122,12 +123,13 @@ async fn admit(
     listener: &Listener,
 ) -> Result<Rejected, Failure> {
     check(head, payload, listener)?;
-    let shared = &listener.shared;
+    let context = &listener.context;
     let (last, count, oversized) = {
-        let mut memory = shared.bodies.reservation();
+        let mut memory = context.bodies.reservation();
         let blocks = body::receive(body, &mut memory).await?;
-        // Only the holder of the turn expands a request, and only when the queue can take it.
-        let turn = timeout(QUEUE_TIMEOUT, shared.take_turn()).await;
+        // To bound memory, one request at a time is decompressed and decoded, and only when the
+        // queue has room.
+        let turn = timeout(QUEUE_TIMEOUT, context.take_turn()).await;
         let _turn =
             turn.map_err(|_| Failure::unavailable("the input queue is full; retry later"))?;
         let body = match payload {
@@ -144,7 +146,7 @@ async fn admit(
         (listener.source.push(records, Origin::Request), count, oversized)
     };
     timeout(ACK_TIMEOUT, listener.confirmation_of(last)).await.map_err(|_| {
-        let state = if shared.queue.committed() >= last {
+        let state = if context.queue.committed() >= last {
             "spooled, but the destination has not acknowledged them"
         } else {
             "queued, but could not be written to the spool"

@@ -57,7 +57,8 @@ impl Failure {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, text)
     }
 
-    /// How it is counted; `None` for requests that carry no logs.
+    /// Returns the reason under which the failure is counted, or `None` for requests that carry no
+    /// logs.
     pub(crate) fn refusal(&self) -> Option<Refusal> {
         Some(match self.status {
             StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => return None,
@@ -159,7 +160,7 @@ pub(super) fn acknowledge(payload: Payload, rejected: Rejected) -> Response {
     }
 }
 
-/// The layout of both `google.rpc.Status` and `ExportLogsPartialSuccess`.
+/// Encodes a `google.rpc.Status` or an `ExportLogsPartialSuccess`, which have the same layout.
 fn number_and_text(number: u64, text: &str) -> Vec<u8> {
     let mut message = Vec::new();
     wire::put_varint(&mut message, 1, number);

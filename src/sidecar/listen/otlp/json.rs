@@ -30,7 +30,8 @@ enum Type {
     Base64,
 }
 
-/// Nested messages. A level of a map takes three, so the decoder's limits apply before this one.
+/// The maximum message nesting. One level of a map takes three messages, so the decoder's own
+/// limits are reached first.
 const DEPTH_MAX: usize = 256;
 const DOUBLE_VALUE: u32 = 4;
 const REQUEST: &Schema = &[("resourceLogs", 1, Type::Repeated(RESOURCE_LOGS))];
@@ -85,7 +86,7 @@ static ANY_VALUE: [(&str, u32, Type); 7] = [
 /// Transcodes an `ExportLogsServiceRequest`.
 pub(crate) fn from_json(json: &[u8]) -> serde_json::Result<Vec<u8>> {
     let (mut input, mut out) = (serde_json::Deserializer::from_slice(json), Vec::new());
-    // serde_json's own limit ends at 30 levels of a map.
+    // serde_json's own limit would allow only 30 levels of a map.
     input.disable_recursion_limit();
     input.deserialize_map(Field {
         name: "request",
@@ -105,7 +106,7 @@ struct Field<'a> {
     name: &'static str,
     number: u32,
     kind: Type,
-    /// The number of messages around it.
+    /// The number of enclosing messages.
     depth: usize,
     out: &'a mut Vec<u8>,
 }
@@ -121,7 +122,8 @@ impl Field<'_> {
         Ok(())
     }
 
-    /// Also takes an `intValue` beyond 64 bits, which JavaScript exporters send.
+    /// Writes a double. An `intValue` beyond 64 bits, which JavaScript exporters send, becomes one
+    /// too.
     fn put_double<E: Error>(self, value: f64) -> Result<(), E> {
         Self { number: DOUBLE_VALUE, ..self }.put_number(Some(value.to_bits()))
     }

@@ -44,10 +44,10 @@ fn reference_protobuf() -> Vec<u8> {
 
 #[test]
 fn both_encodings_keep_every_field() {
-    let shared = "r=true scope=lib otel.scope.version=2 s=-5";
+    let context = "r=true scope=lib otel.scope.version=2 s=-5";
     let expected = [
-        format!(r#"7 WARN {{"k":[1.5,"\""]}} {shared} b=0102 trace_id=0aff span_id=01"#),
-        format!("8 ERROR login {shared} event.name=login"),
+        format!(r#"7 WARN {{"k":[1.5,"\""]}} {context} b=0102 trace_id=0aff span_id=01"#),
+        format!("8 ERROR login {context} event.name=login"),
         "9 INFO plain r=true".to_owned(),
     ];
     assert_eq!(lines(&reference_protobuf()).unwrap(), expected);

@@ -38,7 +38,7 @@ impl Datagrams {
         UdpSocket::from_std(socket).map(Self::Udp)
     }
 
-    /// Binds `path`. Of what may be there already, only a socket without an owner is replaced.
+    /// Binds `path`. An existing file is replaced only if it is a socket that no process has bound.
     pub(crate) fn unix(path: &Path, mode: u32) -> io::Result<Self> {
         if let Ok(metadata) = fs::symlink_metadata(path) {
             if !metadata.file_type().is_socket() {

@@ -9,7 +9,7 @@ use chrono::{DateTime, Local, SecondsFormat};
 
 use crate::common::names::SYSLOG_HEADER;
 use crate::sidecar::admission::Attribute;
-use crate::sidecar::time::{Previous, SECOND, Written, Zone, skip_spaces};
+use crate::sidecar::time::{PreviousTime, RawTimestamp, SECOND, Zone, skip_spaces};
 
 const FACILITIES: [&str; 24] = [
     "kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv",
@@ -23,8 +23,8 @@ const FIELD_BYTES_MAX: usize = 255;
 const NAME_BYTES_MAX: usize = 64;
 /// Structured data with more parameters stays in the text.
 const PARAMETERS_MAX: usize = Attribute::COUNT_MAX / 2;
-/// How long before its arrival a time without a year may be. A device without a clock starts on
-/// 1 January.
+/// The maximum age of a timestamp without a year. Older ones are distrusted, because a device
+/// without a clock starts on 1 January.
 const AGE_MAX: u64 = 30 * 86_400 * SECOND;
 
 /// A header's timestamp.
@@ -39,7 +39,7 @@ pub(super) struct Timestamp<'a> {
 enum Form<'a> {
     /// RFC 3339, in nanoseconds since the Unix epoch. `None` outside the supported range.
     Instant(Option<u64>),
-    Bsd(Written<'a>),
+    Bsd(RawTimestamp<'a>),
 }
 
 impl<'a> Timestamp<'a> {
@@ -51,7 +51,7 @@ impl<'a> Timestamp<'a> {
 
     /// Splits off `MONTH DAY [YEAR] HH:MM:SS[.FRACTION] [ZONE] [YEAR][:]` and one space.
     fn bsd(input: &'a [u8]) -> Option<(Self, &'a [u8])> {
-        let (written, after) = Written::month_first(input)?;
+        let (written, after) = RawTimestamp::month_first(input)?;
         let rest = match after.strip_prefix(b":").unwrap_or(after) {
             [b' ', rest @ ..] | rest @ [] => rest,
             rest => Some(skip_spaces(rest)).filter(|it| it.len() < rest.len())?,
@@ -63,7 +63,7 @@ impl<'a> Timestamp<'a> {
     pub(super) fn resolve(
         &self,
         zone: &Zone,
-        previous: &mut Option<Previous>,
+        previous: &mut Option<PreviousTime>,
         now: u64,
     ) -> Option<u64> {
         match self.form {

@@ -13,9 +13,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use super::listener::Listener;
 use crate::Severity;
 use crate::sidecar::admission::{Attribute, Message, Records};
-use crate::sidecar::fields;
 use crate::sidecar::files::severity_of;
-use crate::sidecar::time::Previous;
+use crate::sidecar::settings;
+use crate::sidecar::time::PreviousTime;
 pub(super) use datagram::Datagrams;
 use framing::Frame;
 pub(super) use stream::serve;
@@ -31,7 +31,7 @@ struct Encoder<'a> {
     /// Severity and time of the current message, which its later fragments share.
     severity: Severity,
     wall_nanos: u64,
-    previous: Option<Previous>,
+    previous: Option<PreviousTime>,
     /// The header of the current message, if the destination is a syslog server.
     relayed: Option<Attribute<'static>>,
     /// `None` if the current message was filtered out.
@@ -56,7 +56,7 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    /// The time in the header. One that is not used becomes an attribute.
+    /// Returns the header's time. If it is not used, it is added as the `header_time` attribute.
     fn time_of(&mut self, parsed: &mut header::Parsed<'_>) -> Option<u64> {
         let (timestamp, source) = (parsed.timestamp?, &self.listener.source);
         if let Some(zone) = &self.listener.zone {
@@ -92,7 +92,7 @@ impl<'a> Encoder<'a> {
             }
             let mut parsed = header::parse(text, self.peer.is_none());
             self.severity =
-                parsed.priority.map_or_else(|| severity_of(text), fields::severity_of_priority);
+                parsed.priority.map_or_else(|| severity_of(text), settings::severity_of_priority);
             self.wall_nanos =
                 self.time_of(&mut parsed).unwrap_or_else(|| source.clock.wall_nanos());
             self.next_part = (!frame.is_last).then_some(1);

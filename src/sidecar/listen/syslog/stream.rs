@@ -21,7 +21,8 @@ use crate::sidecar::listen::listener::{Listener, Stream, TLS_RECORD};
 const TURN_BYTES: u64 = 128 << 10;
 /// Bytes that a connection may keep outside the budget, so that others cannot starve it.
 const UNBUDGETED_BYTES: usize = 2 << 10;
-/// The same for RELP responses: enough for rsyslog's default window of 128 messages.
+/// RELP response bytes kept outside the budget: enough for rsyslog's default window of 128
+/// messages.
 const RESPONSE_BYTES: usize = 4 << 10;
 /// A longer incomplete message is shipped in parts.
 const PENDING_BYTES_MAX: usize = 1 << 20;
@@ -39,7 +40,7 @@ pub(in crate::sidecar::listen) async fn serve(
         deframer: Deframer::default(),
         encoder: Encoder::new(listener, Some(peer)),
         pending: Vec::new(),
-        memory: listener.shared.fragments.reservation(),
+        memory: listener.context.fragments.reservation(),
         last: 0,
     };
     let result = connection.run(stream).await;
@@ -90,7 +91,7 @@ impl Connection<'_> {
 
     /// Queues the input that is available without waiting.
     async fn read_turn(&mut self, stream: &mut dyn Stream) -> io::Result<()> {
-        let mut buffer = self.listener.shared.take_turn().await;
+        let mut buffer = self.listener.context.take_turn().await;
         buffer.clone_from(&self.pending);
         buffer.reserve(TURN_BYTES as usize);
         let mut available = stream.take(TURN_BYTES);
@@ -132,7 +133,7 @@ impl Connection<'_> {
         if responses.is_empty() {
             return Ok(());
         }
-        let mut memory = self.listener.shared.fragments.reservation();
+        let mut memory = self.listener.context.fragments.reservation();
         if !memory.try_resize(responses.len().saturating_sub(RESPONSE_BYTES)) {
             return Err(invalid("too many unacknowledged RELP messages; lower `windowSize`"));
         }
@@ -147,7 +148,7 @@ impl Connection<'_> {
     /// Queues a last message that has no trailer.
     async fn finish(&mut self) {
         if !self.pending.is_empty() && !self.deframer.is_relp() {
-            let _turn = self.listener.shared.take_turn().await;
+            let _turn = self.listener.context.take_turn().await;
             let pending = std::mem::take(&mut self.pending);
             // Only RELP has invalid input.
             let _ = self.queue(&mut &pending[..], Incomplete::Finish);

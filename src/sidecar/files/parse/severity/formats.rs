@@ -2,7 +2,7 @@
 
 use super::{of_name, text};
 use crate::record::Severity;
-use crate::sidecar::time::{Stated, Written, split_digits};
+use crate::sidecar::time::{RawTimestamp, ZoneSuffix, split_digits};
 
 /// Room for PostgreSQL's longest user and database names, and for the level after them.
 const POSTGRES_PREFIX_BYTES: usize = 192;
@@ -48,7 +48,7 @@ fn redis(line: &[u8]) -> Option<Severity> {
     let [b':', b'M' | b'S' | b'C' | b'X', b' ', rest @ ..] = split_digits(line).1 else {
         return None;
     };
-    match Written::parse(rest)?.1 {
+    match RawTimestamp::parse(rest)?.1 {
         [b' ', b'.' | b'-', b' ', ..] => Some(Severity::Debug),
         [b' ', b'*', b' ', ..] => Some(Severity::Info),
         [b' ', b'#', b' ', ..] => Some(Severity::Warn),
@@ -83,8 +83,8 @@ fn after_time(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
 /// the usual values of `log_line_prefix`. They are not quoted there, so the highest level wins.
 #[inline(never)]
 fn postgres(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
-    match Stated::parse(rest) {
-        (Stated::None, _) => None,
+    match ZoneSuffix::parse(rest) {
+        (ZoneSuffix::None, _) => None,
         (_, [b',', columns @ ..]) => {
             let mut is_quoted = false;
             let mut columns = columns.split(|byte| {

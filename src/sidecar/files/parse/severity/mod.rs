@@ -1,7 +1,7 @@
 //! Finds the level of a log line, only where its format puts one.
 //!
-//! Whoever can lower a record's severity can have `severity_min` drop it. A level that could be
-//! part of the message therefore never gives less than the default.
+//! An attacker who could lower a record's severity could make `severity_min` drop it. A level that
+//! might be part of the message therefore never lowers the severity below the default.
 
 mod formats;
 mod text;
@@ -9,9 +9,9 @@ mod text;
 use memchr::memmem::find;
 
 use crate::record::Severity;
-use crate::sidecar::fields::severity_of_priority;
 use crate::sidecar::files::parse::access::AccessLog;
 use crate::sidecar::files::parse::json::{Member, Members, Value};
+use crate::sidecar::settings::severity_of_priority;
 
 /// Names of the level field in JSON and logfmt, with their ranks. Of several fields, the first with
 /// the lowest rank is the logger's, because applications also use the other names.
@@ -106,7 +106,8 @@ struct Candidate<'a> {
 }
 
 impl<'a> Level<'a> {
-    /// Returns the member that will not be used: this one, or an earlier one that it outranks.
+    /// Considers a level field. Returns the member that will not be used: this one, or an earlier
+    /// one that it outranks.
     #[inline(always)]
     pub(crate) fn offer(
         &mut self,
@@ -128,8 +129,8 @@ impl<'a> Level<'a> {
 
     /// Returns the severity, and a remaining member that was not used.
     ///
-    /// Numbers are read on pino's scale, which is the lowest: Python's 40 is ERROR, and pino's is
-    /// WARN. A name beside a number of an unknown scale can therefore raise it.
+    /// Numeric levels are read on pino's scale, which gives the lowest severities: 40 is WARN there
+    /// but ERROR in Python. If the scale is unknown, a named level may therefore raise the result.
     #[inline(always)]
     pub(crate) fn decide(
         &self,
@@ -170,7 +171,8 @@ fn is_gelf(line: &[u8]) -> bool {
     find(line, br#""short_message":"#).is_some()
 }
 
-/// A name, which Go's slog may give an offset, as in `ERROR+4`. Its levels are four apart.
+/// Parses a level name with an optional offset, such as `ERROR+4` from Go's slog, whose levels are
+/// four apart.
 #[inline]
 fn of_value(value: &[u8]) -> Option<Severity> {
     of_name(value).or_else(|| {

@@ -10,12 +10,12 @@ use super::{is_field, of_name, of_object, of_value, rank};
 use crate::record::Severity;
 use crate::sidecar::files::parse::header::{Token, Tokens, is_address, is_weekday};
 use crate::sidecar::files::parse::json::Members;
-use crate::sidecar::time::{Stated, Written, split_digits};
+use crate::sidecar::time::{RawTimestamp, ZoneSuffix, split_digits};
 
 /// How far into a text line a level may start. logfmt lines are searched further.
 const SEARCH_BYTES: usize = 128;
 const LOGFMT_BYTES_MAX: usize = 4096;
-/// The names, such as those of a thread and a logger, between the time and a level.
+/// The maximum number of words, such as thread and logger names, between the time and a level.
 const WORDS_MAX: usize = 2;
 const PHP_RELAY: &[u8] = b": PHP message: ";
 /// Enough for `PHP Fatal error:` and `PHP Warning:`.
@@ -34,7 +34,7 @@ static SEARCHER: LazyLock<Option<Searcher>> = LazyLock::new(|| {
 
 /// How a level's name is set off from its surroundings.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mark {
+enum Marker {
     /// Only by its upper case.
     Bare,
     /// Only by its upper case, and it ends a longer name.
@@ -49,13 +49,13 @@ enum Mark {
     Member,
 }
 
-/// What precedes a level.
+/// A summary of the tokens that precede a level in its line.
 #[derive(Default)]
 struct Header {
     has_time: bool,
-    /// The tokens other than timestamps and logfmt pairs.
+    /// The number of tokens other than timestamps and logfmt pairs.
     fields: usize,
-    /// Words that could be a logger's name, or the start of the message.
+    /// The number of words that could be a logger's name or the start of the message.
     words: usize,
     /// Whether the last word ends with a colon.
     is_labelled: bool,
@@ -74,7 +74,7 @@ pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
         let start = SEARCHER.as_ref()?.find_in(line, (at..limit).into())?.start();
         at = start + line[start..].iter().take_while(|byte| is_word(**byte)).count();
         let before = &line[..start];
-        // The usual field needs no proof if it has the default, outside any quotes.
+        // Fast path: `level=` with the default severity, outside quotes, needs no further checks.
         if before.ends_with(b" level=")
             && of_name(&line[start..at]) == Some(default)
             && matches!(line.get(at), None | Some(b' '))
@@ -102,19 +102,19 @@ fn of_word(line: &[u8], span: Range<usize>, default: Severity) -> Option<Severit
     let word = &line[span.clone()];
     let severity = of_name(word)?;
     if let Some((before, severity)) = php(before, severity, after) {
-        return judge(line, before.len(), Mark::Delimited, severity, default);
+        return confirm(line, before.len(), Marker::Delimited, severity, default);
     }
-    match mark(before, word, after)? {
-        Mark::Member => of_embedded_json(line, span.start, default),
-        // java.util.logging starts the second line with it.
-        Mark::Delimited if before.ends_with(b"\n") => Some(severity.max(default)),
+    match marker(before, word, after)? {
+        Marker::Member => of_embedded_json(line, span.start, default),
+        // java.util.logging puts the level at the start of the second line.
+        Marker::Delimited if before.ends_with(b"\n") => Some(severity.max(default)),
         // php-fpm relays every level as a notice.
-        mark if after.starts_with(PHP_RELAY) => {
+        marker if after.starts_with(PHP_RELAY) => {
             let message = &after[PHP_RELAY.len()..];
             let own = of(&message[..message.len().min(PHP_LEVEL_BYTES)], default);
-            judge(line, before.len(), mark, own.unwrap_or(severity).max(severity), default)
+            confirm(line, before.len(), marker, own.unwrap_or(severity).max(severity), default)
         }
-        mark => judge(line, before.len(), mark, severity, default),
+        marker => confirm(line, before.len(), marker, severity, default),
     }
 }
 
@@ -145,34 +145,34 @@ fn php<'a>(before: &'a [u8], severity: Severity, after: &[u8]) -> Option<(&'a [u
 }
 
 /// Returns `None` unless `word` is written like a level.
-fn mark(before: &[u8], word: &[u8], after: &[u8]) -> Option<Mark> {
+fn marker(before: &[u8], word: &[u8], after: &[u8]) -> Option<Marker> {
     let is_upper = word.iter().all(u8::is_ascii_uppercase);
     match (before, after) {
         ([name @ .., b'"', b':', b'"'] | [name @ .., b'"', b':', b' ', b'"'], _) => {
-            ends_with_field(name).then_some(Mark::Member)
+            ends_with_field(name).then_some(Marker::Member)
         }
         ([.., last], _) if is_word(*last) || matches!(last, b'@' | b'=') => None,
-        ([.., b'-'], [b'-', ..]) if is_upper => Some(Mark::Delimited),
+        ([.., b'-'], [b'-', ..]) if is_upper => Some(Marker::Delimited),
         (_, [b'=' | b'@', ..] | [b'-' | b'.', b'a'..=b'z', ..]) => None,
         (_, [b' ', b'/', ..]) if word == b"TRACE" => None,
         // A CSV column.
-        ([b'"'] | [.., b',' | b';', b'"'], [b'"', ..]) if is_upper => Some(Mark::Delimited),
+        ([b'"'] | [.., b',' | b';', b'"'], [b'"', ..]) if is_upper => Some(Marker::Delimited),
         ([.., b'"' | b'\''], _) => None,
         ([.., b'[' | b':'], _) if after.trim_ascii_start().starts_with(b"]") => {
-            Some(Mark::Delimited)
+            Some(Marker::Delimited)
         }
         ([.., b'\t'], [b'\t', ..])
         | ([.., b'|'], [b'|', ..])
         | ([.., b'<'], [b'>', ..])
-        | (_, [b'\x1b', ..]) => Some(Mark::Delimited),
+        | (_, [b'\x1b', ..]) => Some(Marker::Delimited),
         (_, [b':' | b']', ..] | [b' ', b' ' | b'-' | b'[' | b'|', ..]) if is_upper => {
-            Some(Mark::Delimited)
+            Some(Marker::Delimited)
         }
-        ([.., b'.' | b'-' | b':' | b'/'], _) if is_upper => Some(Mark::Suffix),
-        _ if is_upper => Some(Mark::Bare),
+        ([.., b'.' | b'-' | b':' | b'/'], _) if is_upper => Some(Marker::Suffix),
+        _ if is_upper => Some(Marker::Bare),
         // Windows pads `Info` and `Warning` to a column.
-        ([.., b',', b' '], [b' ', b' ', ..]) => Some(Mark::Delimited),
-        ([] | [.., b' '], [b':', ..]) => Some(Mark::Prefix),
+        ([.., b',', b' '], [b' ', b' ', ..]) => Some(Marker::Delimited),
+        ([] | [.., b' '], [b':', ..]) => Some(Marker::Prefix),
         _ => None,
     }
 }
@@ -181,21 +181,23 @@ fn ends_with_field(text: &[u8]) -> bool {
     text.rsplit(|byte| !is_word(*byte)).next().is_some_and(is_field)
 }
 
-/// The severity of a line that names `severity` at `start`.
+/// Decides whether the level name at `start` belongs to the header, and returns the resulting
+/// severity.
 #[inline(always)]
-fn judge(
+fn confirm(
     line: &[u8],
     start: usize,
-    mark: Mark,
+    marker: Marker,
     severity: Severity,
     default: Severity,
 ) -> Option<Severity> {
-    // The default needs no proof, unless it would hide a level after a quoted value.
+    // The default severity needs no check, unless accepting it would hide a level after a quoted
+    // value.
     let is_harmless = severity == default && memchr::memchr(b'=', &line[..start]).is_none();
-    if is_harmless || mark != Mark::Suffix && is_plain_header(&line[..start]) {
+    if is_harmless || marker != Marker::Suffix && is_plain_header(&line[..start]) {
         return Some(severity);
     }
-    judge_by_tokens(line, start, mark, severity, default)
+    confirm_by_tokens(line, start, marker, severity, default)
 }
 
 /// Whether `text` has only numbers and simple bracketed fields, and no IP address. Most headers do,
@@ -217,22 +219,22 @@ fn is_plain_header(text: &[u8]) -> bool {
 }
 
 #[inline(never)]
-fn judge_by_tokens(
+fn confirm_by_tokens(
     line: &[u8],
     start: usize,
-    mark: Mark,
+    marker: Marker,
     severity: Severity,
     default: Severity,
 ) -> Option<Severity> {
     let header = Header::before(line, start)?;
-    let words_max = match (mark, header.has_time) {
+    let words_max = match (marker, header.has_time) {
         _ if header.has_tag => 0,
-        (Mark::Prefix | Mark::Suffix, _) => usize::from(header.is_labelled),
-        (Mark::Bare, true) | (_, false) => 1,
+        (Marker::Prefix | Marker::Suffix, _) => usize::from(header.is_labelled),
+        (Marker::Bare, true) | (_, false) => 1,
         (_, true) => WORDS_MAX,
     };
     let is_certain =
-        header.words == 0 && !header.has_tag && !header.is_doubtful && mark != Mark::Suffix;
+        header.words == 0 && !header.has_tag && !header.is_doubtful && marker != Marker::Suffix;
     (header.words <= words_max).then_some(if is_certain { severity } else { severity.max(default) })
 }
 
@@ -249,7 +251,7 @@ fn of_logfmt(line: &[u8], limit: usize, default: Severity) -> Option<Severity> {
     let is_name = |byte: &&u8| is_word(**byte) || matches!(byte, b'+' | b'-');
     let level = |value: &[u8]| of_value(&value[..value.iter().take_while(is_name).count()]);
     if !has_only_pairs {
-        return judge(line, line.len() - key.onward.len(), Mark::Field, level(value)?, default);
+        return confirm(line, line.len() - key.onward.len(), Marker::Field, level(value)?, default);
     }
     let first = rank(key.text).zip(level(value));
     if let Some((0, severity)) = first {
@@ -265,7 +267,7 @@ fn of_logfmt(line: &[u8], limit: usize, default: Severity) -> Option<Severity> {
 fn of_embedded_json(line: &[u8], level: usize, default: Severity) -> Option<Severity> {
     let start = memchr::memchr(b'{', &line[..level])?;
     let severity = of_object(Members::of(&line[start..])?, &line[start..], default)?;
-    judge(line, start, Mark::Bare, severity, default)
+    confirm(line, start, Marker::Bare, severity, default)
 }
 
 impl Header {
@@ -292,14 +294,14 @@ impl Header {
             if start + token.text.len() > end {
                 return Some(header);
             }
-            if let Some((_, rest)) = Written::parse(token.onward) {
+            if let Some((_, rest)) = RawTimestamp::parse(token.onward) {
                 // After a tag, the program's own header begins.
                 header.is_doubtful |= header.has_tag;
                 (header.has_time, header.has_tag) = (true, header.has_tag && header.words > 0);
                 tokens.resume(rest);
             } else if !header.has_time && token.has_time_of_day() {
                 header.has_time = true;
-                tokens.resume(Stated::parse(token.rest()).1);
+                tokens.resume(ZoneSuffix::parse(token.rest()).1);
             } else if token.value().is_none() {
                 header.add(&token);
             }

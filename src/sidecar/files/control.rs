@@ -11,13 +11,13 @@ use crate::sidecar::files::parse::emitter::Counts;
 use crate::sidecar::files::rules::Rule;
 use crate::sys::mutex::Mutex;
 
-/// Warnings that wait to be logged. Further ones are only counted.
+/// The maximum number of warnings waiting to be logged. Further ones are only counted.
 const PENDING_MAX: usize = 1_000;
-/// Warnings that are remembered, so that each is logged once.
+/// The maximum number of warnings remembered in order to log each only once.
 const REMEMBERED_MAX: usize = 200_000;
 
 #[derive(Default)]
-pub(crate) struct Link {
+pub(crate) struct Control {
     commands: Mutex<Commands>,
     status: Mutex<Status>,
     warnings: Mutex<Warnings>,
@@ -53,7 +53,7 @@ pub(crate) struct Metrics {
     pub(crate) records: Counts,
     /// Files that could not be read to their end.
     pub(crate) lost_files: u64,
-    /// The unread bytes that they are known to have had.
+    /// The number of unread bytes that the lost files are known to have had.
     pub(crate) lost_bytes: u64,
     /// The size of the deleted files that are still open.
     pub(crate) deleted_bytes: u64,
@@ -76,7 +76,7 @@ impl Warnings {
     }
 }
 
-impl Link {
+impl Control {
     /// Replaces the rules. A file belongs to the first one that matches it.
     pub(crate) fn set_rules(&self, rules: Vec<Rule>) {
         let mut commands = self.commands.lock();
@@ -90,8 +90,8 @@ impl Link {
             Some(if unterminated { Finish::Everything } else { Finish::CompleteLines });
     }
 
-    /// Whether everything that [`Link::finish`] asked for is in the spool, except what
-    /// [`Link::problem`] reports.
+    /// Whether everything that [`Control::finish`] asked for is in the spool, except what
+    /// [`Control::problem`] reports.
     pub(crate) fn is_finished(&self) -> bool {
         !self.has_rules() || self.status.lock().is_finished
     }
@@ -106,13 +106,14 @@ impl Link {
         self.has_rules().then(|| self.status.lock().problem.clone())?
     }
 
-    /// Where the files of each glob are read from. Returned once per change of the rules.
+    /// Returns the log lines that say where reading of each glob starts, once per change of the
+    /// rules.
     pub(crate) fn take_starts(&self) -> Vec<String> {
         mem::take(&mut self.status.lock().starts)
     }
 
     /// The warnings since the last call.
-    pub(crate) fn take_remarks(&self) -> Vec<String> {
+    pub(crate) fn take_warnings(&self) -> Vec<String> {
         let mut warnings = self.warnings.lock();
         let omitted = mem::take(&mut warnings.omitted);
         warnings
@@ -174,7 +175,7 @@ impl Link {
         }
     }
 
-    /// Like [`Link::warn`], but a loss is counted, and logged every time.
+    /// Like [`Control::warn`], but a loss is counted, and logged every time.
     pub(super) fn notify(&self, path: &Path, notice: &Notice) {
         let Some(bytes) = notice.lost_bytes() else { return self.warn(path, &notice.to_string()) };
         self.warnings.lock().push(path, &notice.to_string());

@@ -2,7 +2,7 @@
 
 use jiff::civil::DateTime;
 
-use super::suffix::{self, Stated, fraction, number, split_digits};
+use super::suffix::{self, ZoneSuffix, fraction, number, split_digits};
 
 const MONTHS: [&[u8; 3]; 12] = [
     b"jan", b"feb", b"mar", b"apr", b"may", b"jun", b"jul", b"aug", b"sep", b"oct", b"nov", b"dec",
@@ -10,7 +10,7 @@ const MONTHS: [&[u8; 3]; 12] = [
 
 /// The fields of a timestamp, not yet validated.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Written<'a> {
+pub(crate) struct RawTimestamp<'a> {
     pub(crate) year: Option<i16>,
     pub(crate) month: i8,
     pub(crate) day: i8,
@@ -18,10 +18,10 @@ pub(crate) struct Written<'a> {
     pub(crate) minute: i8,
     pub(crate) second: i8,
     pub(crate) nanos: i32,
-    pub(crate) zone: Stated<'a>,
+    pub(crate) zone: ZoneSuffix<'a>,
 }
 
-impl<'a> Written<'a> {
+impl<'a> RawTimestamp<'a> {
     /// Splits a timestamp in any of the formats below off `text`.
     pub(crate) fn parse(text: &'a [u8]) -> Option<(Self, &'a [u8])> {
         match text.first()? {
@@ -64,13 +64,13 @@ impl<'a> Written<'a> {
             return Self::on(Some(year), month, day, after_spaces(rest)?);
         }
         let (mut written, mut rest) = Self::on(None, month, day, rest)?;
-        // The range tells a year from most process ids.
+        // The range distinguishes a year from most process IDs.
         if let Some((year @ 1970..2100, after)) = after_spaces(rest).and_then(year)
             && suffix::ends_word(after)
         {
             (written.year, rest) = (Some(year), after);
-            if written.zone == Stated::None {
-                (written.zone, rest) = Stated::parse(rest);
+            if written.zone == ZoneSuffix::None {
+                (written.zone, rest) = ZoneSuffix::parse(rest);
             }
         }
         Some((written, rest))
@@ -95,7 +95,7 @@ impl<'a> Written<'a> {
         let (minute, second, (nanos, rest)) =
             (pair(&time[1..3])?, pair(&time[4..])?, fraction(rest));
         let mut written =
-            Self { year, month, day, hour, minute, second, nanos, zone: Stated::None };
+            Self { year, month, day, hour, minute, second, nanos, zone: ZoneSuffix::None };
         let rest = written.take_suffix(rest);
         Some((written, rest))
     }
@@ -105,10 +105,10 @@ impl<'a> Written<'a> {
     pub(crate) fn take_suffix(&mut self, text: &'a [u8]) -> &'a [u8] {
         match text {
             [b'Z', rest @ ..] => {
-                self.zone = Stated::UTC;
+                self.zone = ZoneSuffix::UTC;
                 rest
             }
-            // The most common continuations, which no zone starts like.
+            // Fast path for the most common continuations, none of which starts a zone.
             [] | [b' ', b'I', b'N', ..] | [b' ', b'D', ..] | [b' ', b'-', b' ', ..] => text,
             _ => self.take_other_suffix(text),
         }
@@ -124,7 +124,7 @@ impl<'a> Written<'a> {
             }
             text = rest;
         }
-        (self.zone, text) = Stated::parse(text);
+        (self.zone, text) = ZoneSuffix::parse(text);
         text
     }
 

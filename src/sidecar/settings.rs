@@ -1,4 +1,4 @@
-//! What the sections of the configuration have in common.
+//! Configuration keys that all source sections share.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -7,14 +7,14 @@ use crate::Client;
 use crate::Severity;
 use crate::common::ids::StreamId;
 use crate::common::names;
-use crate::sidecar::wanted::Wanted;
+use crate::sidecar::filter::Filter;
 
-/// Attributes that each record of a source has.
+/// Static attributes for every record of a source, as configured.
 pub(crate) type Attributes = BTreeMap<String, String>;
-/// The same as records have them.
+/// Static attributes as name and value bytes, ready for encoding.
 pub(crate) type Pairs = Vec<(String, Vec<u8>)>;
 
-/// By the last three bits of a priority of syslog: emergency, alert, critical, error and so on.
+/// The severity for each syslog level: emergency, alert, critical, error and so on.
 const SEVERITIES: [Severity; 8] = [
     Severity::Fatal,
     Severity::Fatal,
@@ -26,17 +26,17 @@ const SEVERITIES: [Severity; 8] = [
     Severity::Debug,
 ];
 
-/// How serious a priority of syslog is.
+/// Returns the severity for a syslog priority, whose low three bits are the level.
 pub(crate) fn severity_of_priority(priority: u8) -> Severity {
     SEVERITIES[usize::from(priority & 7)]
 }
 
-/// The stream of a topic; that of the URL where none is named. Without a `client` the name is only
-/// checked.
+/// Returns the stream for `topic`, or for the URL's topic if it is `None`. Without a `client`, only
+/// validates the name.
 ///
 /// # Errors
 ///
-/// Where Kafka would refuse the name, or there are too many.
+/// When the name is not a valid Kafka topic, or the client has too many streams.
 pub(crate) fn stream(
     client: Option<&Client>,
     topic: Option<&str>,
@@ -49,25 +49,17 @@ pub(crate) fn stream(
     })
 }
 
-/// What is taken of a source.
-///
-/// # Errors
-///
-/// Where the severity is none.
-pub(crate) fn wanted(
+/// Builds a source's filter. Fails if `severity_min` is not a severity name.
+pub(crate) fn filter(
     severity_min: Option<&str>,
     leave_out: &[String],
-) -> Result<Wanted, Box<dyn Error>> {
-    let all = Wanted::default();
+) -> Result<Filter, Box<dyn Error>> {
+    let all = Filter::default();
     let severity_min = severity_min.map_or(Ok(all.severity_min), str::parse)?;
-    Ok(Wanted { severity_min, leave_out: leave_out.to_vec() })
+    Ok(Filter { severity_min, leave_out: leave_out.to_vec() })
 }
 
-/// Attributes as records have them.
-///
-/// # Errors
-///
-/// Where a name is one of logdrive's own.
+/// Converts static attributes for encoding. Fails if a name has the reserved prefix.
 pub(crate) fn attributes(given: &Attributes) -> Result<Pairs, Box<dyn Error>> {
     if let Some(name) = given.keys().find(|name| name.starts_with(names::RESERVED_PREFIX)) {
         let prefix = names::RESERVED_PREFIX;

@@ -8,18 +8,18 @@ use crate::Client;
 use crate::cli::figures::{self, Series};
 use crate::cli::metrics::{Kind, Page, Sample};
 use crate::sidecar::admission::{Refusal, Source};
-use crate::sidecar::files::{Link, Metrics};
+use crate::sidecar::files::{Control, Metrics};
 
-/// What other threads can read of a running pipeline.
-pub(super) struct Observed {
+/// The handles through which other threads observe a running pipeline.
+pub(super) struct PipelineView {
     pub name: String,
     pub client: Client,
-    pub files: Arc<Link>,
+    pub files: Arc<Control>,
     pub has_files: bool,
     pub sources: Vec<Arc<Source>>,
 }
 
-impl Observed {
+impl PipelineView {
     fn label(&self) -> (&'static str, &str) {
         ("destination", &self.name)
     }
@@ -42,7 +42,7 @@ impl Observed {
             .collect()
     }
 
-    /// For each source: its name, its problem, and how many records it has filtered out.
+    /// Returns the name, problem and filtered record count of each source.
     fn sources(&self) -> impl Iterator<Item = (&str, Option<String>, u64)> {
         let files = self.has_files.then(|| ("files", self.files.problem(), self.files.filtered()));
         self.sources
@@ -53,10 +53,10 @@ impl Observed {
 }
 
 /// The metrics of all destinations.
-pub(super) fn page(observed: &[Observed]) -> Page {
-    let stats: Vec<Value> = observed.iter().map(Observed::stats).collect();
-    let health: Vec<_> = observed.iter().map(|one| one.client.health()).collect();
-    let series = observed.iter().zip(&stats).zip(&health).map(|((one, stats), health)| Series {
+pub(super) fn page(views: &[PipelineView]) -> Page {
+    let stats: Vec<Value> = views.iter().map(PipelineView::stats).collect();
+    let health: Vec<_> = views.iter().map(|one| one.client.health()).collect();
+    let series = views.iter().zip(&stats).zip(&health).map(|((one, stats), health)| Series {
         label: one.label(),
         running: vec![stats],
         ended: Vec::new(),
@@ -64,12 +64,12 @@ pub(super) fn page(observed: &[Observed]) -> Page {
         problems: health.problems.iter().collect(),
     });
     let mut page = figures::of_clients(&series.collect::<Vec<_>>());
-    let unread = observed.iter().map(|one| (one.label(), one.files.unread()));
+    let unread = views.iter().map(|one| (one.label(), one.files.unread()));
     figures::add_unread(&mut page, &unread.collect::<Vec<_>>());
-    add_file_metrics(&mut page, observed);
-    add_syslog_metrics(&mut page, observed);
+    add_file_metrics(&mut page, views);
+    add_syslog_metrics(&mut page, views);
     let (mut up, mut filtered) = (Vec::new(), Vec::new());
-    for one in observed {
+    for one in views {
         for (name, problem, count) in one.sources() {
             let labels = vec![one.label(), ("source", name)];
             up.push(Sample { labels: labels.clone(), value: problem.is_none().into() });
@@ -87,8 +87,8 @@ pub(super) fn page(observed: &[Observed]) -> Page {
     page
 }
 
-fn add_syslog_metrics(page: &mut Page, observed: &[Observed]) {
-    let samples = observed.iter().map(|one| Sample {
+fn add_syslog_metrics(page: &mut Page, views: &[PipelineView]) {
+    let samples = views.iter().map(|one| Sample {
         labels: vec![one.label()],
         value: one.sources.iter().map(|source| source.unparsed_times.value()).sum::<u64>() as f64,
     });
@@ -96,9 +96,9 @@ fn add_syslog_metrics(page: &mut Page, observed: &[Observed]) {
     page.add("syslog_unparsed_timestamps_total", Kind::Counter, help, samples);
 }
 
-fn add_file_metrics(page: &mut Page, observed: &[Observed]) {
+fn add_file_metrics(page: &mut Page, views: &[PipelineView]) {
     let mut add = |name, kind, help, value: fn(Metrics) -> u64| {
-        let samples = observed.iter().map(|one| Sample {
+        let samples = views.iter().map(|one| Sample {
             labels: vec![one.label()],
             value: value(one.files.metrics()) as f64,
         });

@@ -10,10 +10,10 @@ use std::{fs, thread};
 use signal_hook::consts::SIGHUP;
 
 use super::Arguments;
-use super::heirs::Heirs;
-use super::observed::{self, Observed};
+use super::orphans::OrphanRecovery;
 use super::pipeline::Pipeline;
 use super::plan::{self, ClientPlan, Plan};
+use super::view::{self, PipelineView};
 use crate::cli::{Outcome, delivery, metrics};
 use crate::common::service;
 use crate::sys::mutex::Mutex;
@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 struct Running {
     pipelines: Vec<Pipeline>,
     /// The metrics thread's view of the pipelines.
-    observed: Arc<Mutex<Vec<Observed>>>,
+    views: Arc<Mutex<Vec<PipelineView>>>,
 }
 
 /// Runs `plan` until SIGTERM or SIGINT.
@@ -34,11 +34,11 @@ pub(super) fn run(plan: Plan, arguments: &Arguments) -> Result<Outcome, Box<dyn 
     let (stop, reload) = (delivery::stop_flag()?, Arc::new(AtomicBool::new(false)));
     signal_hook::flag::register(SIGHUP, reload.clone())?;
     let mut loaded = arguments.config.as_deref().and_then(modified);
-    let (mut running, mut heirs) = (Running::default(), Heirs::new());
+    let (mut running, mut orphans) = (Running::default(), OrphanRecovery::new());
     running.apply(plan)?;
     if let Some(address) = arguments.metrics {
-        let observed = running.observed.clone();
-        metrics::serve_beside(address, move || observed::page(&observed.lock()))?;
+        let views = running.views.clone();
+        metrics::serve_beside(address, move || view::page(&views.lock()))?;
     }
     service::tell_ready();
     // Relaxed: signal flags publish no other data.
@@ -46,7 +46,7 @@ pub(super) fn run(plan: Plan, arguments: &Arguments) -> Result<Outcome, Box<dyn 
         thread::sleep(POLL_INTERVAL);
         running.pipelines.iter_mut().for_each(Pipeline::poll);
         let plans: Vec<&ClientPlan> = running.pipelines.iter().map(|one| &one.plan).collect();
-        heirs.look(&plans);
+        orphans.poll(&plans);
         let current = arguments.config.as_deref().and_then(modified);
         // Relaxed: as above.
         if reload.swap(false, Ordering::Relaxed) || current.is_some() && current != loaded {
@@ -62,7 +62,7 @@ pub(super) fn run(plan: Plan, arguments: &Arguments) -> Result<Outcome, Box<dyn 
             }
         }
     }
-    heirs.stop();
+    orphans.stop();
     Ok(stop_all(running.pipelines, arguments.drain_on_exit))
 }
 
@@ -71,7 +71,8 @@ impl Running {
     fn apply(&mut self, plan: Plan) -> Result<(), Box<dyn Error>> {
         let is_obsolete =
             |one: &mut Pipeline| plan.get(&one.name).is_none_or(|new| new.client != one.plan);
-        // First, because their successors need the checkpoints and the addresses.
+        // Stop obsolete pipelines first, because their successors need the checkpoints and the
+        // addresses.
         stop_all(self.pipelines.extract_if(.., is_obsolete).collect(), false);
         let result = plan.into_iter().try_for_each(|(name, destination)| {
             match self.pipelines.iter_mut().find(|one| one.name == name) {
@@ -79,7 +80,7 @@ impl Running {
                 None => Pipeline::start(name, &destination).map(|new| self.pipelines.push(new)),
             }
         });
-        *self.observed.lock() = self.pipelines.iter().map(Pipeline::observed).collect();
+        *self.views.lock() = self.pipelines.iter().map(Pipeline::view).collect();
         result
     }
 }

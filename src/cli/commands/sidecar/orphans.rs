@@ -1,7 +1,8 @@
-//! What programs of this host have left that are gone: where no other one of their name runs, the
-//! sidecar delivers it, if it sends to the same place.
+//! Recovers the orphaned spools of other programs on this host.
 //!
-//! For each name there is a client as that program would have, until nothing is left.
+//! A spool is recovered if it has the same destination as a pipeline and no live process has its
+//! name. The sidecar starts a client under that name, which adopts the spool, and closes it when
+//! everything is delivered.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -25,89 +26,88 @@ use crate::cli::commands::sidecar::events;
 use crate::cli::commands::sidecar::plan::ClientPlan;
 use crate::common::service;
 
-/// How often it is looked for what is left. What is still there at the next look is delivered:
-/// until then the program may have started again.
+/// The interval between scans. An orphan is recovered only if the next scan still finds it, which
+/// gives its program time to restart.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Clients at once.
-const HEIRS_MAX: usize = 8;
-/// For the threads of a client that has delivered everything.
+/// The maximum number of recovering clients.
+const CLIENTS_MAX: usize = 8;
+/// How long to wait for the threads of a client that has delivered everything.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
 
-/// A name, and the directory with its spools.
-type Estate = (String, PathBuf);
+/// A client name and the root directory of its spools.
+type SpoolKey = (String, PathBuf);
 
-/// See the module's head.
-pub(crate) struct Heirs {
+/// The recovering clients and the orphans seen so far.
+pub(crate) struct OrphanRecovery {
     clock: Clock,
-    looked_at: Moment,
-    /// Slots that were left at the last look.
-    left: BTreeSet<InstanceId>,
-    /// Slots for which there was a client: what it did not take it never will.
+    scanned_at: Moment,
+    /// The orphaned slots that the last scan found.
+    orphaned: BTreeSet<InstanceId>,
+    /// The slots for which a client was already started. A second one would not adopt them either.
     tried: BTreeSet<InstanceId>,
-    clients: BTreeMap<Estate, Client>,
+    clients: BTreeMap<SpoolKey, Client>,
 }
 
-impl Heirs {
-    /// Nothing was looked at yet.
+impl OrphanRecovery {
     pub(crate) fn new() -> Self {
         let clock = Clock::start();
-        let looked_at = clock.moment();
-        let (left, tried, clients) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
-        Self { clock, looked_at, left, tried, clients }
+        let scanned_at = clock.moment();
+        let (orphaned, tried, clients) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+        Self { clock, scanned_at, orphaned, tried, clients }
     }
 
-    /// Looks now and then, for those who send where one of `plans` does.
-    pub(crate) fn look(&mut self, plans: &[&ClientPlan]) {
+    /// Closes finished clients and scans for orphans, at most once per [`INTERVAL`].
+    pub(crate) fn poll(&mut self, plans: &[&ClientPlan]) {
         let now = self.clock.moment();
-        if now.since(self.looked_at) < INTERVAL {
+        if now.since(self.scanned_at) < INTERVAL {
             return;
         }
-        self.looked_at = now;
-        let is_done = |_: &Estate, client: &mut Client| {
+        self.scanned_at = now;
+        let is_done = |_: &SpoolKey, client: &mut Client| {
             let sender = client.stats().sender;
             sender.adoption_done && sender.adopted_slots == 0
         };
         for (_, client) in self.clients.extract_if(.., is_done) {
-            // What was adopted meanwhile is left again, and found at a later look.
+            // A slot adopted since the check is orphaned again, and a later scan finds it.
             let _rest = client.close(CLOSE_DEADLINE);
         }
         let output = |plan: &&ClientPlan| {
-            // All were checked when they were read.
+            // The plans were validated when they were read.
             let config = plan.config().ok()?;
             let settings = config.settings().ok()?;
             Some((config, settings))
         };
         let outputs: Vec<(Config, Settings)> = plans.iter().filter_map(output).collect();
         let own: Vec<&str> = outputs.iter().map(|(_, one)| one.client.name.as_str()).collect();
-        let mut left = BTreeSet::new();
+        let mut orphaned = BTreeSet::new();
         for (config, settings) in &outputs {
-            if let Err(error) = self.look_for(config, settings, &own, &mut left) {
+            if let Err(error) = self.scan(config, settings, &own, &mut orphaned) {
                 service::warn(&format!("cannot recover orphaned spools: {error}"));
             }
         }
-        self.tried.retain(|instance| left.contains(instance));
-        self.left = left;
+        self.tried.retain(|instance| orphaned.contains(instance));
+        self.orphaned = orphaned;
     }
 
-    /// Leaves to the next run what is not delivered.
+    /// Closes all clients. Undelivered records stay for the next run.
     pub(crate) fn stop(self) {
         for client in self.clients.into_values() {
             let _left = client.close(Duration::ZERO);
         }
     }
 
-    /// Looks for those who send where one of our outputs does. `own` are the names of all of those,
-    /// which look after themselves.
-    fn look_for(
+    /// Recovers the orphans with the destination of `settings`. It skips the names in `own`,
+    /// because the sidecar's pipelines adopt those themselves.
+    fn scan(
         &mut self,
         config: &Config,
         settings: &Settings,
         own: &[&str],
-        left: &mut BTreeSet<InstanceId>,
+        orphaned: &mut BTreeSet<InstanceId>,
     ) -> Result<(), Box<dyn Error>> {
         let adopter = Adopter::new(settings);
         let rings = settings.ring.dir.clone().unwrap_or_else(slots::default_root);
-        // Nobody has ever logged here: that is no error.
+        // The directory does not exist if no program has logged yet.
         let found = slots::find_by_rings(&rings, Path::new("/")).unwrap_or_default();
         let mut served: BTreeSet<String> = own.iter().map(|&name| name.to_owned()).collect();
         let living = found.iter().filter(|slot| slot.owner != Owner::Dead);
@@ -118,21 +118,22 @@ impl Heirs {
                 && slot.destination.as_ref().is_some_and(|destination| adopter.takes(destination))
         };
         for slot in found.iter().filter(is_ours) {
-            left.insert(slot.instance);
+            orphaned.insert(slot.instance);
             let place = slots::root_above(&slot.spool_dir).unwrap_or(&rings).to_owned();
-            let estate = (slot.name.clone(), place);
-            let is_due = self.left.contains(&slot.instance) && !self.tried.contains(&slot.instance);
-            if !is_due || self.clients.contains_key(&estate) || self.clients.len() >= HEIRS_MAX {
+            let key = (slot.name.clone(), place);
+            let is_due =
+                self.orphaned.contains(&slot.instance) && !self.tried.contains(&slot.instance);
+            if !is_due || self.clients.contains_key(&key) || self.clients.len() >= CLIENTS_MAX {
                 continue;
             }
             self.tried.insert(slot.instance);
             let mut config = config.clone();
             config.set("name", &slot.name)?;
-            if estate.1 != rings {
-                config.set("spool.dir", &estate.1.to_string_lossy())?;
+            if key.1 != rings {
+                config.set("spool.dir", &key.1.to_string_lossy())?;
             }
             config.on_event(|event| events::log(event, None, None));
-            self.clients.insert(estate, Client::start(&config)?);
+            self.clients.insert(key, Client::start(&config)?);
         }
         Ok(())
     }
