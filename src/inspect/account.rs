@@ -19,6 +19,7 @@ use crate::common::ids::InstanceId;
 use crate::common::loss::Cause;
 use crate::common::refused::{self, Refused};
 use crate::inspect::collisions::{self, Repeated, Spans};
+pub use crate::inspect::damage::Damage;
 use crate::inspect::ranges::Ranges;
 use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source;
@@ -30,19 +31,6 @@ use crate::log_files::Deleted;
 use crate::log_files::Found;
 use crate::log_files::StoredBatch;
 use crate::log_files::layout;
-
-/// A damaged byte range of a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Damage {
-    /// The file.
-    pub path: PathBuf,
-    /// The byte position at which the range starts.
-    pub position: u64,
-    /// The length of the range.
-    pub bytes: u64,
-    /// A description of the damage.
-    pub problem: String,
-}
 
 /// The verification result for one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]

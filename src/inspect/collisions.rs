@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use crate::batch::RecordView;
 use crate::common::ids::InstanceId;
-use crate::inspect::account::Damage;
+use crate::inspect::damage::Damage;
 use crate::inspect::snapshot::ListedFile;
 use crate::inspect::source::SourceError;
 use crate::inspect::survey;

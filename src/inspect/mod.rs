@@ -12,6 +12,7 @@
 pub mod account;
 pub mod catalogue;
 mod collisions;
+mod damage;
 pub(crate) mod duplicates;
 pub mod ranges;
 pub mod records;

@@ -21,15 +21,16 @@ use crate::inspect::records::ReadError;
 use crate::inspect::records::Readers;
 use crate::inspect::scanner::Scanner;
 use crate::inspect::source::SourceError;
+use crate::inspect::timeline::open_batch::NANOS_PER_MILLI;
 use crate::inspect::timeline::open_batch::OpenBatch;
 use crate::inspect::timeline::queue::Head;
 use crate::inspect::timeline::queue::MergeQueue;
 use crate::inspect::timeline::queue::Origin;
+use crate::inspect::timeline::queue::QueuedBatch;
 use crate::log_files::Found;
 
 pub(crate) use crate::inspect::timeline::open_batch::TIME_NAME;
 
-const NANOS_PER_MILLI: i64 = 1_000_000;
 /// How far a producer's clock may be ahead of the receiver's.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
 
@@ -140,8 +141,11 @@ impl Timeline {
     }
 
     fn open(&mut self, origin: Origin) -> Result<(), ReadError> {
-        let Some(ahead) = self.queue.take_queued(origin) else { return Ok(()) };
-        match OpenBatch::read(&mut self.readers, self.scanner.files(), ahead) {
+        let Some(QueuedBatch { file, position, entries, .. }) = self.queue.take_queued(origin)
+        else {
+            return Ok(());
+        };
+        match OpenBatch::read(&mut self.readers, self.scanner.files(), file, position, entries) {
             Ok(Some(batch)) => {
                 self.queue.put(origin, batch);
                 return Ok(());

@@ -14,9 +14,9 @@ use crate::outputs::kafka::wire::fetch::PartitionWanted;
 use crate::outputs::kafka::wire::fetch::Request;
 use crate::outputs::kafka::wire::list_offsets;
 use crate::outputs::kafka::wire::list_offsets::EARLIEST;
-use crate::receiver::fetch::PositionIndex;
 use crate::receiver::fetch;
-use crate::receiver::service::Sink;
+use crate::receiver::fetch::PositionIndex;
+use crate::receiver::sink::Sink;
 use crate::receiver::store::Store;
 use crate::receiver::time_index::TimeIndex;
 

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use crate::batch::HEADER_BYTES;
 use crate::common::ids::Moment;
-use crate::config::Config;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::pipeline::relay;
 use crate::pipeline::relay::GivenUp;
 use crate::pipeline::relay::IngestError;
 use crate::pipeline::relay::Relay;
 use crate::receiver::dedupe::DedupeWindow;
+use crate::receiver::options::Acknowledge;
 use crate::receiver::options::Options;
 use crate::receiver::store::AppendError;
 use crate::receiver::store::Appended;
@@ -25,26 +25,6 @@ use crate::stats::Counters;
 
 /// How long the next hop may make no progress before a warning.
 const STALL_WARNING_AFTER: Duration = Duration::from_secs(1);
-
-/// Relay settings: the next hop and when to acknowledge.
-#[derive(Clone, Debug)]
-pub struct Forward {
-    /// Client configuration for the next hop. Its topic is ignored: batches keep their own.
-    pub config: Config,
-    /// When a batch is acknowledged.
-    pub acknowledge: Acknowledge,
-}
-
-/// When a relay acknowledges a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum Acknowledge {
-    /// After the next hop acknowledges it. Permanent rejections are returned to the producer.
-    #[default]
-    Delivered,
-    /// After it is in the relay's spool, as durably as `spool.sync` specifies. If the next hop
-    /// later rejects it, only the relay counts the loss.
-    Stored,
-}
 
 /// Deduplicates incoming batches and passes them to the relay's spool.
 pub(crate) struct Forwarder {

@@ -24,6 +24,7 @@ mod connection;
 mod consumers;
 mod control;
 mod dedupe;
+mod error;
 mod event_loop;
 mod fetch;
 mod forward;
@@ -36,6 +37,7 @@ mod recovery;
 mod replies;
 mod retention;
 mod service;
+mod sink;
 mod stats;
 mod store;
 mod time_index;
@@ -45,7 +47,6 @@ mod warnings;
 #[cfg(test)]
 mod tests;
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -55,7 +56,6 @@ use mio::Poll;
 use mio::Waker;
 
 use crate::common::clock::Clock;
-use crate::pipeline::StartError;
 use crate::pipeline::relay::Refusals;
 use crate::pipeline::relay::Relay;
 use crate::receiver::auth::Authenticator;
@@ -64,7 +64,7 @@ use crate::receiver::event_loop::EventLoop;
 use crate::receiver::forward::Forwarder;
 use crate::receiver::retention::RetentionThread;
 use crate::receiver::service::Service;
-use crate::receiver::service::Sink;
+use crate::receiver::sink::Sink;
 use crate::receiver::stats::Counters;
 use crate::receiver::store::Store;
 use crate::receiver::warnings::Warnings;
@@ -73,49 +73,18 @@ use crate::transport::host::authority;
 
 pub use crate::transport::tls::Files as TlsFiles;
 pub use auth::GuardError;
-pub use forward::Acknowledge;
-pub use forward::Forward;
+pub use error::ReceiverError;
+pub use error::StoreError;
+pub use options::Acknowledge;
+pub use options::Forward;
 pub use options::Options;
 pub use options::Sync;
 pub use stats::Forwarded;
 pub use stats::Refusal;
 pub use stats::Stats;
-pub use store::StoreError;
 
 /// How long a dropped receiver may take to answer pending requests.
 const DROP_DEADLINE: Duration = Duration::from_secs(1);
-
-/// An error that prevented a receiver from starting, or stopped it.
-#[derive(Debug, thiserror::Error)]
-pub enum ReceiverError {
-    /// An option is invalid.
-    #[error("{0}")]
-    Options(String),
-    /// The directory cannot be used.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// The certificates or the user file cannot be loaded.
-    #[error(transparent)]
-    Guard(#[from] GuardError),
-    /// The listen address cannot be bound.
-    #[error("cannot listen on {address}: {error}")]
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// The operating system error.
-        #[source]
-        error: io::Error,
-    },
-    /// The relay's spool or sender cannot be started.
-    #[error("cannot forward: {0}")]
-    Forward(#[from] StartError),
-    /// Spawning a thread or polling sockets failed.
-    #[error("the receiver cannot run: {0}")]
-    Io(#[from] io::Error),
-    /// The receiver panicked and could not restart. Acknowledged records are not lost.
-    #[error("the receiver's thread panicked; please report it")]
-    Panicked,
-}
 
 /// A running receiver. Thread-safe. Dropping it stops it.
 pub struct Receiver {

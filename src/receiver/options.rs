@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::batch;
 use crate::batch::HEADER_BYTES;
 use crate::batch::Validation;
-use crate::receiver::forward::Forward;
+use crate::config::Config;
 pub use crate::sys::file::Sync;
 
 /// Retention deletes whole segments, so each covers at most this fraction of a retention limit.
@@ -82,6 +82,26 @@ pub struct Options {
     /// Channel for warnings. Each kind is sent immediately, then at most once a minute with a
     /// count. Sending never blocks. Default none.
     pub reports: Option<SyncSender<String>>,
+}
+
+/// Relay settings: the next hop and when to acknowledge.
+#[derive(Clone, Debug)]
+pub struct Forward {
+    /// Client configuration for the next hop. Its topic is ignored: batches keep their own.
+    pub config: Config,
+    /// When a batch is acknowledged.
+    pub acknowledge: Acknowledge,
+}
+
+/// When a relay acknowledges a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum Acknowledge {
+    /// After the next hop acknowledges it. Permanent rejections are returned to the producer.
+    #[default]
+    Delivered,
+    /// After it is in the relay's spool, as durably as `spool.sync` specifies. If the next hop
+    /// later rejects it, only the relay counts the loss.
+    Stored,
 }
 
 impl Options {

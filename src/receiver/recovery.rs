@@ -18,9 +18,9 @@ use crate::log_files::Segment;
 use crate::log_files::layout;
 use crate::log_files::layout::SegmentFile;
 use crate::receiver::dedupe::ProducerBatch;
+use crate::receiver::error::StoreError;
 use crate::receiver::partition;
 use crate::receiver::partition::Partition;
-use crate::receiver::store::StoreError;
 
 /// Opens the partition in `dir`, and calls `remember` for each idempotent batch in its last
 /// segment.

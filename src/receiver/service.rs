@@ -25,6 +25,7 @@ use crate::outputs::kafka::wire::fetch::PartitionFound;
 use crate::outputs::kafka::wire::fetch::PartitionWanted;
 use crate::outputs::kafka::wire::produce::TopicData;
 use crate::receiver::consumers::Consumers;
+use crate::receiver::error::StoreError;
 use crate::receiver::forward::Forwarder;
 use crate::receiver::options::Options;
 use crate::receiver::options::Sync;
@@ -32,14 +33,13 @@ use crate::receiver::producer_ids;
 use crate::receiver::replies::ProduceReply;
 use crate::receiver::replies::Replies;
 use crate::receiver::replies::TopicReply;
+use crate::receiver::sink::Sink;
 use crate::receiver::stats;
 use crate::receiver::stats::Counters;
 use crate::receiver::stats::Refusal;
 use crate::receiver::store::AppendError;
 use crate::receiver::store::Appended;
 use crate::receiver::store::InDoubt;
-use crate::receiver::store::Store;
-use crate::receiver::store::StoreError;
 use crate::receiver::validate::Validator;
 
 /// Why a connection must be closed after a request.
@@ -81,14 +81,6 @@ const TOPIC_LIMIT: &str = "the receiver has reached its topic limit; raise its -
 pub(crate) const PANICS_IN_VALIDATION: &str = "panics-judged";
 #[cfg(test)]
 pub(crate) const PANICS_IN_STORE: &str = "panics-stored";
-
-/// The destination of accepted batches.
-pub(crate) enum Sink {
-    /// Local segment files.
-    Store(Box<Store>),
-    /// The next hop of a relay.
-    Forward(Box<Forwarder>),
-}
 
 /// The request handler, which owns the sink.
 pub(crate) struct Service {
@@ -412,6 +404,7 @@ fn error_code(refusal: Refusal) -> ErrorCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::receiver::store::Store;
     use crate::receiver::tests::batch_of;
     use crate::receiver::tests::produce_request;
 

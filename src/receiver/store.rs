@@ -23,6 +23,7 @@ use crate::log_files::layout;
 use crate::log_files::layout::TopicPartition;
 use crate::receiver::dedupe::DedupeWindow;
 use crate::receiver::dedupe::ProducerBatch;
+use crate::receiver::error::StoreError;
 use crate::receiver::options::Options;
 use crate::receiver::options::Sync;
 use crate::receiver::partition;
@@ -37,32 +38,6 @@ const ROOM_INTERVAL: Duration = Duration::from_millis(100);
 
 /// After a search has found no empty topic, new topics are refused without another for this long.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Why a receiver's directory cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum StoreError {
-    /// Another receiver holds the directory's lock.
-    #[error("{0} is in use by another receiver: give each its own directory")]
-    InUse(PathBuf),
-    /// The directory is world-writable, so any user could plant files in it.
-    #[error("{0} is writable by everyone: chmod o-w it, or use another directory")]
-    WorldWritable(PathBuf),
-    /// A file operation failed.
-    #[error("{path}: {error}")]
-    Io {
-        /// The file or directory.
-        path: PathBuf,
-        /// The operating system error.
-        #[source]
-        error: io::Error,
-    },
-}
-
-impl StoreError {
-    pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self + '_ {
-        move |error| Self::Io { path: path.to_owned(), error }
-    }
-}
 
 /// A validated batch.
 #[derive(Clone, Copy, Debug)]

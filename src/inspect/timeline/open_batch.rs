@@ -10,9 +10,8 @@ use crate::inspect::records::ReadError;
 use crate::inspect::records::Readers;
 use crate::inspect::scanner::ScannedFile;
 use crate::inspect::survey;
-use crate::inspect::timeline::NANOS_PER_MILLI;
-use crate::inspect::timeline::queue::QueuedBatch;
 
+pub(crate) const NANOS_PER_MILLI: i64 = 1_000_000;
 /// The name of the record header that has the time to the nanosecond.
 pub(crate) const TIME_NAME: &[u8] = b"time_ns";
 /// How many headers are searched for the time. Only the identity and the severity precede it.
@@ -41,9 +40,10 @@ impl OpenBatch {
     pub(crate) fn read(
         readers: &mut Readers,
         files: &[ScannedFile],
-        ahead: QueuedBatch,
+        file: usize,
+        position: u64,
+        entries: Vec<Entry>,
     ) -> Result<Option<Self>, ReadError> {
-        let QueuedBatch { file, position, entries, .. } = ahead;
         let Some(batch) = readers.listed_batch(file, &files[file].listed, position)? else {
             return Ok(None);
         };

@@ -15,7 +15,7 @@ use crate::inspect::survey;
 use crate::inspect::survey::Owner;
 use crate::inspect::survey::Run;
 use crate::inspect::survey::SurveyError;
-use crate::inspect::timeline::NANOS_PER_MILLI;
+use crate::inspect::timeline::open_batch::NANOS_PER_MILLI;
 use crate::inspect::timeline::open_batch::OpenBatch;
 use crate::log_files::StoredBatch;
 

@@ -1,0 +1,16 @@
+//! The description of damage that verification reports.
+
+use std::path::PathBuf;
+
+/// A damaged byte range of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Damage {
+    /// The file.
+    pub path: PathBuf,
+    /// The byte position at which the range starts.
+    pub position: u64,
+    /// The length of the range.
+    pub bytes: u64,
+    /// A description of the damage.
+    pub problem: String,
+}
