@@ -43,8 +43,8 @@ impl Warnings {
         self.record_cause(now, kind, "", text);
     }
 
-    /// Like [`Warnings::record`], with a separate rate limit for each cause. Causes that differ only
-    /// in their numbers count as one.
+    /// Like [`Warnings::record`], with a separate rate limit for each cause. Causes that differ
+    /// only in their numbers count as one.
     pub(crate) fn record_cause(
         &self,
         now: Moment,

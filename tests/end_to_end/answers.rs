@@ -1,4 +1,5 @@
-//! Receivers and brokers that answer with errors: the documented action, all records accounted for.
+//! Error responses from receivers and brokers: each has its documented effect, and every record is
+//! accounted for.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::support::site::Site;
 use crate::support::wait;
 
 const RECORDS: u64 = 10;
-/// Answers that cannot be believed, one after the other.
+/// The number of consecutive invalid responses.
 const LIES: usize = 5;
 
 /// Logs exactly one batch, given a `linger` that outlasts any preemption.
@@ -34,7 +35,7 @@ fn assert_conserved(stats: &Snapshot) {
     assert_eq!((stats.panics, stats.spool_errors), (0, 0), "{stats:?}");
 }
 
-/// The statistics tell that connections failed, and why.
+/// Asserts that the statistics report the connection failures and their cause.
 fn assert_reported(stats: &Snapshot, failures: u64) {
     let receiver = &stats.sender.receivers[0];
     assert!(receiver.failures >= failures && !receiver.last_failure.is_empty(), "{receiver:?}");
@@ -45,7 +46,7 @@ fn open(site: &Site, scheme: &str, receiver: &ScriptedReceiver) -> Client {
     Client::start(&Config::from_url(&url).unwrap()).unwrap()
 }
 
-/// What a batch that was not taken is sent as again: the very same bytes.
+/// A batch that gets a retriable error is resent byte for byte.
 #[test]
 fn an_error_that_passes_is_answered_with_the_same_bytes() {
     for scheme in ["receivers", "kafka"] {
@@ -66,9 +67,9 @@ fn an_error_that_passes_is_answered_with_the_same_bytes() {
     }
 }
 
-/// A partition that does not know the producer takes any first sequence: the scripted one never
-/// looks at sequences at all. For a second topic, on a connection that works, its first answer is
-/// NOT_LEADER, as where it was just made.
+/// A partition accepts any first sequence from an unknown producer, and the scripted receiver never
+/// checks sequences. A second topic first gets NOT_LEADER on a healthy connection, as a newly
+/// created topic does.
 #[test]
 fn the_first_batch_that_is_refused_keeps_its_place_in_the_partition() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[0, 6], 0));
@@ -89,7 +90,7 @@ fn the_first_batch_that_is_refused_keeps_its_place_in_the_partition() {
     assert_conserved(&stats);
 }
 
-/// A gap in the sequence, as a partition sees it: the epoch is bumped and numbers start from 0.
+/// After a sequence gap, the epoch is bumped and sequences restart at 0.
 #[test]
 fn a_gap_in_the_sequence_bumps_the_epoch_of_a_partition() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[0, 45], 0));
@@ -109,7 +110,8 @@ fn a_gap_in_the_sequence_bumps_the_epoch_of_a_partition() {
     assert_conserved(&stats);
 }
 
-/// Our own receivers judge no gaps, Kafka behind a `receivers://` URL does: kept, never dropped.
+/// logdrive receivers do not check sequence gaps, but Kafka behind a `receivers://` URL does. The
+/// batch is retried, never dropped.
 #[test]
 fn a_gap_at_a_receiver_is_tried_again() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[45, 45, 45], 0));
@@ -121,8 +123,8 @@ fn a_gap_at_a_receiver_is_tried_again() {
     assert_conserved(&stats);
 }
 
-/// Errors that say nothing of the batch keep it, however long they last; so do those that nobody
-/// knows, where no batch is taken.
+/// Errors that are not about the batch never drop it, however long they last. Nor do unknown errors
+/// while no batch is accepted.
 #[test]
 fn an_error_that_stays_keeps_the_records_until_it_ends() {
     for scheme in ["receivers", "kafka"] {
@@ -148,7 +150,7 @@ fn an_error_that_stays_keeps_the_records_until_it_ends() {
     }
 }
 
-/// Errors of the batch itself end it after the attempts of the table, counted; the next ones go on.
+/// Errors about the batch drop and count it after the documented attempts. Later batches continue.
 #[test]
 fn a_batch_that_is_never_taken_is_given_up_and_counted() {
     for scheme in ["receivers", "kafka"] {
@@ -166,7 +168,7 @@ fn a_batch_that_is_never_taken_is_given_up_and_counted() {
             let seen = receiver.seen();
             let of_first = seen.iter().filter(|seen| seen.values[0] == b"line 0").count();
             assert_eq!(of_first, attempts, "{context}");
-            // Beside the lines there are reports of the loss; one that came too early was lost too.
+            // Loss reports are stored too. One that was sent too early was itself rejected.
             let (stored, reports): (Vec<_>, Vec<_>) =
                 receiver.stored().into_iter().partition(|value| value.starts_with(b"line "));
             assert_eq!(stored, lines, "{context}");
@@ -180,8 +182,8 @@ fn a_batch_that_is_never_taken_is_given_up_and_counted() {
     }
 }
 
-/// An error that may be the broker's or the batch's. The broker takes others meanwhile, so it is
-/// the batch's: it is given up after minutes, for which only a soak has the time.
+/// The error could be the broker's or the batch's. The broker accepts other batches, so this one is
+/// dropped, but only after minutes, which only a soak run waits for.
 #[test]
 fn a_batch_that_its_broker_stumbles_over_is_given_up_late_and_stops_no_other_topic() {
     const STUMBLING_BLOCK: &[u8] = b"stumbling block";
@@ -206,7 +208,7 @@ fn a_batch_that_its_broker_stumbles_over_is_given_up_late_and_stops_no_other_top
     assert!((answers.min(20)..=30).contains(&refusals()), "{} answers", refusals());
 }
 
-/// Azure Event Hubs says POLICY_VIOLATION where it is too busy: nothing is wrong with the records.
+/// Azure Event Hubs returns POLICY_VIOLATION when it is overloaded. The records are valid.
 #[test]
 fn a_service_that_asks_for_less_gets_the_same_bytes_after_a_pause() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[44], 0));
@@ -240,8 +242,8 @@ fn a_receiver_that_cannot_store_is_told_in_words() {
     client.close(Duration::ZERO).unwrap_err();
 }
 
-/// A format that is refused may be the codec, as at Azure Event Hubs, or the numbers, as in a topic
-/// of the old format: other topics keep both.
+/// An unsupported format may mean the codec, as at Azure Event Hubs, or idempotence, as in a topic
+/// with the old format. Other topics keep both.
 #[test]
 fn a_refused_format_means_another_codec_first_then_no_numbers_in_that_topic() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[43, 43, 43], 0));
@@ -262,7 +264,8 @@ fn a_refused_format_means_another_codec_first_then_no_numbers_in_that_topic() {
     assert_eq!(formats, [&first[..], &[(Lz4, false), (Lz4, true)]].concat());
 }
 
-/// What has neither codec nor numbers is refused for its topic: kept, and the figures say why.
+/// A batch without compression or idempotence that is still rejected is kept, and the statistics
+/// say why.
 #[test]
 fn a_topic_that_takes_no_format_of_ours_is_told() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 43));
@@ -277,8 +280,8 @@ fn a_topic_that_takes_no_format_of_ours_is_told() {
     assert_eq!(client.stats().sender.stored, RECORDS);
 }
 
-/// Where our clock is ahead of the broker's no time of ours will do: the records go without one,
-/// and keep the true time in a header.
+/// If the client's clock is ahead of the broker's, records are sent without a timestamp and keep
+/// their time in a header.
 #[test]
 fn records_of_a_clock_that_is_ahead_go_without_a_time() {
     for scheme in ["receivers", "kafka"] {
@@ -292,8 +295,8 @@ fn records_of_a_clock_that_is_ahead_go_without_a_time() {
     }
 }
 
-/// A receiver that had stored what another one refuses would take the next record for a repeat, had
-/// that its number: each keeps the number that its place in the batch gives it.
+/// Another receiver may have stored the rejected record, and would treat the next one as a
+/// duplicate if it reused the sequence. Each record therefore keeps its original sequence.
 #[test]
 fn among_receivers_the_number_of_a_refused_record_is_not_used_again() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
@@ -311,8 +314,8 @@ fn among_receivers_the_number_of_a_refused_record_is_not_used_again() {
     assert_conserved(&client.close(wait::PATIENCE).unwrap());
 }
 
-/// A record that one receiver refuses for good is no matter for the others: what is unanswered at a
-/// frozen one holds up nothing new.
+/// A permanent rejection by one receiver does not affect the others, even while batches are
+/// unanswered at a frozen one.
 #[test]
 fn a_batch_that_is_given_up_stops_no_healthy_receiver() {
     let (site, frozen) = (Site::new(), ScriptedReceiver::start(&[], 0));
@@ -347,8 +350,7 @@ fn a_batch_that_is_given_up_stops_no_healthy_receiver() {
     }
 }
 
-/// An answer that cannot be believed is none: the connection is given up, and the batch, which
-/// stays stored, is sent again as it was.
+/// An invalid response is ignored: the connection is closed and the batch is resent unchanged.
 #[test]
 fn an_answer_that_cannot_be_believed_releases_nothing() {
     for scheme in ["receivers", "kafka"] {
@@ -376,7 +378,7 @@ fn an_answer_that_cannot_be_believed_releases_nothing() {
     }
 }
 
-/// An answer that comes twice counts once, and one that comes behind another not at all.
+/// A duplicate response counts once, and a reordered one not at all.
 #[test]
 fn answers_that_come_twice_or_out_of_order_end_the_connection() {
     for scheme in ["receivers", "kafka"] {
@@ -402,8 +404,7 @@ fn answers_that_come_twice_or_out_of_order_end_the_connection() {
     }
 }
 
-/// A broker that acknowledges new batches where it has acknowledged others before lost those, or
-/// lies: it is said.
+/// A broker that reuses acknowledged offsets has lost data, which is reported.
 #[test]
 fn an_offset_that_goes_back_is_reported() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
@@ -417,7 +418,7 @@ fn an_offset_that_goes_back_is_reported() {
     assert_conserved(&client.close(wait::PATIENCE).unwrap());
 }
 
-/// Who gives no producer ids gets batches without numbers, and the statistics say so.
+/// Without InitProducerId, batches are sent without sequences, and the statistics say so.
 #[test]
 fn a_cluster_without_producer_ids_gets_batches_without_numbers() {
     for scheme in ["receivers", "kafka"] {
@@ -436,7 +437,8 @@ fn a_cluster_without_producer_ids_gets_batches_without_numbers() {
     }
 }
 
-/// A right that comes later than the application: idempotence is there once batches are taken.
+/// A permission may be granted after the application starts. Idempotence is enabled once batches
+/// are accepted.
 #[test]
 fn refused_idempotence_is_asked_for_again_once_a_batch_was_taken() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[31], 0));
@@ -455,7 +457,7 @@ fn refused_idempotence_is_asked_for_again_once_a_batch_was_taken() {
     assert_eq!(receiver.stored().len() as u64, lines);
 }
 
-/// Losing a connection is no verdict on the batch: it uses up none of its attempts.
+/// A lost connection does not use up any of the batch's attempts.
 #[test]
 fn lost_connections_do_not_count_as_refusals() {
     for code in [2, -1] {

@@ -1,4 +1,5 @@
-//! What users and disks do wrong: an answer that says what, and nobody else is harmed.
+//! Invalid configuration, invalid calls and damaged files: each gets a clear error and harms
+//! nothing else.
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
@@ -36,7 +37,7 @@ fn a_wrong_option_is_named_with_its_value_and_range_and_nothing_starts() {
     ];
     for (options, parts) in cases {
         let url = site.url(&["127.0.0.1:9"], options);
-        // What is wrong by itself is found at once, contradictions when the client is opened.
+        // An invalid value fails parsing; conflicting options fail when the client starts.
         let error = match Config::from_url(&url) {
             Ok(config) => Client::start(&config).unwrap_err(),
             Err(error) => error.into(),
@@ -79,9 +80,9 @@ fn each_refusal_has_its_own_code_and_counter() {
     assert_eq!(cat_lines(&[site.receiver_dir(0)]), [&b"before"[..], b"after"]);
 }
 
-/// Nobody listens: above 90 % of the spool INFO is refused and WARN is not; then the spool is full
-/// and waits, the arena fills, and the account includes what is in it; then a receiver comes and
-/// gets exactly what was accepted.
+/// With no receiver, INFO is refused above 90 % of the spool and WARN is not. Then the spool and
+/// the arena fill up, and the statistics include the arena. A receiver finally gets exactly the
+/// accepted records.
 #[test]
 fn a_full_spool_keeps_a_share_for_warn_and_a_full_arena_refuses_all() {
     let site = Site::new();
@@ -92,7 +93,7 @@ fn a_full_spool_keeps_a_share_for_warn_and_a_full_arena_refuses_all() {
     let text = |number: usize| format!("{number} {}", "z".repeat(500));
     let mut log_until_refused = |severity, code| {
         let mut refused = 0;
-        // The batcher empties the arena as long as it can; after that a refusal stays one.
+        // Refusals become permanent only once the batcher can no longer drain the arena.
         wait::until("all are refused", || {
             let before = refused;
             for _ in 0..1000 {
@@ -213,10 +214,10 @@ fn number_behind(text: &str, name: &str) -> u64 {
     rest.chars().take_while(char::is_ascii_digit).collect::<String>().parse().unwrap()
 }
 
-/// A way to spoil a file, and its name.
+/// A named way to damage a file.
 type Spoil = (&'static str, fn(&Path));
 
-/// Ways to spoil a file that a dead process left.
+/// Ways to damage a file of an orphaned spool.
 const SPOILS: &[Spoil] = &[
     ("truncated", |path| {
         let bytes = fs::metadata(path).unwrap().len();
@@ -227,17 +228,16 @@ const SPOILS: &[Spoil] = &[
     }),
     ("foreign", |path| fs::write(path, b"this is somebody else's file\n").unwrap()),
     ("of another version", |path| {
-        // The versions of all our files stand within their first 16 bytes.
+        // Every file format has its version within the first 16 bytes.
         let mut bytes = fs::read(path).unwrap();
         bytes[4..16].fill(0x5a);
         fs::write(path, bytes).unwrap();
     }),
 ];
 
-/// A file in a dead process's slot is spoiled: the next process starts all the same, uses a fresh
-/// slot and delivers what it logs; and the spoiled bytes are still somewhere, unless all could be
-/// read that was accepted (a ledger has its account twice, of segments the part behind the last
-/// frame says nothing).
+/// After a file of an orphaned slot is damaged, the next process still starts, uses a new slot and
+/// delivers its records. The damaged bytes are kept, unless every accepted record was readable: a
+/// ledger stores its state twice, and a segment's unused tail holds nothing.
 #[test]
 fn spoiled_files_are_kept_and_a_fresh_slot_is_used() {
     const OPTIONS: &str = "name=application&ring.bytes_max=1MiB";
@@ -264,7 +264,7 @@ fn spoiled_files_are_kept_and_a_fresh_slot_is_used() {
             });
             let context = format!("{} {how}", path.display());
             let stats = client.stats();
-            // What was spoiled may be reported, by a record of our own.
+            // The damage may add a loss report.
             let expected = 1 + stats.loss_reports;
             assert_eq!(
                 (stats.accepted, stats.sender.delivered, stats.panics),
@@ -272,7 +272,7 @@ fn spoiled_files_are_kept_and_a_fresh_slot_is_used() {
                 "{context}"
             );
             let is_reported = client.close(wait::PATIENCE).unwrap().loss_reports > 0;
-            // What was cut off a segment is not in its bytes any more.
+            // The truncated part of a segment cannot be kept.
             let is_cut = *how == "truncated" && path.extension().is_some_and(|it| it == "seg");
             let kept = files_with_bytes(&site.ring_dir());
             let kept = kept.iter().any(|path| fs::read(path).unwrap() == bytes);
@@ -291,8 +291,7 @@ fn spoiled_files_are_kept_and_a_fresh_slot_is_used() {
     assert!(spoiled >= 3 * SPOILS.len());
 }
 
-/// All files below `dir` that are not empty, in a fixed order of their names; not the one beside
-/// the slots that says when somebody looked for the dead.
+/// Returns the non-empty files below `dir` in name order, except the marker files of orphan scans.
 fn files_with_bytes(dir: &Path) -> Vec<PathBuf> {
     let is_of_a_slot = |path: &Path| {
         !path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("looked-"))
@@ -310,7 +309,7 @@ fn files_with_bytes(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Somebody removes the files of a dead process's spool: what was still in its rings is delivered.
+/// If an orphaned spool's files are deleted, the records in its rings are still delivered.
 #[test]
 fn rings_outlive_their_spool() {
     let site = Site::new();
@@ -330,7 +329,7 @@ fn rings_outlive_their_spool() {
     assert!(site.slots(&site.ring_dir()).is_empty());
 }
 
-/// A process that died while it made its slot leaves next to nothing, and no error.
+/// A process that died while creating its slot causes no error.
 #[test]
 fn a_slot_that_was_never_finished_is_no_error() {
     let site = Site::new();

@@ -23,7 +23,7 @@ const DROP_OLDEST: &str = "spool.full=drop_oldest";
 const DROP_NEWEST: &str = "spool.full=drop_newest";
 const BLOCK: &str = "spool.full=block&ring.full=block&ring.full_deadline=1s";
 
-/// A receiver with a file in the place of the blocked topic's directory.
+/// A receiver that cannot store the blocked topic, because a file occupies its directory name.
 struct Scene {
     receiver: ReceiverProcess,
     site: Site,

@@ -1,4 +1,4 @@
-//! Flush and close: what they promise, and what stays for the next process.
+//! The guarantees of flush and close, and what they leave for the next process.
 
 use std::time::Duration;
 
@@ -24,7 +24,8 @@ fn lines(from: u64, to: u64) -> Vec<Vec<u8>> {
     (from..to).map(|number| format!("line {number}").into_bytes()).collect()
 }
 
-/// When a flush returns, its records are in the receiver's files, though everybody runs on.
+/// When a flush returns, its records are in the receiver's files, while both processes keep
+/// running.
 #[test]
 fn a_flush_returns_when_all_before_it_is_acknowledged() {
     let site = Site::new();
@@ -43,8 +44,8 @@ fn a_flush_returns_when_all_before_it_is_acknowledged() {
     client.close(wait::PATIENCE).unwrap();
 }
 
-/// Also where its batch was sealed behind all that the close asked for, and nothing was news when
-/// that had ended.
+/// This holds even if the report's batch is sealed after all those that the close waited for, and
+/// no further event follows.
 #[test]
 fn a_close_waits_for_the_report_of_what_was_given_up() {
     let site = Site::new();
@@ -62,7 +63,7 @@ fn a_close_waits_for_the_report_of_what_was_given_up() {
         wait::until("no more is taken", || logger.log(Severity::Info, "late") == Err(Code::Closed));
         let asked = attempts();
         wait::until("the batcher has served it", || attempts() > asked + 3);
-        // The first line is given up, the second put off while the batcher reports the first.
+        // The first line is dropped. The second is delayed while the batcher reports the first.
         receiver.refuse(b"line 0");
         wait::until("the batch is divided", || begins("line 1"));
         let divided = attempts();
@@ -86,7 +87,7 @@ fn deadlines_are_honoured_and_what_is_left_is_delivered_once() {
     let clock = Clock::start();
     let start = clock.moment();
     let deadline = Duration::from_millis(100);
-    // Three clients in turn, while nobody listens; each adopts what those before it left.
+    // Three clients run in turn without a receiver. Each adopts the spools of its predecessors.
     for number in 0..3 {
         let client = site.client(&[address], "");
         for line in lines(number * 50, number * 50 + 50) {
@@ -94,7 +95,7 @@ fn deadlines_are_honoured_and_what_is_left_is_delivered_once() {
         }
         assert_eq!(client.flush(deadline).unwrap_err().code(), Code::DeadlineExceeded);
         match number {
-            // Dropping waits for `close.deadline`, closing as long as it is told.
+            // Dropping waits for `close.deadline`; closing waits for its argument.
             0 => assert_eq!(client.close(deadline).unwrap_err().code(), Code::DeadlineExceeded),
             1 => {
                 let patient = client.clone();
@@ -118,8 +119,8 @@ fn deadlines_are_honoured_and_what_is_left_is_delivered_once() {
     assert!(site.slots(&site.ring_dir()).is_empty());
 }
 
-/// The spool is full and waits, so the batcher cannot commit what it has: closing still ends, and
-/// the next client delivers what was in the spool and what was left in the rings.
+/// The spool is full and blocks, so the batcher cannot commit. Close still returns, and the next
+/// client delivers both the spool and the rings.
 #[test]
 fn a_full_spool_does_not_keep_close_waiting() {
     let site = Site::new();
@@ -195,8 +196,8 @@ fn every_codec_with_any_number_of_workers() {
     }
 }
 
-/// Nobody can see in the files that the last records of a run are missing: its statistics say how
-/// many there were.
+/// Records missing at the end of a run cannot be detected from the files alone. The client's
+/// statistics give the total.
 #[test]
 fn what_a_closed_client_says_of_its_end_shows_what_is_missing_there() {
     let site = Site::new();

@@ -1,5 +1,5 @@
-//! Clusters as they are run: made anew at the same address, where producer ids of the former one
-//! mean somebody else; restarted; and services that only look like Kafka.
+//! Cluster changes: a cluster recreated at the same address, where old producer IDs belong to other
+//! producers; restarted brokers; and Kafka-compatible services.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +20,7 @@ fn open(site: &Site, cluster: &ScriptedReceiver) -> Client {
     Client::start(&Config::from_url(&url).unwrap()).unwrap()
 }
 
-/// A batch is taken by a first cluster, and another one is in doubt there.
+/// Has the first cluster accept one batch and leave another unanswered.
 fn leave_in_doubt(client: &Client, cluster: &ScriptedReceiver) -> i64 {
     client.log(Severity::Info, "taken").unwrap();
     client.flush(wait::PATIENCE).unwrap();
@@ -34,7 +34,7 @@ fn numbers(seen: &[Seen]) -> Vec<(i64, i32)> {
     seen.iter().map(|seen| (seen.header.producer_id, seen.header.base_sequence)).collect()
 }
 
-/// What is to be sent in the cluster that it becomes, under numbers of that one alone.
+/// Checks that the new cluster got the `expected` records, and only under its own producer IDs.
 fn check(cluster: &ScriptedReceiver, before: usize, former: i64, expected: &[&str]) {
     let seen = cluster.seen();
     let anew = &seen[before..];
@@ -55,7 +55,7 @@ fn a_living_process_numbers_anew_what_another_cluster_gets() {
     let client = builder.open().unwrap();
     let former = leave_in_doubt(&client, &cluster);
     cluster.become_cluster("second");
-    // Whatever comes now is for the second one.
+    // From here on, all batches go to the second cluster.
     wait::until("the connection is gone", || client.stats().sender.receivers[0].failures > 0);
     let before = cluster.follow(&[], 0);
     client.flush(wait::PATIENCE).unwrap();
@@ -80,10 +80,10 @@ fn an_heir_numbers_anew_what_was_bound_in_another_cluster_and_no_more_than_that(
         wait::until("its last request is answered", || cluster.is_alone());
         cluster.become_cluster(if same { "first" } else { "second" });
         let before = cluster.follow(&[], 0);
-        let heir = open(&site, &cluster);
-        let is_over = || heir.stats().sender.adopted_delivered == 1;
+        let adopter = open(&site, &cluster);
+        let is_over = || adopter.stats().sender.adopted_delivered == 1;
         wait::until("it is delivered", is_over);
-        heir.close(wait::PATIENCE).unwrap();
+        adopter.close(wait::PATIENCE).unwrap();
         if same {
             assert_eq!(numbers(&cluster.seen()[before..]), [(former, 1)]);
         } else {
@@ -92,7 +92,7 @@ fn an_heir_numbers_anew_what_was_bound_in_another_cluster_and_no_more_than_that(
     }
 }
 
-/// A batch is taken, and several behind it are in doubt.
+/// Has one batch accepted and several later ones unanswered.
 fn leave_several_in_doubt(client: &Client, cluster: &ScriptedReceiver) {
     client.log(Severity::Info, "0").unwrap();
     client.flush(wait::PATIENCE).unwrap();
@@ -114,7 +114,7 @@ const FORGOTTEN: i16 = 45;
 /// This broker does not have the batch, and the offset of the next one shows that.
 #[test]
 fn a_later_batch_proves_nothing_if_its_offset_leaves_no_room_for_the_one_in_doubt() {
-    for is_heir in [false, true] {
+    for is_adopter in [false, true] {
         let (site, cluster) = (Site::new(), ScriptedReceiver::start(&[], 0));
         let url = site.url_with_scheme(
             "kafka",
@@ -124,7 +124,7 @@ fn a_later_batch_proves_nothing_if_its_offset_leaves_no_room_for_the_one_in_doub
         let start = || Client::start(&Config::from_url(&url).unwrap()).unwrap();
         let mut client = start();
         leave_several_in_doubt(&client, &cluster);
-        if is_heir {
+        if is_adopter {
             client.close(Duration::from_millis(10)).unwrap_err();
             wait::until("its last request is answered", || cluster.is_alone());
             client = start();

@@ -1,4 +1,4 @@
-//! `logdrive spool --dead-letters DIR --to URL`: whatever comes of a try, each record arrives once.
+//! `logdrive spool --dead-letters DIR --to URL`: each record arrives once, however a replay ends.
 
 use std::path::Path;
 use std::process::Child;
@@ -174,7 +174,8 @@ fn the_acknowledged_records_of_an_unfinished_batch_are_removed() {
     assert_eq!(stored(&receiver), ["bad busy 2", "bad busy 4"]);
 }
 
-/// No file can be made, so what is not acknowledged before the stop ends with the process.
+/// No file can be created, so unacknowledged records are lost from the replay's spool when it
+/// stops.
 #[test]
 fn letters_whose_records_are_in_memory_alone_are_kept() {
     let site = Site::new();
@@ -190,7 +191,7 @@ fn letters_whose_records_are_in_memory_alone_are_kept() {
     crate::support::process::signal(child.0.id(), "TERM");
     wait::until("it ends", || child.0.try_wait().unwrap().is_some());
     assert_eq!(child.0.wait().unwrap().code(), Some(1));
-    // What it sent last may still be on its way, and must not be taken.
+    // Its last request may still be in flight, and must not be accepted.
     wait::until("the receiver has read it", || receiver.is_alone());
     receiver.relent();
     // The second one finds nothing left.
@@ -206,13 +207,13 @@ struct Killed(Child);
 
 impl Drop for Killed {
     fn drop(&mut self) {
-        // Both fail if it has ended already.
+        // Both calls fail if the process has already exited.
         let _killed = self.0.kill();
         let _reaped = self.0.wait();
     }
 }
 
-/// Who reads the summary may leave: nothing is logged twice for that.
+/// A closed output pipe does not cause duplicates.
 #[test]
 fn a_reader_that_leaves_changes_nothing() {
     let site = Site::new();

@@ -1,4 +1,5 @@
-//! What the application is told: receivers that come and go, a full spool, losses, adoption.
+//! Events delivered to the application: receivers going up and down, a full spool, losses and
+//! adoption.
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -18,7 +19,7 @@ use crate::support::scripted::ScriptedReceiver;
 use crate::support::site::Site;
 use crate::support::wait;
 
-/// Everything told so far.
+/// The events received so far.
 #[derive(Clone, Default)]
 struct Told(Arc<Mutex<Vec<Event>>>);
 
@@ -63,7 +64,7 @@ fn a_receiver_that_is_down_comes_up_and_dies_is_told_once_each_time() {
     assert_eq!(told[..4], [false, true, false, true]);
 }
 
-/// A name with an empty label: the C library refuses it, and asks nobody.
+/// The resolver rejects a name with an empty label without sending a query.
 #[test]
 fn a_name_without_an_address_is_told_with_the_reason() {
     let site = Site::new();
@@ -143,7 +144,7 @@ fn what_a_dead_process_left_is_told_with_its_number_of_records() {
     client.close(wait::PATIENCE).unwrap();
 }
 
-/// The callback logs about all that it is told, asks for figures, blocks, panics, and closes.
+/// The callback logs each event, reads the statistics, blocks, panics and closes the client.
 #[test]
 fn a_callback_may_do_what_it_likes() {
     let site = Site::new();
@@ -172,7 +173,8 @@ fn a_callback_may_do_what_it_likes() {
     assert_eq!(*calls.lock().unwrap(), 2);
 }
 
-/// What the dead process had sent without an answer may have arrived: whoever gives it up says so.
+/// A batch that a dead process sent without a response may have arrived, so its loss is reported as
+/// in doubt.
 #[test]
 fn what_a_dead_process_had_sent_is_given_up_as_in_doubt() {
     const OPTIONS: &str = "spool.bytes_max=16MiB&codec=none&ring.bytes_max=1MiB&ring.full=block\
@@ -188,11 +190,11 @@ fn what_a_dead_process_had_sent_is_given_up_as_in_doubt() {
     wait::until("some of it was sent", || !busy.seen().is_empty());
     assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
     let told = Told::default();
-    // Its destination has moved to where nobody listens.
+    // Its destination is now unreachable.
     let url = site.url(&["127.0.0.1:1"], OPTIONS);
-    let heir = told.client(&url.replace("127.0.0.1:9", &busy.address.to_string()));
-    wait::until("the slot is adopted", || heir.stats().sender.adopted_slots == 1);
-    log(&heir);
+    let adopter = told.client(&url.replace("127.0.0.1:9", &busy.address.to_string()));
+    wait::until("the slot is adopted", || adopter.stats().sender.adopted_slots == 1);
+    log(&adopter);
     told.wait_for(
         "the oldest gave way",
         |event| matches!(event, Event::Loss { cause, .. } if *cause == "in_doubt"),

@@ -1,4 +1,5 @@
-//! A disk that makes no more files while nobody receives: what gives way does so for something.
+//! A disk on which no file can be created during an outage: records are evicted only if that frees
+//! space.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -18,7 +19,7 @@ const OPTIONS: &str = "codec=none&spool.segment_bytes=4MiB&spool.memory_bytes_ma
 const SEGMENT_RECORDS: u64 = 4 << 10;
 const BACKLOG_SEGMENTS: u64 = 8;
 
-/// Logs so many records, or up to the first one that is refused; how many were accepted.
+/// Logs `records` records or stops at the first refusal, and returns the number accepted.
 fn log(client: &Client, records: u64) -> u64 {
     let is_accepted = |number: &u64| client.log(Severity::Info, format!("{number:01000}")).is_ok();
     (0..records).take_while(is_accepted).count() as u64
@@ -48,7 +49,7 @@ fn a_disk_that_takes_no_account_costs_no_backlog() {
         client.stats().spool_memory_mode
     });
     let stats = client.stats();
-    // The first one shows that giving up makes no room.
+    // The first eviction shows that evicting frees no space.
     assert!(stats.dropped_total() <= SEGMENT_RECORDS, "{stats:?}");
 
     fs::remove_file(&ledger).unwrap();

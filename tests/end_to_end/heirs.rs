@@ -1,5 +1,5 @@
-//! Slots of dead processes: adopted by a living sibling, a bounded number at a time, within one
-//! quota, and what had to be given up of them is reported.
+//! Adoption of orphaned spools: by a live process of the same name, a bounded number at a time,
+//! within a shared quota, and with evictions reported.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -23,7 +23,7 @@ use crate::support::site::refusal_reports;
 use crate::support::site::verify;
 use crate::support::wait;
 
-/// Leaves a slot with what `log` logged, as a process does that ends before all is delivered.
+/// Leaves an orphaned spool with the records that `log` logs.
 fn leave(site: &Site, options: &str, log: impl Fn(&Client)) {
     let url = site.url(&["127.0.0.1:1"], options);
     let client = Client::open(&url).unwrap();
@@ -31,7 +31,8 @@ fn leave(site: &Site, options: &str, log: impl Fn(&Client)) {
     assert!(client.close(Duration::from_millis(50)).is_err(), "nobody takes it");
 }
 
-/// Two siblings live when the third is killed: one of them delivers what it left, each record once.
+/// Of three processes with one name, one is killed. One of the others delivers its records, each
+/// once.
 #[test]
 fn a_living_sibling_delivers_what_a_killed_one_left() {
     const OPTIONS: &str = "spool.full=block&ring.full=block&adoption.interval=100ms";
@@ -62,7 +63,7 @@ fn a_living_sibling_delivers_what_a_killed_one_left() {
     verify(&dirs);
 }
 
-/// It closes as soon as it has logged: what was left is delivered meanwhile.
+/// A program that closes right after logging still delivers an orphaned spool.
 #[test]
 fn a_short_program_delivers_what_a_dead_one_left() {
     let site = Site::new();
@@ -80,8 +81,7 @@ fn a_short_program_delivers_what_a_dead_one_left() {
 
 const REPLACED_URL: &str = "REPLACED_URL";
 
-/// Servers that reload themselves by `exec` keep their pid and start time, and all that they left
-/// is theirs no more.
+/// A server that reloads by `exec` keeps its PID and start time, but its old slot is orphaned.
 #[test]
 fn a_program_delivers_what_the_one_left_whose_process_it_took_over() {
     let site = Site::new();
@@ -98,8 +98,7 @@ fn a_program_delivers_what_the_one_left_whose_process_it_took_over() {
     assert!(site.slots(&site.ring_dir()).is_empty());
 }
 
-/// Not a test of its own: logs where nobody listens, then becomes another program, which logs to
-/// the URL it got.
+/// Not a test: logs to an unreachable address, then execs a program that logs to the given URL.
 #[test]
 fn child_process() {
     use std::os::unix::process::CommandExt;
@@ -120,8 +119,8 @@ fn child_process() {
     panic!("{refused}");
 }
 
-/// Both processes were forbidden to write, the dead one too: when what it left is taken, the living
-/// one goes on.
+/// Both the dead and the live process were denied access. Once the adopted records are accepted,
+/// the live one continues too.
 #[test]
 fn a_topic_that_refused_what_the_dead_left_is_written_to_again() {
     const FORBIDDEN: i16 = 29;
@@ -131,12 +130,12 @@ fn a_topic_that_refused_what_the_dead_left_is_written_to_again() {
     dead.info("of the dead");
     wait::until("it is refused", || cluster.seen().len() == 1);
     assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
-    let heir = Client::open(&url).unwrap();
+    let adopter = Client::open(&url).unwrap();
     wait::until("what the dead left is refused", || cluster.seen().len() == 2);
-    heir.info("of the heir");
+    adopter.info("of the heir");
     cluster.relent();
-    heir.flush(wait::PATIENCE).unwrap();
-    let stats = heir.close(wait::PATIENCE).unwrap().sender;
+    adopter.flush(wait::PATIENCE).unwrap();
+    let stats = adopter.close(wait::PATIENCE).unwrap().sender;
     assert_eq!((stats.adopted_delivered, stats.delivered, stats.stored), (1, 1, 0));
     assert_eq!(cluster.stored(), [&b"of the dead"[..], b"of the heir"]);
 }
@@ -149,9 +148,9 @@ fn log_ten(client: &Client, whose: &str) {
     let _pending = client.flush(Duration::ZERO);
 }
 
-/// The heir has learned that the topic takes no batch of that size. Whether the topic has this one
-/// it does not know, and would not learn with a part, whose numbers are no repeat: only a refusal
-/// of the whole says that it has not.
+/// The adopter has learned that the topic rejects batches of this size, but not whether the topic
+/// already has this one. Parts would not be recognized as duplicates, so only a rejection of the
+/// whole batch permits splitting it.
 #[test]
 fn a_batch_in_doubt_is_not_divided_before_it_is_refused() {
     let (site, cluster) = (Site::new(), ScriptedReceiver::start(&[TOO_LARGE], 0));
@@ -161,17 +160,17 @@ fn a_batch_in_doubt_is_not_divided_before_it_is_refused() {
     let dead = Client::open(&url).unwrap();
     log_ten(&dead, "dead");
     wait::until("it is put off", || !cluster.seen().is_empty());
-    let heir = Client::open(&url).unwrap();
-    log_ten(&heir, "heir");
-    heir.flush(wait::PATIENCE).unwrap();
+    let adopter = Client::open(&url).unwrap();
+    log_ten(&adopter, "heir");
+    adopter.flush(wait::PATIENCE).unwrap();
     assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
     let before = cluster.seen().len();
-    // One of them may be the last of the dead, which was still on its way.
+    // One of them may be the dead process's last request, still in flight.
     wait::until("the heir has tried it", || cluster.seen().len() > before + 2);
     cluster.follow(&[TOO_LARGE], 0);
     cluster.put_off(None);
-    wait::until("it is delivered", || heir.stats().sender.adopted_delivered == 10);
-    heir.close(wait::PATIENCE).unwrap();
+    wait::until("it is delivered", || adopter.stats().sender.adopted_delivered == 10);
+    adopter.close(wait::PATIENCE).unwrap();
     let seen = cluster.seen();
     let of_dead = seen.iter().filter(|seen| seen.values[0].starts_with(b"dead"));
     let answered = of_dead.filter(|seen| seen.code != LATER);
@@ -180,7 +179,8 @@ fn a_batch_in_doubt_is_not_divided_before_it_is_refused() {
     assert_eq!(numbers, [(TOO_LARGE, 0, 10), (0, 0, 5), (0, 5, 5)]);
 }
 
-/// The dead one had begun to send a batch in parts. Its heir gets no answers and sends the rest.
+/// The dead process had started to send a batch in parts. The adopter sends the rest without
+/// acknowledgements.
 #[test]
 fn parts_are_sent_to_the_last_one_also_without_acknowledgements() {
     for scheme in ["receivers", "kafka"] {
@@ -191,18 +191,17 @@ fn parts_are_sent_to_the_last_one_also_without_acknowledgements() {
         wait::until("its first part is put off", || receiver.seen().len() > 1);
         assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
         receiver.relent();
-        let heir = Client::open(&format!("{url}&idempotence=false&acks=none")).unwrap();
-        wait::until("it is written", || heir.stats().sender.adopted_delivered == 10);
-        heir.close(wait::PATIENCE).unwrap();
+        let adopter = Client::open(&format!("{url}&idempotence=false&acks=none")).unwrap();
+        wait::until("it is written", || adopter.stats().sender.adopted_delivered == 10);
+        adopter.close(wait::PATIENCE).unwrap();
         wait::until(&format!("{scheme}: all is there"), || {
             receiver.stored().into_iter().collect::<BTreeSet<_>>().len() == 10
         });
     }
 }
 
-/// The peer breaks the protocol right behind a good answer: only what was on that connection is
-/// sent again. Were it given more, it would refuse one batch after the other, until all that was
-/// left is in memory.
+/// The peer violates the protocol right after a valid response. Only that connection's batches are
+/// resent. If it got more, it would fail each in turn until the whole backlog was in memory.
 #[test]
 fn a_connection_that_has_failed_is_given_nothing_more() {
     const IN_FLIGHT_MAX: u64 = 5;
@@ -212,9 +211,9 @@ fn a_connection_that_has_failed_is_given_nothing_more() {
     leave(&site, "batch.bytes=4KiB&codec=none", |client| {
         (0..200).for_each(|_| client.log(Severity::Info, &text).unwrap());
     });
-    let heir = site.client(&[receiver.address], "");
-    wait::until("all is delivered", || heir.stats().sender.adopted_delivered == 200);
-    let stats = heir.close(wait::PATIENCE).unwrap().sender;
+    let adopter = site.client(&[receiver.address], "");
+    wait::until("all is delivered", || adopter.stats().sender.adopted_delivered == 200);
+    let stats = adopter.close(wait::PATIENCE).unwrap().sender;
     assert!(receiver.seen().len() > 40, "many batches");
     assert!(stats.receivers[0].failures > 0, "{stats:?}");
     assert!(stats.retries <= IN_FLIGHT_MAX, "{stats:?}");
@@ -225,15 +224,15 @@ fn no_more_slots_are_open_at_a_time_than_allowed() {
     let site = Site::new();
     let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
     for number in 0..6 {
-        // Each with a name of its own, so that none adopts another; then all get the same.
+        // Give each its own name, so that none adopts another, and rename them afterwards.
         let name = format!("name=dead-{number}");
         leave(&site, &name, |client| client.info(format!("left by {number}")));
     }
     let dead = site.slots(&site.ring_dir());
-    let heirs = site.ring_dir().join("heir/@slots");
-    std::fs::create_dir_all(&heirs).unwrap();
+    let adopters = site.ring_dir().join("heir/@slots");
+    std::fs::create_dir_all(&adopters).unwrap();
     for slot in dead {
-        std::fs::rename(&slot, heirs.join(slot.file_name().unwrap())).unwrap();
+        std::fs::rename(&slot, adopters.join(slot.file_name().unwrap())).unwrap();
     }
     let nobody = site.client(&["127.0.0.1:1"], "name=heir&adoption.slots_max=2");
     wait::until("two slots are open", || nobody.stats().sender.adopted_slots == 2);
@@ -247,8 +246,8 @@ fn no_more_slots_are_open_at_a_time_than_allowed() {
     assert!(site.slots(&site.ring_dir()).is_empty());
 }
 
-/// A quota of 16 MiB that a dead process has used up: its heir makes room by giving up the
-/// oldest of it, says so to whoever reads, and both together stay within the quota.
+/// A dead process has used up the 16 MiB quota. The adopter evicts its oldest records and reports
+/// them, and both spools together stay within the quota.
 #[test]
 fn the_quota_spans_the_dead_and_what_gives_way_is_reported() {
     const OPTIONS: &str = "spool.bytes_max=16MiB&codec=none&ring.bytes_max=1MiB&ring.full=block\

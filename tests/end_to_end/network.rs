@@ -1,5 +1,4 @@
-//! A network that cuts, delays and swallows answers, and receivers that are killed in the middle; a
-//! cluster that moves.
+//! Cut and delayed connections, lost responses, killed receivers and a cluster that moves.
 
 use std::fs;
 use std::net::TcpListener;
@@ -23,7 +22,7 @@ use crate::support::wait;
 
 const OPTIONS: &str =
     "batch.bytes=8KiB&linger=2ms&ring.full=block&ring.full_deadline=1m&spool.full=block";
-/// Cuts that a run must have seen, else it proves nothing.
+/// The minimum number of cuts for a run to be meaningful.
 const CUTS_MIN: u64 = 30;
 
 fn expected(count: u64) -> Vec<Vec<u8>> {
@@ -115,12 +114,12 @@ fn killed_receivers_keep_what_they_acknowledged() {
     assert_same_lines(&cat_lines(&dirs), &expected(count));
 }
 
-/// A cluster that has moved, whose former bootstrap hosts are tried again when the discovery names
-/// others: these take their numbers.
+/// After a cluster moves, its old bootstrap hosts are being retried when discovery returns new
+/// ones, which take over their indices.
 #[test]
 fn hosts_that_a_discovery_finds_after_a_cluster_is_gone_are_tried() {
     let (site, former) = (Site::new(), ScriptedReceiver::start(&[], 0));
-    // Takes connections, and so tells when bootstrap hosts are tried.
+    // This listener shows when bootstrap hosts are tried.
     let witness = TcpListener::bind("127.0.0.1:0").unwrap();
     witness.set_nonblocking(true).unwrap();
     let file = site.file("hosts");

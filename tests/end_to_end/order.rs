@@ -1,5 +1,5 @@
-//! `spool.order=fresh_first`: after an outage records are delivered as they are logged while the
-//! backlog drains, and nothing is lost, repeated or forgotten for it.
+//! `spool.order=fresh_first`: after an outage, new records are delivered ahead of the backlog,
+//! without loss or duplicates.
 
 use std::time::Duration;
 
@@ -44,8 +44,8 @@ struct Fresh {
     delivered_before: u64,
 }
 
-/// Logs through an outage and on until half of its backlog is delivered: how many records, and
-/// those that were logged after it.
+/// Logs through an outage and until half of its backlog is delivered. Returns the total count and
+/// the records logged after the outage.
 fn log_through_an_outage(client: &Client, mut end_outage: impl FnMut()) -> (u64, Vec<Fresh>) {
     let mut number = 1;
     let mut log = || -> u64 {
@@ -98,7 +98,8 @@ fn stored_order(site: &Site) -> Vec<u64> {
     numbers
 }
 
-/// By how many other records each fresh one was delayed: stored between its call and itself.
+/// Returns the median number of records stored between a fresh record's log call and the record
+/// itself.
 fn median_delay(stored: &[u64], fresh: &[Fresh]) -> u64 {
     let mut delays: Vec<u64> = fresh
         .iter()
@@ -116,7 +117,7 @@ fn outage(order: &str, scheme: &str) -> u64 {
     let address = lasting_address();
     let url = site.url_with_scheme(scheme, &[address], &format!("{ONE_BY_ONE}&{order}"));
     let client = Client::open(&url).unwrap();
-    // It was there before, so that all that is to be known of a topic is known.
+    // Start the receiver once before the outage, so that the topic's metadata is known.
     let dir = site.receiver_dir(0);
     let receiver = ReceiverProcess::start_at(address, &dir, &[]);
     client.log(Severity::Info, line(0)).unwrap();
@@ -155,8 +156,8 @@ fn without_that_option_the_oldest_goes_first() {
     assert!(outage("spool.order=strict", "receivers") > BACKLOG / 3);
 }
 
-/// The spool is full throughout the outage: the oldest segments come free, so that nobody who logs
-/// waits for long, and what is delivered then is the newest, without a hole.
+/// The spool is full throughout the outage. The oldest segments are evicted, so log calls do not
+/// block for long, and the newest records are delivered without a gap.
 #[test]
 fn the_oldest_gives_way_though_fresh_records_go_first() {
     const OPTIONS: &str = "spool.order=fresh_first&codec=none&batch.bytes=32KiB&linger=1ms&lanes=1\
@@ -173,7 +174,7 @@ fn the_oldest_gives_way_though_fresh_records_go_first() {
         client.stats().dropped_total()
     };
     while log(100) == 0 {}
-    // From its half on at the latest, what is logged is read ahead of what is older.
+    // By the second half at the latest, new records are read ahead of older ones.
     let clock = Clock::start();
     let began_at = clock.moment();
     while clock.moment().since(began_at) < 2 * OUTAGE {

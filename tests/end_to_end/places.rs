@@ -1,5 +1,5 @@
-//! Directories that somebody takes away, or that can never be had: what is accepted survives
-//! `kill -9` all the same, or the user is told.
+//! Ring and spool directories that are deleted or cannot be created: accepted records still survive
+//! `kill -9`, or the user gets an error or warning.
 
 use std::fs;
 use std::process::Command;

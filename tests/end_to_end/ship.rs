@@ -65,13 +65,13 @@ impl Shipping {
 
 impl Drop for Shipping {
     fn drop(&mut self) {
-        // Both fail if it has ended already.
+        // Both calls fail if the process has already exited.
         let _killed = self.0.kill();
         let _reaped = self.0.wait();
     }
 }
 
-/// The number that stands behind `name` in a summary.
+/// Returns the number in the field `name` of a JSON summary.
 pub fn field(summary: &str, name: &str) -> u64 {
     let (_, rest) = summary.split_once(&format!("\"{name}\":")).unwrap();
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
@@ -82,9 +82,8 @@ pub fn named_pipe(path: &Path) {
     assert!(Command::new("mkfifo").arg(path).status().unwrap().success());
 }
 
-/// What this slice of the project is for: real files through two receivers, one of which is killed
-/// with SIGKILL and restarted meanwhile. The last input is a pipe that the test holds open, so that
-/// all of it happens before the end whatever the speed of the machine.
+/// Ships real files through two receivers, one of which is killed and restarted. The last input is
+/// a pipe that the test holds open, so that the kill precedes the end on any machine.
 #[test]
 fn files_survive_the_kill_of_a_receiver() {
     let site = Site::new();
@@ -129,8 +128,7 @@ fn files_survive_the_kill_of_a_receiver() {
     let (code, summary) = shipping.finish();
     assert_eq!(code, Some(0), "{summary}");
     assert_eq!(field(&summary, "delivered"), expected.len() as u64, "{summary}");
-    // Its own figures are what `verify` can be told to expect: the end is known, and one record
-    // more is missed.
+    // The summary's count works for `verify --expect`, and one more is reported as missing.
     let (_, instances) = summary.split_once("\"instances\":{\"").unwrap();
     let instance = &instances[..32];
     let accepted = field(&summary, "accepted");
@@ -236,7 +234,7 @@ fn a_file_is_shipped_as_its_text_however_it_was_saved() {
     assert_eq!(lines, [&b"one"[..], "two \u{20ac}".as_bytes(), b"three", b"four"]);
 }
 
-/// Else it would keep its lines under the name of every other run, whose receivers may be others.
+/// Otherwise it would share its spool name with other runs, which may have other receivers.
 #[test]
 fn the_environment_gives_the_name() {
     let site = Site::new();
@@ -273,8 +271,8 @@ fn wrong_arguments_end_with_two_and_start_nothing() {
     }
 }
 
-/// What the receivers do not take is never dropped: reading waits, SIGTERM leaves the rest stored,
-/// and the next run of the same name delivers it.
+/// Nothing is dropped during an outage: reading blocks, SIGTERM leaves the rest in the spool, and
+/// the next run of the same name delivers it.
 #[test]
 fn a_terminated_ship_is_finished_by_the_next() {
     let site = Site::new();
@@ -327,7 +325,7 @@ fn a_deadline_leaves_the_rest_stored() {
     assert_eq!(cat_lines(&[site.receiver_dir(0)]), [&b"one"[..], b"two"]);
 }
 
-/// A pipe that says nothing must not keep the tool from obeying.
+/// An idle pipe must not block the shutdown.
 #[test]
 fn sigterm_ends_a_ship_whose_input_is_silent() {
     let site = Site::new();
@@ -340,7 +338,7 @@ fn sigterm_ends_a_ship_whose_input_is_silent() {
     });
     let input = shipping.0.stdin.take();
     shipping.terminate();
-    // Whether the acknowledgement came before the signal is luck; the next run settles it.
+    // The acknowledgement may or may not precede the signal. The next run delivers any rest.
     let (code, summary) = shipping.wait();
     drop(input);
     assert_eq!(code, Some(1), "the begin of a line was read: {summary}");

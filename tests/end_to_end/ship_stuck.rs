@@ -1,5 +1,5 @@
-//! `logdrive ship` where nothing goes on: receivers are away and the spool is full, or a record is
-//! refused for good.
+//! `logdrive ship` when it cannot make progress: the spool is full during an outage, or a record is
+//! rejected.
 
 use std::fs::File;
 use std::io::Read;
@@ -33,11 +33,11 @@ fn line_of(number: usize, bytes: usize) -> Vec<u8> {
     line
 }
 
-/// Bytes of a line, a part of whatever is read from a pipe at once: no line is cut.
+/// The line length. It divides the size of a pipe read, so no line is split.
 const LINE_BYTES: usize = 128;
 
-/// What is left in a pipe, up to one byte behind the last line. Read in any case: the writer of the
-/// rest waits for it.
+/// The unread rest of a pipe, up to one byte after the last line. It must always be drained,
+/// because the writer blocks on it.
 struct Unread<'a> {
     pipe: &'a File,
     is_over: bool,
@@ -61,7 +61,7 @@ impl Drop for Unread<'_> {
     }
 }
 
-/// Waits until nobody has read from the pipe for so long that all calls were tried many times.
+/// Waits until the pipe has not been read for many retries.
 fn wait_until_stuck(written: &AtomicU64) {
     const LOOKS: u32 = 100;
     let (mut last, mut same) = (0, 0);
@@ -73,8 +73,8 @@ fn wait_until_stuck(written: &AtomicU64) {
     });
 }
 
-/// Above 90 % of the spool a call at INFO is refused for another reason than a full ring: as little
-/// a reason to drop.
+/// Above 90 % of the spool, INFO calls are refused with a different code than for a full ring. They
+/// must be retried too.
 #[test]
 fn a_nearly_full_spool_drops_nothing() {
     const LONG: usize = 8 << 10;
@@ -103,7 +103,8 @@ fn a_nearly_full_spool_drops_nothing() {
     assert_same_lines(&cat_lines(&[site.receiver_dir(0)]), &expected);
 }
 
-/// Thousands of lines were read and none finds room: they share one wait, and each is counted.
+/// Thousands of lines were read and none is accepted. They share one grace period, and each is
+/// counted.
 #[test]
 fn a_terminated_ship_counts_what_it_read_and_could_not_log() {
     let site = Site::new();
@@ -112,7 +113,8 @@ fn a_terminated_ship_counts_what_it_read_and_could_not_log() {
     let pipe_path = site.file("pipe");
     named_pipe(&pipe_path);
     let shipping = Shipping::start(&url, &[], std::slice::from_ref(&pipe_path));
-    // Open for both, it is never at its end, and what the command did not read can be read here.
+    // Opened for reading and writing, the pipe never ends, and the test can read what the command
+    // did not.
     let pipe = File::options().read(true).write(true).open(&pipe_path).unwrap();
     let lines: Vec<_> = (0..MUCH / LINE_BYTES).map(|n| line_of(n, LINE_BYTES)).collect();
     let written = AtomicU64::new(0);
@@ -145,7 +147,7 @@ fn a_terminated_ship_counts_what_it_read_and_could_not_log() {
     assert_same_lines(&cat_lines(&[site.receiver_dir(0)]), &expected);
 }
 
-/// Nobody answers, and the input does not fit: what was not read is told, without a wait.
+/// With no receiver and more input than fits, the command reports the unread bytes and exits.
 #[test]
 fn a_deadline_ends_a_ship_that_finds_no_room() {
     let site = Site::new();
@@ -159,14 +161,13 @@ fn a_deadline_ends_a_ship_that_finds_no_room() {
     let (accepted, stopped) = (field(&summary, "accepted"), field(&summary, "stopped"));
     let unread = field(&summary, "unread_bytes");
     assert!(accepted > 0 && unread > 0, "{summary}");
-    // The begin of a line that was read counts as one that was stopped.
+    // A partly read line counts as stopped.
     let read = (accepted + stopped) * LINE_BYTES as u64;
     let all = MUCH as u64;
     assert!((all..all + LINE_BYTES as u64).contains(&(read + unread)), "{summary}");
 }
 
-/// A loss is reported by a record of its own, which has a number, and arrives: the figures are
-/// those of all records.
+/// A loss report is a numbered record, so the summary includes it.
 #[test]
 fn the_figures_include_the_reports_of_losses() {
     let site = Site::new();

@@ -1,4 +1,4 @@
-//! A signal handler that logs: where it interrupted its thread's own log call it is refused.
+//! Logging from a signal handler, which is refused only if it interrupted a log call.
 
 #![allow(unsafe_code, reason = "a signal handler is C's")]
 

@@ -1,4 +1,4 @@
-//! Threads that come and go: each record of each is there, whenever its thread ended.
+//! Short-lived threads: every record arrives, whenever its thread ends.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -46,8 +46,7 @@ fn two_thousand_short_threads_lose_nothing() {
     verify(&[site.receiver_dir(0)]);
 }
 
-/// Each of them fills more than a chunk of the rings, of which there are fewer than threads; and
-/// none of them ends.
+/// Each thread fills more than one ring chunk, there are more threads than chunks, and none ends.
 #[test]
 fn more_threads_than_the_rings_have_room_for_lose_nothing_either() {
     const THREADS: usize = 400;
@@ -85,7 +84,8 @@ fn more_threads_than_the_rings_have_room_for_lose_nothing_either() {
     verify(&[site.receiver_dir(0)]);
 }
 
-/// All threads that may log have, all is committed, then they end: nothing is left to commit.
+/// The maximum number of threads log and end after their records are committed, so no later commit
+/// frees their rings.
 #[test]
 fn threads_that_end_behind_the_last_commit_make_room_for_others() {
     const THREADS: usize = 2;

@@ -1,4 +1,4 @@
-//! Several topics of one cluster: what one of them does not take holds up no other.
+//! Several topics in one cluster: errors in one do not block the others.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::support::scripted::ScriptedReceiver;
 use crate::support::site::Site;
 use crate::support::wait;
 
-/// A batch of each record.
+/// Each record becomes its own batch.
 const OPTIONS: &str = "linger=1ms&batch.records_max=1";
 const UNWILLING: &str = "unwilling";
 
@@ -32,8 +32,8 @@ fn stored(cluster: &ScriptedReceiver, topic: &str) -> Vec<Vec<u8>> {
     stored.filter(|value| value.starts_with(topic.as_bytes())).collect()
 }
 
-/// All of a topic's batches are answered with an error that passes, for a long time. It has a
-/// leader, so it counts as one that can be written.
+/// All batches of one topic get a retriable error for a long time. The topic has a leader, so it
+/// counts as writable.
 #[test]
 fn a_topic_that_is_put_off_holds_up_no_other() {
     const COUNT: u64 = 300;
@@ -70,8 +70,8 @@ fn a_topic_that_is_not_there_is_named() {
     client.close(Duration::ZERO).unwrap_err();
 }
 
-/// Where files are read by `pread`, a batch has a copy of its bytes: one that waits must not keep
-/// it, or the process would grow with its spool.
+/// With `pread`, a batch holds a copy of its bytes. A waiting batch must release it, or memory
+/// would grow with the spool.
 #[test]
 fn what_is_put_aside_is_not_kept_in_memory() {
     const BACKLOG: u64 = 200 << 20;
@@ -93,7 +93,7 @@ fn what_is_put_aside_is_not_kept_in_memory() {
     oracle::judge_lines(&[accepted], &cluster.stored()).assert_clean("put aside, then sent");
 }
 
-/// More keyed batches than are held for a partition in passing.
+/// More keyed batches than a partition's queue holds.
 #[test]
 fn a_partition_that_is_put_off_holds_up_no_other_topic() {
     const COUNT: u64 = 1_100;

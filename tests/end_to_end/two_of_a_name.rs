@@ -1,4 +1,4 @@
-//! Two processes of one name at a time. Kills of applications are in tests/faults/kill.rs.
+//! Two concurrent processes with the same name. Kills are tested in tests/faults/kill.rs.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -46,7 +46,7 @@ fn two_processes_of_one_name_leave_each_other_alone() {
     assert!(site.slots(&site.ring_dir()).is_empty());
 }
 
-/// Logs texts of 1 KiB until one is refused; how many were not.
+/// Logs 1 KiB records until one is refused, and returns the number accepted.
 fn log_until_refused(client: &Client) -> u64 {
     let text = [b'x'; 1024];
     let is_refused = |_: &u64| match client.log(Severity::Info, text) {
@@ -57,8 +57,8 @@ fn log_until_refused(client: &Client) -> u64 {
     (0..).find(is_refused).unwrap()
 }
 
-/// One that cannot send holds the quota of the name; the other goes on in the two segments that are
-/// always its own.
+/// A process that cannot send fills the shared quota. The other continues in the two segments that
+/// it is always allowed.
 #[test]
 fn one_that_delivers_admits_everything_beside_one_that_fills_the_quota() {
     const SHARED: &str =
@@ -79,8 +79,8 @@ fn one_that_delivers_admits_everything_beside_one_that_fills_the_quota() {
     delivering.close(wait::PATIENCE).unwrap();
 }
 
-/// One program, two URLs and no name: what could not go to the one is not delivered to the other,
-/// but seen there, and goes where the user says.
+/// One program uses two URLs and no name. Records for one destination are reported but not
+/// delivered to the other, unless the user requests it.
 #[test]
 fn what_was_meant_for_one_place_is_delivered_to_another_only_on_request() {
     let site = Site::new();

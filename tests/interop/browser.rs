@@ -21,7 +21,7 @@ fn a_browser_shows_the_page_and_nothing_from_elsewhere() {
         let metrics = http_get(listen, "/metrics", "*/*").unwrap_or_default();
         metrics.contains(r#"logdrive_spool_records{name="shop"} 1"#)
     });
-    // Neither looks for news nor for others.
+    // Keep the browser from contacting the network.
     let silent =
         ["--disable-background-networking", "--disable-component-update", "--disable-sync"];
     let profile = format!("--user-data-dir={}", site.file("browser").display());

@@ -1,5 +1,5 @@
-//! Records in OpenSearch, a real one (tests/peers/setup.sh): each is one document, whoever is
-//! killed.
+//! Delivery to a real OpenSearch (tests/peers/setup.sh): each record becomes one document,
+//! whichever process is killed.
 
 use std::collections::BTreeSet;
 use std::fs::File;

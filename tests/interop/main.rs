@@ -10,6 +10,6 @@ mod elasticsearch;
 mod kafka;
 mod producers;
 mod proxy;
-mod secured_producer;
 mod sidecar;
 mod syslog;
+mod tls_producer;

@@ -1,5 +1,5 @@
-//! Producers that other people wrote, against our receiver: what they send is what `logdrive cat`
-//! gives back, for every codec they have, idempotent and not.
+//! Third-party producers against the receiver: `logdrive cat` returns what they sent, for each
+//! codec, with and without idempotence.
 
 use std::path::PathBuf;
 use std::process::Command;

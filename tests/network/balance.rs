@@ -1,5 +1,5 @@
-//! Four producers with long-lived connections and five receivers, directly and behind HAProxy: one
-//! receiver is restarted, one comes new.
+//! Load balancing of four long-lived producers over five receivers, directly and behind HAProxy,
+//! while one receiver restarts and another joins.
 
 use std::fs;
 use std::path::PathBuf;
@@ -90,9 +90,9 @@ impl Fleet {
         (0..RECEIVERS).map(|number| self.site.receiver_dir(number)).collect()
     }
 
-    /// KiB that each running receiver stores in a span, after a period has passed; after another
-    /// one where they are uneven, `periods_max` in all: what else a machine does makes receivers
-    /// slow for seconds.
+    /// Returns the KiB that each running receiver stores during [`SPAN`], after one period. Uneven
+    /// shares are measured again, up to `periods_max` times, because a busy machine can slow a
+    /// receiver for seconds.
     fn shares(&self, periods_max: u32) -> Vec<u64> {
         for _ in 1..periods_max {
             let shares = self.shares_after_a_period();
@@ -178,7 +178,7 @@ fn receivers_known_directly_get_equal_shares_after_each_change() {
     assert!(shares.iter().all(|shares| ratio(shares) <= RATIO_MAX), "{shares:?}");
 }
 
-/// The case to be cured: without rebinding a balancer keeps long-lived connections where they are.
+/// The baseline: without rebinding, a load balancer keeps long-lived connections where they are.
 #[test]
 fn without_rebinding_a_balancer_leaves_receivers_idle() {
     let shares = shares_of(Way::Behind("roundrobin"), STAYING, 1);

@@ -1,5 +1,5 @@
-//! Names that change and name servers that hang; SRV records; a watched file; ZooKeeper: the fleet
-//! follows, and loses nothing.
+//! Discovery by DNS, SRV records, a watched file and ZooKeeper, including hung name servers. The
+//! client follows every change without loss.
 
 use std::fs;
 use std::path::Path;

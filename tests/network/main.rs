@@ -1,9 +1,9 @@
-//! Whole fleets in a network namespace of the test's own: black holes, frozen peers, slow links,
-//! name servers, ZooKeeper, HAProxy, servers of syslog.
+//! Fleet tests in a private network namespace: black holes, frozen peers, slow links, name servers,
+//! ZooKeeper, HAProxy and syslog servers.
 //!
-//! Needs root, `ip`, `nft` and what tests/peers/setup.sh installs. Each test prints its figures;
-//! limits of time are multiplied by `NETWORK_SLACK` (default 10, for machines that do something
-//! else; 1 on a quiet one). Counts: `TEST_FACTOR`, tests/support/scale.rs.
+//! They need root, `ip`, `nft` and the peers from tests/peers/setup.sh. Each test prints its
+//! measurements. Time limits are multiplied by `NETWORK_SLACK` (default 10; use 1 on an idle
+//! machine), and counts by `TEST_FACTOR` (see tests/support/scale.rs).
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -1,5 +1,4 @@
-//! A network namespace: a loopback interface of one's own, with all of 127.0.0.0/8, a packet filter
-//! and name servers.
+//! A private network namespace with its own loopback interface, packet filter and name servers.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -23,7 +22,7 @@ pub struct Namespace {
 }
 
 impl Namespace {
-    /// A fresh one. Names are resolved by whoever listens on 127.0.0.1:53 in it.
+    /// Creates a namespace whose name server address is 127.0.0.1:53.
     pub fn new() -> Self {
         // Relaxed: a number, nothing is published by it.
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
@@ -140,7 +139,7 @@ impl Peer {
 
 impl Drop for Peer {
     fn drop(&mut self) {
-        // Both fail if it has ended already.
+        // Both calls fail if the process has already exited.
         let _killed = self.0.kill();
         let _reaped = self.0.wait();
     }

@@ -1,4 +1,4 @@
-//! One of three receivers is swallowed by the network, freezes, or reads slowly, under load.
+//! One of three receivers is black-holed, freezes or reads slowly, under load.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -73,8 +73,8 @@ impl Fleet {
         panic!("delivery fell behind {rate} records/s; totals by second: {totals:?}");
     }
 
-    /// Brings the fault about: what is on its way to the victim then is acknowledged by others
-    /// within the deadline and a second, then the others carry the load.
+    /// Injects the fault. The victim's batches in flight must be acknowledged by the others within
+    /// the deadline plus a second, and the others must then carry the load.
     fn others_take_over(&mut self, name: &str, victim: usize, fault: impl FnOnce(&Self)) {
         self.producer.figures();
         fault(self);

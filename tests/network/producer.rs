@@ -1,8 +1,7 @@
-//! An application in a namespace: it logs at a steady pace, and answers over its standard input.
+//! An application in a namespace that logs at a steady rate and takes commands on standard input.
 //!
-//! The test binary starts itself again, with the one test [`producer`] and its orders in the
-//! environment. Every answer is one line that begins with `@`, behind which stand `name=value`
-//! pairs.
+//! The test binary re-executes itself to run only [`child_process`], with its settings in the
+//! environment. Each response is one line of `name=value` pairs after an `@`.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
@@ -36,7 +35,7 @@ const CLIENTS: &str = "NETWORK_CLIENTS";
 const PACE: Duration = Duration::from_millis(5);
 const LINE_BYTES: usize = 200;
 
-/// What a producer answered.
+/// The statistics that a producer reported.
 #[derive(Debug, Default)]
 pub struct Figures {
     values: BTreeMap<String, u64>,
@@ -153,7 +152,7 @@ impl Producer {
 
 impl Drop for Producer {
     fn drop(&mut self) {
-        // Both fail if it has ended already.
+        // Both calls fail if the process has already exited.
         let _killed = self.child.kill();
         let _reaped = self.child.wait();
     }
@@ -181,7 +180,7 @@ pub fn check(runs: &[(u64, u64)], lines: &[Vec<u8>]) {
     assert_eq!((found.len(), difference), (expected.len(), None), "found, expected");
 }
 
-/// No test, but what [`Producer::start`] starts; without orders it has nothing to do.
+/// Not a test: [`Producer::start`] runs it. Without its variables it does nothing.
 #[test]
 fn child_process() {
     let Ok(url) = std::env::var(URL) else { return };

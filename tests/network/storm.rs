@@ -1,5 +1,5 @@
-//! Two hundred producers whose receivers all restart at once. A thousand of them in virtual time:
-//! src/sender/fleet/tests/storm.rs.
+//! Two hundred producers whose receivers all restart at once. The load balancer's unit tests
+//! simulate a thousand in virtual time.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,10 +28,9 @@ const OUTAGE_SECONDS: usize = 16;
 const OPTIONS: &str = "ring.bytes_max=1MiB&ring.threads_max=4&batch.bytes=8KiB&codec=none&lanes=3\
                        &rebind.interval=10s&spool.bytes_max=16MiB&poll.busy=200ms&poll.idle=200ms";
 
-/// Full jitter draws from ceilings of 0.1, 0.2, .. 6.4, then 10 s, with half of it as the mean: in
-/// the first seconds each client has at most its first tries, the sum of whose means passes 1 s
-/// with the fifth; from the tenth second on about one in 5 s for each receiver, as
-/// src/sender/fleet/tests/storm.rs has it.
+/// The limit of connection attempts per second. Full jitter draws from ceilings of 0.1, 0.2, ...
+/// 6.4 and then 10 s, with half the ceiling as the mean. A client therefore makes about five
+/// attempts in the first second, and one per 5 s for each receiver from the tenth on.
 fn connects_max(second: usize) -> u64 {
     let clients = CLIENTS as u64;
     if second < 10 { 5 * clients } else { clients * 2 / 5 }

@@ -1,10 +1,10 @@
-//! Syslog over TCP to servers that people run: rsyslog, also behind HAProxy, and Flume.
+//! Syslog over TCP to rsyslog, also behind HAProxy, and to Flume.
 //!
-//! One of two is killed while lines come in, and started again: no line may be missing. Lines may
-//! be there twice only where a server was killed.
+//! One of two servers is killed and restarted while lines arrive. No line may be missing, and
+//! duplicates are allowed only after a kill.
 //!
-//! rsyslog writes its file before it reads on: one with a queue on disk may skip what it stores
-//! there while it starts after a kill. Flume's queue is on disk.
+//! rsyslog is configured to write each line before it reads on, because with a disk queue it may
+//! skip stored lines after a kill. Flume uses a disk queue.
 
 use std::collections::HashMap;
 use std::fs;

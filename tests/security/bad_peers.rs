@@ -1,5 +1,5 @@
-//! Peers that are not who they say, or speak no proper TLS: not one byte of payload, and all is
-//! well once they are mended.
+//! Peers with invalid certificates or broken TLS get no payload, and delivery resumes once they are
+//! fixed.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,5 @@
-//! A server that must not get a record: it notes every byte of payload that it was given.
+//! A TLS server with a defect, which must never get a record. It counts all payload bytes that it
+//! receives.
 
 use std::io::ErrorKind;
 use std::io::Read;
@@ -60,7 +61,7 @@ impl Badness {
     ];
 }
 
-/// See the module's head.
+/// A running defective server.
 pub struct BadServer {
     pub address: SocketAddr,
     seen: Arc<Seen>,

@@ -1,18 +1,18 @@
-//! Encrypted and authenticated connections, with real processes and sockets: bad peers get nothing,
-//! credentials change under load, and no secret is ever printed.
+//! TLS and authentication with real processes and sockets: bad peers get nothing, credentials
+//! rotate under load, and no secret is printed.
 //!
-//! Counts: `TEST_FACTOR`, tests/support/scale.rs.
+//! `TEST_FACTOR` scales the counts; see tests/support/scale.rs.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 #[path = "../support/mod.rs"]
 mod support;
 
+mod authentication;
 mod bad_peers;
 mod bad_server;
-mod canary;
-mod guarded;
 mod rotation;
+mod secrets;
 
 use support::tls::{bundle, encrypted, shown, start};
 

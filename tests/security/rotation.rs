@@ -1,4 +1,4 @@
-//! Certificates that change under load: authority, server, client, one by one; nothing is lost.
+//! The CA, server and client certificates are rotated in turn under load, without loss.
 
 use logdrive::Client;
 use logdrive::Config;

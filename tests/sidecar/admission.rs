@@ -9,7 +9,7 @@ use std::os::unix::net::UnixDatagram;
 use serde_json::{Value, json};
 
 use crate::Host;
-use crate::posts::post;
+use crate::http_input::post;
 use crate::support::{lasting_address, logdrive, wait};
 
 const JSON: &str = "Content-Type: application/json\r\n";

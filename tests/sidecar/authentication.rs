@@ -7,7 +7,7 @@ use std::time::Duration;
 use logdrive::Client;
 
 use crate::Host;
-use crate::posts::post;
+use crate::http_input::post;
 use crate::support::certificates::Authority;
 use crate::support::{lasting_address, wait};
 

@@ -1,4 +1,4 @@
-//! The configuration file: what is wrong is named, and a changed one is read while it works.
+//! The configuration file: errors are explained, and changes are reloaded at run time.
 
 use std::fs;
 use std::fs::File;
@@ -8,7 +8,7 @@ use std::process::Command;
 
 use crate::Host;
 
-/// The exit code, what was printed, and what was remarked.
+/// Returns the exit code, standard output and standard error of `--check`.
 fn check(host: &Host, text: &str) -> (i32, String, String) {
     let file = host.site.file("sidecar.toml");
     fs::write(&file, text).unwrap();

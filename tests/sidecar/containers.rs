@@ -1,4 +1,4 @@
-//! Files of a node's containers, as kubelet and containerd write and rotate them.
+//! Container logs, as kubelet and containerd write and rotate them.
 
 use std::fs;
 use std::io::Write;

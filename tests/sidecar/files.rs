@@ -1,4 +1,4 @@
-//! Files that are followed: where they begin, how they are rotated, what their lines become.
+//! Followed files: start positions, rotation and parsing.
 
 use std::fs;
 use std::fs::File;

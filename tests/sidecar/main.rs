@@ -1,5 +1,4 @@
-//! `logdrive sidecar` as its users have it: what is written or sent on a host arrives once, with
-//! what belongs to it.
+//! End-to-end tests of `logdrive sidecar`: each input record arrives once, with its attributes.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -10,11 +9,11 @@ mod admission;
 mod authentication;
 mod configuration;
 mod containers;
+mod diagnostics;
 mod files;
-mod heirs;
-mod messages;
+mod http_input;
+mod orphans;
 mod otlp;
-mod posts;
 mod shutdown;
 mod syslog;
 

@@ -12,7 +12,7 @@ use prost::Message;
 use serde_json::{Value, json};
 use tiny_http::{Header, Response, Server};
 
-use crate::posts::post;
+use crate::http_input::post;
 use crate::support::site::Site;
 use crate::support::{lasting_address, wait};
 

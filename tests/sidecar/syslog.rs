@@ -1,4 +1,4 @@
-//! Syslog as it comes: both kinds of messages, by TCP in both framings, UDP and a socket.
+//! Syslog input: RFC 3164 and RFC 5424, over TCP in both framings, UDP and a Unix socket.
 
 use std::fs;
 use std::io::Read;

@@ -1,8 +1,8 @@
-//! An application that logs, in a process of its own, so that it can be killed.
+//! A logging application in a separate process, so that tests can kill it.
 //!
-//! The test binary starts itself again with its one test `application::child_process` and its
-//! orders in the environment. Payloads are a function of (run, thread, sequence); a witness holds,
-//! per thread, how many records were accepted. Kill it: the witness stays.
+//! The test binary re-executes itself to run only `application::child_process`, with its settings
+//! in the environment. Payloads are a function of (run, thread, sequence). A [`Witness`] file holds
+//! each thread's count of accepted records, and survives the kill.
 
 use std::path::Path;
 use std::process::Child;
@@ -26,17 +26,18 @@ const RUN: &str = "APPLICATION_RUN";
 const URL: &str = "APPLICATION_URL";
 const WITNESS: &str = "APPLICATION_WITNESS";
 const RECORDS: &str = "APPLICATION_RECORDS_PER_THREAD";
-/// How long closing may take, in seconds, where the rest may be left to an heir.
+/// The variable for the close deadline in seconds, for tests that leave records to be recovered.
 pub const CLOSE_SECONDS: &str = "APPLICATION_CLOSE_SECONDS";
-/// A second topic, which gets a short record along with every hundredth one of each thread.
+/// The variable for a second topic, which gets a short record with every hundredth one of each
+/// thread.
 pub const SIDE_TOPIC: &str = "APPLICATION_SIDE_TOPIC";
-/// Behind the threads' own slots: records that were refused for want of room,
+/// The witness slot that counts records refused because the buffers were full.
 const REFUSED_SLOT: usize = THREADS;
-/// the test's wish that it logs no more and closes,
+/// The witness slot that the test sets to make the application stop logging and close.
 const STOP_SLOT: usize = THREADS + 1;
-/// and, when it has closed, the records of others that it found and delivered.
+/// The witness slot for the number of adopted records delivered, written after closing.
 const ADOPTED_SLOT: usize = THREADS + 2;
-/// Panics of whatever thread, caught or not: known however the process ends.
+/// The witness slot that counts panics in any thread, caught or not, however the process ends.
 const PANICS_SLOT: usize = THREADS + 3;
 const SLOTS: usize = THREADS + 4;
 
@@ -48,12 +49,13 @@ pub struct Application {
 }
 
 impl Application {
-    /// Starts one that logs to `url` until it is killed, or `records` per thread and closes.
+    /// Starts an application that logs to `url` until it is killed, or logs `records` per thread
+    /// and closes.
     pub fn start(run: u32, url: &str, witness: &Path, records: Option<u64>) -> Self {
         Self::start_with(run, url, witness, records, &[])
     }
 
-    /// As [`Application::start`], with more in its environment.
+    /// Like [`Application::start`], with additional environment variables.
     pub fn start_with(
         run: u32,
         url: &str,
@@ -61,7 +63,7 @@ impl Application {
         records: Option<u64>,
         environment: &[(&str, &str)],
     ) -> Self {
-        // Absent where it is the first one of its name.
+        // The file does not exist on the first run.
         let _removed = std::fs::remove_file(path);
         let witness = Witness::create(path, SLOTS);
         let mut command = Command::new(std::env::current_exe().unwrap());
@@ -74,23 +76,22 @@ impl Application {
         Self { child: command.spawn().unwrap(), run, witness }
     }
 
-    /// Records that were accepted so far.
+    /// Returns the number of records accepted so far.
     pub fn accepted(&self) -> u64 {
         (0..THREADS).map(|thread| self.witness.read(thread)).sum()
     }
 
-    /// Whether it still runs.
     pub fn is_running(&mut self) -> bool {
         self.child.try_wait().unwrap().is_none()
     }
 
-    /// The signal that ended it, once it has ended.
+    /// Waits for the process to exit, and returns the signal that ended it, if any.
     pub fn ended_by_signal(&mut self) -> Option<i32> {
         use std::os::unix::process::ExitStatusExt;
         self.child.wait().unwrap().signal()
     }
 
-    /// A figure that the kernel has of it, from a file of lines `name: figure` below /proc.
+    /// Reads the number in the line `name: value` of the process's `file` in /proc.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn figure(&self, file: &str, name: &str) -> u64 {
         let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.child.id())).unwrap();
@@ -106,42 +107,41 @@ impl Application {
         });
     }
 
-    /// SIGKILL; what it had accepted.
+    /// Sends SIGKILL and returns the accepted records.
     pub fn kill(self) -> Accepted {
         self.kill_and_count().0
     }
 
-    /// SIGKILL; what it had accepted, and how many records were refused for want of room.
+    /// Like [`Application::kill`], and also returns the number of refused records.
     pub fn kill_and_count(mut self) -> (Accepted, u64) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
         (self.promised(true), self.witness.read(REFUSED_SLOT))
     }
 
-    /// Lets it log no more, close and end; what it had accepted.
+    /// Makes the application close and exit, and returns the accepted records.
     pub fn stop(self) -> Accepted {
         self.ask_to_stop();
         self.finish()
     }
 
-    /// Lets it log no more, close and end.
+    /// Asks the application to stop logging, close and exit.
     pub fn ask_to_stop(&self) {
         self.witness.store(STOP_SLOT, 1);
     }
 
-    /// Waits until it has closed its client and ended; what it had accepted.
+    /// Waits for a successful exit, and returns the accepted records.
     pub fn finish(self) -> Accepted {
         self.finish_and_count().0
     }
 
-    /// As [`Application::finish`]; and how many records of dead processes it delivered.
+    /// Like [`Application::finish`], and also returns the number of adopted records delivered.
     pub fn finish_and_count(mut self) -> (Accepted, u64) {
         wait::until("the application ends", || !self.is_running());
         assert!(self.child.wait().unwrap().success());
         (self.promised(false), self.witness.read(ADOPTED_SLOT))
     }
 
-    /// Sends it a signal.
     pub fn signal(&self, name: &str) {
         crate::support::process::signal(self.child.id(), name);
     }
@@ -156,13 +156,13 @@ impl Application {
 
 impl Drop for Application {
     fn drop(&mut self) {
-        // Both fail if it has ended already.
+        // Both calls fail if the process has already exited.
         let _killed = self.child.kill();
         let _reaped = self.child.wait();
     }
 }
 
-/// The application itself: what `application::child_process` runs; without orders nothing.
+/// The application's main function. It does nothing unless its variables are set.
 pub fn run() {
     let Ok(run) = std::env::var(RUN) else { return };
     let run = run.parse().unwrap();
@@ -188,8 +188,8 @@ pub fn run() {
     witness.store(ADOPTED_SLOT, stats.sender.adopted_delivered);
 }
 
-/// The library catches panics of its threads; what it counts of them is gone with a process that
-/// closes in a hurry.
+/// Counts panics in the witness. The library catches those of its threads, and its own count is
+/// lost if the process exits early.
 fn count_panics(witness: Witness) {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -1,4 +1,5 @@
-//! Builds what cargo calls no dependency of a test: a library for C, an example, another package.
+//! Builds artifacts that a test cannot declare as dependencies: the C library, examples and other
+//! packages.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -7,13 +8,13 @@ use std::process::Command;
 /// With `crash_points`, the features of `.ci/common.sh`. Others would recompile the workspace.
 const FEATURES: &str = "cli,log,slog,tracing,zookeeper";
 
-/// Where cargo put what it built for the test that runs.
+/// Returns the target directory of the running test's profile.
 pub fn profile_dir() -> PathBuf {
     let test = std::env::current_exe().unwrap();
     test.ancestors().nth(2).unwrap().to_owned()
 }
 
-/// Builds what the arguments name, in the profile whose directory this is.
+/// Runs `cargo build` with `arguments` in the profile of `profile_dir`.
 pub fn build(profile_dir: &Path, arguments: &[&str]) {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(env!("CARGO_MANIFEST_DIR"));
@@ -24,10 +25,10 @@ pub fn build(profile_dir: &Path, arguments: &[&str]) {
         // An example enables the features of the dev-dependencies, as `cargo test` does.
         cargo.args(["--features", "crash_points", "--example", "httpd"]);
     }
-    // The one profile that has another name than its directory.
+    // The `dev` profile is the only one whose directory has a different name.
     cargo.args(["--profile", if name == "debug" { "dev" } else { name }]);
-    // What cargo tells a test of its package: dependencies whose build looks at that would be
-    // compiled again, and again by whoever builds next.
+    // Remove the variables that cargo sets for a test. Dependencies whose build scripts read them
+    // would be recompiled now and again by the next build.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text == "OUT_DIR"

@@ -1,4 +1,4 @@
-//! Authorities and the certificates that they issue, good and bad, as PEM files.
+//! Certificate authorities, and valid and invalid certificates as PEM files.
 
 use std::fs;
 use std::os::unix::fs::OpenOptionsExt;
@@ -13,7 +13,7 @@ use rcgen::IsCa;
 use rcgen::KeyPair;
 use rcgen::date_time_ymd;
 
-/// Who issues certificates.
+/// A certificate authority.
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 /// A certificate and its key.
@@ -39,7 +39,7 @@ impl Authority {
         self.sign(params(name))
     }
 
-    /// The same, no longer valid.
+    /// Like [`Authority::issue`], but the certificate has expired.
     pub fn issue_expired(&self, name: &str) -> Issued {
         let mut params = params(name);
         params.not_before = date_time_ymd(2020, 1, 1);
@@ -54,7 +54,7 @@ impl Authority {
     }
 }
 
-/// A certificate for this name that nobody issued.
+/// Returns a self-signed certificate for `name`.
 pub fn self_signed(name: &str) -> Issued {
     let key = KeyPair::generate().unwrap();
     let certificate = params(name).self_signed(&key).unwrap().pem();
@@ -71,7 +71,7 @@ impl Issued {
     }
 }
 
-/// Writes a file that only its owner may read, as a whole: it is renamed into its place.
+/// Atomically writes a file with mode 0600.
 pub fn write(path: &Path, text: &str) {
     let new = path.with_extension("new");
     let mut file = fs::OpenOptions::new();

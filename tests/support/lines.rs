@@ -1,10 +1,10 @@
-//! Lines to ship: the real ones of loghub where they are, and odd ones of our own.
+//! Input files for tests: real logs from Loghub if available, and edge cases.
 
 use std::fs;
 use std::path::Path;
 use std::path::PathBuf;
 
-/// Every byte that a line may hold, and the ways in which a file may end.
+/// Lines with unusual bytes and line endings, and no final newline.
 pub const ODD: &[u8] = b"plain\n\nwith CR\r\n\rleading\nNUL \0 inside\n\xff\xfe\x80 no UTF-8\n\n\n\
     tab\tand \x1b[31mescape\x1b[0m\n\xe2\x82\xac euro\n \nlast line without a newline";
 
@@ -37,7 +37,7 @@ fn loghub() -> Option<Vec<PathBuf>> {
     Some(files)
 }
 
-/// The lines of a file's bytes: what stands between newlines, and what follows the last one.
+/// Splits a file into lines, including an unterminated last one.
 pub fn lines_of(bytes: &[u8]) -> Vec<Vec<u8>> {
     let mut lines: Vec<Vec<u8>> = bytes.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
     if lines.last().is_some_and(Vec::is_empty) {

@@ -1,5 +1,5 @@
-//! For tests of the command and of the whole path: its processes, a client that sends what it is
-//! told to, a receiver that answers what it is told to, and a hostile network between them.
+//! Shared test support: `logdrive` processes, a raw Kafka client, a scripted receiver and a faulty
+//! network proxy.
 
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
@@ -51,7 +51,7 @@ pub mod tls;
 pub mod wait;
 pub mod witness;
 
-/// The longest that anything here waits.
+/// The timeout of every wait in this module.
 pub const DEADLINE: Duration = wait::PATIENCE;
 
 /// How the value of a loss report begins with `format=text`.
@@ -66,17 +66,17 @@ pub struct ReceiverProcess {
 }
 
 impl ReceiverProcess {
-    /// Starts one and waits until it listens.
+    /// Starts a receiver on a free port and waits until it listens.
     pub fn start(dir: &Path, arguments: &[&str]) -> Self {
         Self::start_at(any_port(), dir, arguments)
     }
 
-    /// Starts one at an address, as after a crash.
+    /// Starts a receiver at `address`, for example to restart one after a crash.
     pub fn start_at(address: SocketAddr, dir: &Path, arguments: &[&str]) -> Self {
         Self::start_as(Command::new(env!("CARGO_BIN_EXE_logdrive")), address, dir, arguments)
     }
 
-    /// Starts one under a limit of the shell's `ulimit`.
+    /// Starts a receiver under a `ulimit` setting.
     pub fn start_with_limit(limit: &str, dir: &Path, arguments: &[&str]) -> Self {
         let mut shell = Command::new("sh");
         // With SIGXFSZ ignored, a write beyond the limit is an error, as on a full disk.
@@ -85,7 +85,7 @@ impl ReceiverProcess {
         Self::start_as(shell, any_port(), dir, arguments)
     }
 
-    /// Starts `logdrive receive` by this command, which may put it into surroundings of its own.
+    /// Starts `logdrive receive` through `command`, which may wrap it, for example in a namespace.
     pub fn start_as(
         mut command: Command,
         listen: SocketAddr,
@@ -107,18 +107,17 @@ impl ReceiverProcess {
         Self { child, address }
     }
 
-    /// The process's number, for signals.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill(mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
     }
 
-    /// SIGTERM; the exit code and the summary.
+    /// Sends SIGTERM, and returns the exit code and the summary.
     pub fn terminate(mut self) -> (Option<i32>, String) {
         crate::support::process::signal(self.child.id(), "TERM");
         let status = self.child.wait().unwrap();
@@ -130,27 +129,27 @@ impl ReceiverProcess {
 
 impl Drop for ReceiverProcess {
     fn drop(&mut self) {
-        // Both fail if it has ended already.
+        // Both calls fail if the process has already exited.
         let _killed = self.child.kill();
         let _reaped = self.child.wait();
     }
 }
 
-/// The loopback address of this process: what its tests send never comes to the receivers of
-/// another process's tests.
+/// Returns a loopback address unique to this process, so that its tests never reach the receivers
+/// of another test process.
 pub fn own_host() -> IpAddr {
-    // A process number has 22 bits at most (proc(5), pid_max): each process has its own in
-    // 127.64.0.0/10.
+    // A process ID has at most 22 bits (proc(5), pid_max), so it fits in 127.64.0.0/10.
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     IpAddr::V4(Ipv4Addr::new(127, 64 | high, middle, low))
 }
 
-/// Whatever port is free.
+/// Returns this process's host with port 0, for which the kernel picks a free port.
 fn any_port() -> SocketAddr {
     SocketAddr::new(own_host(), 0)
 }
 
-/// An address that no outgoing connection and no other test takes, also while nobody listens there.
+/// Returns an address that no other test or outgoing connection takes, even while nothing listens
+/// on it.
 pub fn lasting_address() -> SocketAddr {
     static COUNT: AtomicU16 = AtomicU16::new(0);
     // Below the range of ports that Linux gives to outgoing connections: 32768 to 60999.
@@ -158,12 +157,12 @@ pub fn lasting_address() -> SocketAddr {
     SocketAddr::new(own_host(), port)
 }
 
-/// Runs the command to its end.
+/// Runs `logdrive` and waits for it to exit.
 pub fn logdrive(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_logdrive")).args(arguments).output().unwrap()
 }
 
-/// The body of what an HTTP server answers; none where nobody does.
+/// Returns the body of a successful GET, or `None` if the connection fails.
 pub fn http_get(address: SocketAddr, path: &str, accept: &str) -> Option<String> {
     let mut socket = TcpStream::connect(address).ok()?;
     let head = format!("Host: x\r\nAccept: {accept}\r\nConnection: close");
@@ -174,7 +173,7 @@ pub fn http_get(address: SocketAddr, path: &str, accept: &str) -> Option<String>
     Some(answer.split_once("\r\n\r\n")?.1.to_owned())
 }
 
-/// What `logdrive spool` says of a directory.
+/// Returns the output of `logdrive spool` for a directory.
 pub fn inspect_spool(dir: &Path) -> String {
     String::from_utf8(logdrive(&["spool", dir.to_str().unwrap()]).stdout).unwrap()
 }
@@ -186,7 +185,7 @@ pub fn cat(arguments: &[&str]) -> Vec<String> {
     String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
 }
 
-/// Which records of which instance a batch holds, and under which producer id it is sent.
+/// The instance, record numbers, producer ID and codec of a test batch.
 #[derive(Clone, Copy)]
 pub struct Spec {
     pub instance: u8,
@@ -236,7 +235,7 @@ impl Spec {
         self.seal(builder)
     }
 
-    /// Records of a test's own in a batch of this name.
+    /// Seals the records in `builder` with this batch's identity.
     pub fn seal(&self, mut builder: Builder) -> Vec<u8> {
         let identity = BatchIdentity {
             instance: InstanceId([self.instance; 16]),
@@ -254,7 +253,7 @@ impl Spec {
     }
 }
 
-/// A client that sends what it is told to, right or wrong.
+/// A raw Kafka client that can send both valid and invalid requests.
 pub struct Client {
     pub stream: TcpStream,
     next_correlation_id: i32,
@@ -297,7 +296,7 @@ impl Client {
         Ok(correlation_id)
     }
 
-    /// The next answer: correlation id, error code, offset.
+    /// Reads the next response, and returns its correlation ID, error code and offset.
     pub fn receive(&mut self) -> std::io::Result<(i32, i16, i64)> {
         let frame = self.receive_frame()?;
         let mut reader = Reader::new(&frame);

@@ -1,14 +1,15 @@
-//! The oracle: compares what applications were promised with what readers find, record by record.
+//! Compares the records that applications had accepted with those that readers find.
 //!
 //! | letter | what must hold | field that must be 0 |
 //! |---|---|---|
-//! | C | accepted = delivered + named as lost | `missing` beyond `named` |
-//! | P | all delivered records were accepted, but one per thread and kill | `phantoms` |
-//! | G | every payload is the function of its name that it should be | `garbage` |
+//! | C | accepted = delivered + reported as lost | `missing` beyond `named` |
+//! | P | all delivered records were accepted, except one per thread and kill | `phantoms` |
+//! | G | every payload is exactly the one that its ID determines | `garbage` |
 //! | U | after the readers' de-duplication no record is there twice | `duplicates` |
 //! | O | a thread's records come in their order, by record numbers | `disorder` |
 //!
-//! L (the probe after the fault arrives) and H (the host is unharmed) are the rows' own.
+//! The fault tests themselves check L (a probe logged after the fault arrives) and H (the host is
+//! unharmed).
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -17,24 +18,24 @@ use std::ops::AddAssign;
 use crate::support::payload::Id;
 use crate::support::payload::Texts;
 
-/// What one run had been promised, thread by thread.
+/// The number of records that each thread of one run had accepted.
 #[derive(Clone, Debug)]
 pub struct Accepted {
     pub run: u32,
     pub by_thread: Vec<u64>,
-    /// A record may be published and not yet witnessed when a kill comes.
+    /// Set after a kill, which can come between publishing a record and updating the witness.
     pub may_be_one_more: bool,
 }
 
-/// The verdict, in records.
+/// The result of the comparison, in records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     pub accepted: u64,
-    /// Each counted once.
+    /// Distinct records found.
     pub delivered: u64,
-    /// Accepted, and not there.
+    /// Records that were accepted but not found.
     pub missing: u64,
-    /// Named by loss records, or by the counters where the row says so.
+    /// Records reported as lost, by loss reports or, in some tests, by counters.
     pub named: u64,
     pub phantoms: u64,
     pub garbage: u64,
@@ -43,7 +44,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Everything that is wrong; the promise is 0.
+    /// Returns the total number of violations, which must be 0.
     pub fn difference(&self) -> u64 {
         let unexplained = self.missing.abs_diff(self.named);
         unexplained + self.phantoms + self.garbage + self.duplicates + self.disorder
@@ -68,7 +69,7 @@ impl AddAssign for Tally {
     }
 }
 
-/// One thread's records, as they come.
+/// The records found so far of one thread.
 #[derive(Default)]
 struct Thread {
     next: u64,
@@ -76,7 +77,7 @@ struct Thread {
     delivered: u64,
 }
 
-/// Takes what readers find, record by record, in the order of the records' numbers.
+/// Checks the records that readers find. They must be passed in record number order.
 #[derive(Default)]
 pub struct Oracle {
     threads: BTreeMap<(u32, u16), Thread>,
@@ -85,7 +86,7 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    /// The next record.
+    /// Checks the next record.
     pub fn see(&mut self, payload: &[u8]) {
         let Some(id) = Id::of(payload, &mut self.texts) else {
             self.tally.garbage += u64::from(!is_refusal_report(payload));
@@ -104,7 +105,7 @@ impl Oracle {
         thread.delivered += 1;
     }
 
-    /// The verdict over all `runs`, of whose records `named` are known to be lost.
+    /// Returns the result for `runs`, given that `named` records were reported as lost.
     pub fn judge(mut self, runs: &[Accepted], named: u64) -> Tally {
         let mut tally = self.tally;
         tally.named = named;
@@ -113,7 +114,7 @@ impl Oracle {
             for (thread, accepted_records) in (0u16..).zip(&accepted.by_thread) {
                 let found = self.threads.remove(&(accepted.run, thread)).unwrap_or_default();
                 let beyond = found.next.saturating_sub(*accepted_records);
-                // The one more counts as accepted: it was published.
+                // The one unwitnessed record counts as accepted, because it was published.
                 let promised = accepted_records + beyond.min(allowed);
                 let holes = found.holes.range(..promised).count() as u64;
                 tally.phantoms += beyond.saturating_sub(allowed);
@@ -122,20 +123,21 @@ impl Oracle {
                 tally.missing += holes + promised.saturating_sub(found.next);
             }
         }
-        // Records of runs or threads that never were.
+        // The remaining records are from unknown runs or threads.
         tally.phantoms += self.threads.values().map(|thread| thread.delivered).sum::<u64>();
         tally
     }
 }
 
-/// Applications that retry refused calls cause these, and no accepted record is lost by them.
+/// Recognizes a report of refused calls. Applications that retry cause these without losing a
+/// record.
 fn is_refusal_report(payload: &[u8]) -> bool {
     let text = String::from_utf8_lossy(payload);
     let is_ours = text.starts_with(crate::support::LOSS_REPORT) || text.starts_with("logdrive: ");
     is_ours && text.contains(" has refused ")
 }
 
-/// The verdict over lines as `logdrive cat` prints them.
+/// Checks the lines that `logdrive cat` printed.
 pub fn judge_lines(runs: &[Accepted], lines: &[Vec<u8>]) -> Tally {
     let mut oracle = Oracle::default();
     lines.iter().for_each(|line| oracle.see(line));

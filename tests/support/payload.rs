@@ -1,20 +1,21 @@
-//! What an application logs: a function of (run, thread, sequence), so that what arrives is checked
-//! without having been kept. A run is one process of a test, numbered by the test.
+//! Test payloads. Each is a function of (run, thread, sequence), so it can be checked without being
+//! stored. A run is one process of a test.
 //!
-//! A text begins with its name and repeats it every [`STAMP_EVERY`] bytes, so that a piece of
-//! another record shows. Making one costs less than logging it: a kill shall find the copy into the
-//! ring under way, not us.
+//! A payload starts with its ID and repeats it every [`STAMP_EVERY`] bytes, which exposes bytes
+//! from another record. Generating one is cheaper than logging it, so that a kill is likely to
+//! interrupt the copy into the ring.
 
 use crate::support::random::Random;
 
 /// Run, thread and sequence in hexadecimal, each followed by a space.
 const HEAD_BYTES: usize = 8 + 1 + 4 + 1 + 12 + 1;
 const STAMP_EVERY: usize = 128;
-/// Seven of eight texts are shorter than the first, the eighth may take its time to copy.
+/// Seven of eight payloads are short. The eighth may be long enough for a kill to interrupt its
+/// copy.
 const SHORT_BYTES_MAX: u64 = 320;
 const LONG_BYTES_MAX: u64 = 120_000;
 
-/// Which record this is.
+/// Identifies a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
     pub run: u32,
@@ -52,7 +53,7 @@ impl Texts {
 }
 
 impl Id {
-    /// The beginning of the text, which no other record has.
+    /// Returns the payload's unique prefix.
     pub fn head(self) -> [u8; HEAD_BYTES] {
         let mut head = [b' '; HEAD_BYTES];
         put_hex(&mut head[..8], self.run.into());
@@ -61,8 +62,8 @@ impl Id {
         head
     }
 
-    /// Which record `text` is; none where it is not one, to the last byte. `texts` is kept from
-    /// call to call.
+    /// Parses the ID, or returns `None` unless every byte of `text` is as expected. `texts` is a
+    /// cache between calls.
     pub fn of(text: &[u8], texts: &mut Option<Texts>) -> Option<Self> {
         let head = std::str::from_utf8(text.get(..HEAD_BYTES)?).ok()?;
         let mut words = head.split(' ');

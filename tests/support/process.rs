@@ -91,15 +91,15 @@ pub fn logdrive_on_terminal(arguments: &[&str], keys: &str) -> (ExitStatus, Stri
     (child.wait().unwrap(), String::from_utf8(output).unwrap())
 }
 
-/// Forks; the child runs `body` and ends by `_exit`, 0 where it returned true.
+/// Forks. The child runs `body` and calls `_exit`, with 0 if `body` returned true.
 pub fn fork(body: impl FnOnce() -> bool) -> libc::pid_t {
-    // SAFETY: the child runs test code of ours and then ends; malloc and threads work in a forked
-    // child of glibc.
+    // SAFETY: the child only runs `body` and exits. With glibc, malloc and threads work in a forked
+    // child.
     let child = unsafe { libc::fork() };
     assert!(child >= 0);
     if child == 0 {
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(body));
-        // SAFETY: ends the child at once.
+        // SAFETY: `_exit` has no preconditions and does not return.
         unsafe { libc::_exit(i32::from(!outcome.unwrap_or(false))) };
     }
     child
@@ -110,10 +110,10 @@ pub fn wait_for(child: libc::pid_t) {
     assert!(status == 0, "status {status:#x}");
 }
 
-/// How it ended; 0 for well.
+/// Waits for the child and returns its wait status, which is 0 on success.
 pub fn status_of(child: libc::pid_t) -> libc::c_int {
     let mut status = 0;
-    // SAFETY: a child of ours; `status` has room.
+    // SAFETY: `status` is valid for writing.
     unsafe { libc::waitpid(child, &raw mut status, 0) };
     status
 }

@@ -1,7 +1,7 @@
-//! A hostile network: a TCP proxy that cuts connections at any byte, delays, and swallows answers.
+//! A TCP proxy that cuts connections at any byte, delays data and discards responses.
 //!
-//! Never changes or repeats a byte. Every connection has a fate of its own, drawn from a seed;
-//! after [`Proxy::calm_down`] doomed connections are cut and new ones are left in peace.
+//! It never changes or repeats a byte. Each connection's faults are drawn from a seed. After
+//! [`Proxy::calm_down`], faulty connections are cut and new ones have no faults.
 
 use std::io::ErrorKind;
 use std::io::Read;
@@ -20,19 +20,19 @@ use socket2::SockRef;
 
 use crate::support::random::Random;
 
-/// How often an idle pump looks whether it was told to stop.
-const LOOK: Duration = Duration::from_millis(20);
-/// Looks after which a connection whose answers are swallowed is cut.
-const LOOKS_WHILE_SWALLOWING: u32 = 10;
+/// How often an idle forwarding thread checks whether to stop.
+const POLL: Duration = Duration::from_millis(20);
+/// The number of such checks after which a connection whose responses are discarded is cut.
+const POLLS_WHILE_SWALLOWING: u32 = 10;
 
-/// See the module's head.
+/// A running proxy. Dropping it stops it.
 pub struct Proxy {
     /// Where clients connect.
     pub address: SocketAddr,
-    shared: Arc<Shared>,
+    state: Arc<State>,
 }
 
-struct Shared {
+struct State {
     upstream: SocketAddr,
     is_calm: AtomicBool,
     is_over: AtomicBool,
@@ -40,23 +40,23 @@ struct Shared {
     swallowed: AtomicU64,
 }
 
-/// What is to become of a connection.
+/// The faults of one connection.
 #[derive(Clone, Copy, Debug)]
-struct Fate {
+struct Faults {
     /// Request bytes after which it is cut.
     request_bytes: u64,
-    /// Answer bytes after which answers are swallowed; requests still arrive.
+    /// The number of response bytes after which responses are discarded. Requests still arrive.
     answer_bytes: u64,
-    /// The longest pause before a piece is passed on.
+    /// The maximum delay before a chunk is forwarded.
     delay_ms_max: u64,
 }
 
-impl Fate {
-    const PEACE: Self = Self { request_bytes: u64::MAX, answer_bytes: u64::MAX, delay_ms_max: 0 };
+impl Faults {
+    const NONE: Self = Self { request_bytes: u64::MAX, answer_bytes: u64::MAX, delay_ms_max: 0 };
 
     fn draw(random: &mut Random) -> Self {
         match random.below(3) {
-            0 => Self { request_bytes: random.below(200_000), ..Self::PEACE },
+            0 => Self { request_bytes: random.below(200_000), ..Self::NONE },
             1 => Self {
                 request_bytes: 50_000 + random.below(300_000),
                 answer_bytes: 100 + random.below(400),
@@ -72,94 +72,94 @@ impl Fate {
 }
 
 impl Proxy {
-    /// Starts one in front of `upstream`.
+    /// Starts a proxy in front of `upstream`.
     pub fn start(upstream: SocketAddr, mut random: Random) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let shared = Arc::new(Shared {
+        let state = Arc::new(State {
             upstream,
             is_calm: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
             cuts: AtomicU64::new(0),
             swallowed: AtomicU64::new(0),
         });
-        let proxy = Self { address, shared: shared.clone() };
+        let proxy = Self { address, state: state.clone() };
         start_thread(move || {
             for client in listener.incoming() {
-                if shared.is_over.load(Ordering::Acquire) {
+                if state.is_over.load(Ordering::Acquire) {
                     return;
                 }
-                let calm = shared.is_calm.load(Ordering::Acquire);
-                let fate = if calm { Fate::PEACE } else { Fate::draw(&mut random) };
-                shared.connect(client.unwrap(), fate, Random::new(random.next()));
+                let calm = state.is_calm.load(Ordering::Acquire);
+                let faults = if calm { Faults::NONE } else { Faults::draw(&mut random) };
+                state.connect(client.unwrap(), faults, Random::new(random.next()));
             }
         });
         proxy
     }
 
-    /// From now on nothing is disturbed.
+    /// Stops injecting faults.
     pub fn calm_down(&self) {
-        self.shared.is_calm.store(true, Ordering::Release);
+        self.state.is_calm.store(true, Ordering::Release);
     }
 
-    /// Connections that were cut by us.
+    /// Returns the number of connections that the proxy has cut.
     pub fn cuts(&self) -> u64 {
-        self.shared.cuts.load(Ordering::Acquire)
+        self.state.cuts.load(Ordering::Acquire)
     }
 
-    /// Bytes of answers that nobody got.
+    /// Returns the number of response bytes discarded.
     pub fn swallowed(&self) -> u64 {
-        self.shared.swallowed.load(Ordering::Acquire)
+        self.state.swallowed.load(Ordering::Acquire)
     }
 }
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        self.shared.is_over.store(true, Ordering::Release);
+        self.state.is_over.store(true, Ordering::Release);
         // Wakes the thread that accepts; if it has ended, there is nothing to wake.
         let _woken = TcpStream::connect(self.address);
     }
 }
 
-impl Shared {
-    fn connect(self: &Arc<Self>, client: TcpStream, fate: Fate, random: Random) {
+impl State {
+    fn connect(self: &Arc<Self>, client: TcpStream, faults: Faults, random: Random) {
         // While the receiver is down its clients see a connection that ends at once.
         let Ok(server) = TcpStream::connect(self.upstream) else { return };
         for stream in [&client, &server] {
             stream.set_nodelay(true).unwrap();
-            stream.set_read_timeout(Some(LOOK)).unwrap();
+            stream.set_read_timeout(Some(POLL)).unwrap();
         }
         let answers = (server.try_clone().unwrap(), client.try_clone().unwrap());
-        let (requests, shared) = ((client, server), self.clone());
+        let (requests, state) = ((client, server), self.clone());
         let random_too = random.clone();
-        start_thread(move || shared.pump_requests(requests, fate, random));
-        let shared = self.clone();
-        start_thread(move || shared.pump_answers(answers, fate, random_too));
+        start_thread(move || state.pump_requests(requests, faults, random));
+        let state = self.clone();
+        start_thread(move || state.pump_answers(answers, faults, random_too));
     }
 
-    fn is_doomed_in_peace(&self, fate: Fate) -> bool {
-        fate.request_bytes != u64::MAX && self.is_calm.load(Ordering::Acquire)
+    fn is_doomed_in_peace(&self, faults: Faults) -> bool {
+        faults.request_bytes != u64::MAX && self.is_calm.load(Ordering::Acquire)
     }
 
     fn cut(&self, streams: [&TcpStream; 2]) {
         self.cuts.fetch_add(1, Ordering::AcqRel);
         for stream in streams {
-            // Without a linger what is sent from now on meets a reset.
+            // With a zero linger, further data from the peer causes a reset.
             SockRef::from(stream).set_linger(Some(Duration::ZERO)).unwrap();
         }
         close(streams);
     }
 
-    fn pump_requests(&self, streams: (TcpStream, TcpStream), fate: Fate, mut random: Random) {
+    fn pump_requests(&self, streams: (TcpStream, TcpStream), faults: Faults, mut random: Random) {
         let (mut from, mut to) = streams;
         let (mut passed, mut buffer) = (0, vec![0; 16 << 10]);
         loop {
-            let left = fate.request_bytes.saturating_sub(passed);
-            if left == 0 || self.is_doomed_in_peace(fate) {
+            let left = faults.request_bytes.saturating_sub(passed);
+            if left == 0 || self.is_doomed_in_peace(faults) {
                 return self.cut([&from, &to]);
             }
             let Some(count) = read(&mut from, &mut buffer) else { return close([&from, &to]) };
-            delay(fate, &mut random);
+            delay(faults, &mut random);
             let pass = left.min(count as u64);
             if to.write_all(&buffer[..pass as usize]).is_err() {
                 return close([&from, &to]);
@@ -168,22 +168,22 @@ impl Shared {
         }
     }
 
-    fn pump_answers(&self, streams: (TcpStream, TcpStream), fate: Fate, mut random: Random) {
+    fn pump_answers(&self, streams: (TcpStream, TcpStream), faults: Faults, mut random: Random) {
         let (mut from, mut to) = streams;
         let (mut passed, mut looks, mut buffer) = (0, 0, vec![0; 4 << 10]);
         loop {
-            if looks > LOOKS_WHILE_SWALLOWING {
+            if looks > POLLS_WHILE_SWALLOWING {
                 return self.cut([&from, &to]);
             }
             let Some(count) = read(&mut from, &mut buffer) else { return close([&from, &to]) };
-            delay(fate, &mut random);
-            let pass = (fate.answer_bytes - passed).min(count as u64);
+            delay(faults, &mut random);
+            let pass = (faults.answer_bytes - passed).min(count as u64);
             if to.write_all(&buffer[..pass as usize]).is_err() {
                 return close([&from, &to]);
             }
             passed += pass;
             self.swallowed.fetch_add(count as u64 - pass, Ordering::AcqRel);
-            looks += u32::from(passed == fate.answer_bytes);
+            looks += u32::from(passed == faults.answer_bytes);
         }
     }
 }
@@ -200,15 +200,15 @@ fn read(from: &mut TcpStream, buffer: &mut [u8]) -> Option<usize> {
     }
 }
 
-fn delay(fate: Fate, random: &mut Random) {
-    if fate.delay_ms_max > 0 {
-        std::thread::sleep(Duration::from_millis(random.below(fate.delay_ms_max)));
+fn delay(faults: Faults, random: &mut Random) {
+    if faults.delay_ms_max > 0 {
+        std::thread::sleep(Duration::from_millis(random.below(faults.delay_ms_max)));
     }
 }
 
 fn close(streams: [&TcpStream; 2]) {
     for stream in streams {
-        // Fails where the peer was faster.
+        // This fails if the peer has already closed the connection.
         let _closed = stream.shutdown(Shutdown::Both);
     }
 }

@@ -1,4 +1,4 @@
-//! Reproducible randomness: a seed that is printed, and numbers that follow from it.
+//! Reproducible random numbers from a printed seed.
 
 /// The value of `variable`. The default is fixed, unless `FRESH_SEEDS` is set.
 pub fn seed(variable: &str) -> u64 {
@@ -21,12 +21,10 @@ impl Random {
         Self(seed)
     }
 
-    /// From a number.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// Any number.
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;

@@ -1,10 +1,10 @@
-//! How much a test does: little in CI, much in `make soak`. One variable for all suites.
+//! Scales the size of tests: small in CI, large in `make soak`.
 //!
-//! `TEST_FACTOR` is a number by which what CI does is multiplied, or `soak`.
+//! `TEST_FACTOR` is either `soak` or a number that multiplies the CI size.
 
 const FACTOR: &str = "TEST_FACTOR";
 
-/// How much of something: `test` in CI, `soak` in `make soak`.
+/// Returns `test` in CI and `soak` in `make soak`.
 pub fn scaled(test: u64, soak: u64) -> u64 {
     match std::env::var(FACTOR) {
         Ok(word) if word == "soak" => soak,

@@ -1,4 +1,4 @@
-//! A receiver that answers each batch with the error code it is told to, and remembers what it saw.
+//! A receiver that answers batches with scripted error codes, and records what it received.
 
 use std::collections::VecDeque;
 use std::io::Read;
@@ -29,28 +29,27 @@ use logdrive::internals::outputs::kafka::wire::Writer;
 use logdrive::internals::outputs::kafka::wire::metadata;
 use logdrive::internals::outputs::kafka::wire::produce::PartitionData;
 
-/// The topic that it does not have, where it is asked as a cluster.
+/// A topic that the receiver's metadata reports as unknown.
 #[allow(dead_code, reason = "each test binary uses its part")]
 pub const MISSING_TOPIC: &str = "missing";
 
-/// REQUEST_TIMED_OUT: the batch is sent again, for as long as this is its answer.
+/// REQUEST_TIMED_OUT, which the client retries indefinitely.
 pub const LATER: i16 = 7;
 
-/// INVALID_RECORD: the batch is never taken as it is.
+/// INVALID_RECORD, a permanent rejection of the batch as it is.
 pub const INVALID_RECORD: i16 = 87;
 
-/// INVALID_TIMESTAMP: a time in the batch is too far from the receiver's.
+/// INVALID_TIMESTAMP: a timestamp in the batch is too far from the receiver's clock.
 const INVALID_TIMESTAMP: i16 = 32;
 
-/// How late an answer is that is [`Lie::Slow`].
+/// The delay of [`Lie::Slow`].
 const SLOW: Duration = Duration::from_millis(300);
 
 /// A batch that arrived.
 #[derive(Clone, Debug)]
 pub struct Seen {
-    /// The answer that it got.
+    /// The error code of the response.
     pub code: i16,
-    /// Its header.
     pub header: Header,
     /// All of its bytes, as sent.
     pub bytes: Vec<u8>,
@@ -58,44 +57,42 @@ pub struct Seen {
     pub values: Vec<Vec<u8>>,
 }
 
-/// How an answer is spoiled.
+/// A fault in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(dead_code, reason = "each test binary uses its part")]
 pub enum Lie {
-    /// It answers a request that was not sent yet.
+    /// The response has the correlation ID of a future request.
     Future,
-    /// It comes twice.
+    /// The response is sent twice.
     Twice,
-    /// It comes behind the next one.
+    /// The response is sent after the next one.
     Late,
-    /// Its length is right, and nothing else.
+    /// The response has a valid length and invalid contents.
     Garbage,
-    /// It is cut off, and the connection with it.
+    /// The response is truncated and the connection closed.
     Torn,
-    /// None: the answer is true, and only comes so late that what the client sends behind the batch
-    /// has been sent.
+    /// The response is correct, but delayed until the client has pipelined further requests.
     Slow,
 }
 
-/// See the module's head.
+/// A running scripted receiver. Dropping it stops it.
 pub struct ScriptedReceiver {
-    /// Where it listens.
     pub address: SocketAddr,
-    shared: Arc<Shared>,
+    state: Arc<State>,
 }
 
 #[derive(Default)]
-struct Shared {
+struct State {
     script: Mutex<VecDeque<i16>>,
     lies: Mutex<VecDeque<Lie>>,
     afterwards: Mutex<i16>,
-    waiting_room: Mutex<Option<Vec<u8>>>,
-    guilty: Mutex<Option<(Vec<u8>, i16)>>,
+    delayed_prefix: Mutex<Option<Vec<u8>>>,
+    rejected: Mutex<Option<(Vec<u8>, i16)>>,
     hides_producer_ids: AtomicBool,
     is_behind: AtomicBool,
     is_blunt: AtomicBool,
     cluster: Mutex<Option<String>>,
-    /// How many producer ids were given, by all clusters that it was.
+    /// The number of producer IDs assigned, across all cluster names.
     producer_ids: AtomicI64,
     connections: Mutex<Vec<TcpStream>>,
     seen: Mutex<Vec<Seen>>,
@@ -103,76 +100,78 @@ struct Shared {
 }
 
 impl ScriptedReceiver {
-    /// The next answers to batches are spoiled, one each.
+    /// Applies one of `lies` to each of the next Produce responses.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn lie(&self, lies: &[Lie]) {
-        self.shared.lies.lock().unwrap().extend(lies);
+        self.state.lies.lock().unwrap().extend(lies);
     }
 
-    /// Offers no producer ids from now on, as what only looks like Kafka.
+    /// Stops offering InitProducerId, like some Kafka-compatible services.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn hide_producer_ids(&self) {
-        self.shared.hides_producer_ids.store(true, Ordering::Release);
+        self.state.hides_producer_ids.store(true, Ordering::Release);
     }
 
-    /// Its clock is so far behind that it takes no record with a time, whatever the script says.
+    /// Rejects every record with a timestamp, as if its clock were far behind. Overrides the
+    /// script.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn fall_behind(&self) {
-        self.shared.is_behind.store(true, Ordering::Release);
+        self.state.is_behind.store(true, Ordering::Release);
     }
 
-    /// From now on closes a connection that begins with a newer version than it knows, where it
-    /// should name its own.
+    /// Closes connections that start with an unsupported request version, instead of returning the
+    /// supported ones.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn be_blunt(&self) {
-        self.shared.is_blunt.store(true, Ordering::Release);
+        self.state.is_blunt.store(true, Ordering::Release);
     }
 
-    /// Ends all connections, and is a cluster of this name from now on.
+    /// Closes all connections, and reports `name` as its cluster ID from now on.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn become_cluster(&self, name: &str) {
-        *self.shared.cluster.lock().unwrap() = Some(name.to_owned());
-        for connection in self.shared.connections.lock().unwrap().drain(..) {
-            // The client may have ended it before.
+        *self.state.cluster.lock().unwrap() = Some(name.to_owned());
+        for connection in self.state.connections.lock().unwrap().drain(..) {
+            // The client may already have closed it.
             let _ended = connection.shutdown(Shutdown::Both);
         }
     }
 
-    /// Batches whose first record begins with this are put off; None puts off none.
+    /// Answers [`LATER`] to batches whose first record starts with this prefix. `None` turns that
+    /// off.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn put_off(&self, beginning: Option<&[u8]>) {
-        *self.shared.waiting_room.lock().unwrap() = beginning.map(<[u8]>::to_vec);
+        *self.state.delayed_prefix.lock().unwrap() = beginning.map(<[u8]>::to_vec);
     }
 
-    /// Batches with this value in them are never taken, whatever the script says.
+    /// Rejects every batch that contains this value. Overrides the script.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn refuse(&self, value: &[u8]) {
         self.refuse_with(INVALID_RECORD, value);
     }
 
-    /// As [`Self::refuse`], with this answer.
+    /// Like [`Self::refuse`], with the given error code.
     pub fn refuse_with(&self, code: i16, value: &[u8]) {
-        *self.shared.guilty.lock().unwrap() = Some((value.to_vec(), code));
+        *self.state.rejected.lock().unwrap() = Some((value.to_vec(), code));
     }
 
     /// Answers the first batches with `script`, one code each, all others with `afterwards`.
     pub fn start(script: &[i16], afterwards: i16) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let shared = Arc::new(Shared::default());
-        shared.script.lock().unwrap().extend(script);
-        *shared.afterwards.lock().unwrap() = afterwards;
-        let receiver = Self { address, shared: shared.clone() };
+        let state = Arc::new(State::default());
+        state.script.lock().unwrap().extend(script);
+        *state.afterwards.lock().unwrap() = afterwards;
+        let receiver = Self { address, state: state.clone() };
         start_thread(move || {
             for stream in listener.incoming() {
-                if shared.is_over.load(Ordering::Acquire) {
+                if state.is_over.load(Ordering::Acquire) {
                     return;
                 }
-                let (stream, shared) = (stream.unwrap(), shared.clone());
+                let (stream, state) = (stream.unwrap(), state.clone());
                 let end = stream.try_clone().unwrap();
                 start_thread(move || {
                     // A connection that the client ends is no failure of the test.
-                    drop(shared.serve(stream, address));
+                    drop(state.serve(stream, address));
                     drop(end.shutdown(Shutdown::Both));
                 });
             }
@@ -190,25 +189,24 @@ impl ScriptedReceiver {
         self.follow(&[], code);
     }
 
-    /// Answers the next batches with `script`, one code each, all others with `afterwards`; how
-    /// many it saw before.
+    /// Replaces the script, as in [`Self::start`]. Returns the number of batches received so far.
     pub fn follow(&self, script: &[i16], afterwards: i16) -> usize {
-        let seen = self.shared.seen.lock().unwrap();
-        *self.shared.script.lock().unwrap() = script.iter().copied().collect();
-        *self.shared.afterwards.lock().unwrap() = afterwards;
+        let seen = self.state.seen.lock().unwrap();
+        *self.state.script.lock().unwrap() = script.iter().copied().collect();
+        *self.state.afterwards.lock().unwrap() = afterwards;
         seen.len()
     }
 
     /// What arrived, in order.
     pub fn seen(&self) -> Vec<Seen> {
-        self.shared.seen.lock().unwrap().clone()
+        self.state.seen.lock().unwrap().clone()
     }
 
-    /// Whether all clients are gone, and all that they had sent was taken.
+    /// Returns whether all clients have disconnected and their requests were handled.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn is_alone(&self) -> bool {
-        // Each connection has one; so have we and the thread that waits for connections.
-        Arc::strong_count(&self.shared) == 2
+        // Each connection holds a reference, as do `self` and the accepting thread.
+        Arc::strong_count(&self.state) == 2
     }
 
     /// The values of records that were answered with success, in order.
@@ -220,13 +218,13 @@ impl ScriptedReceiver {
 
 impl Drop for ScriptedReceiver {
     fn drop(&mut self) {
-        self.shared.is_over.store(true, Ordering::Release);
+        self.state.is_over.store(true, Ordering::Release);
         // Wakes the thread that accepts; if it has ended, there is nothing to wake.
         let _woken = TcpStream::connect(self.address);
     }
 }
 
-impl Shared {
+impl State {
     fn serve(&self, mut stream: TcpStream, address: SocketAddr) -> std::io::Result<()> {
         let is_there = |topic: &str| topic != MISSING_TOPIC;
         let mut broker = Broker::new(address.ip().to_string(), address.port(), is_there);
@@ -240,7 +238,7 @@ impl Shared {
                 return Ok(());
             }
             let mut out = Vec::new();
-            // Relaxed: a counter on its own.
+            // Relaxed: the counter publishes no other data.
             let next_id = || self.producer_ids.fetch_add(1, Ordering::Relaxed);
             if let Handled::Append(append) = broker.handle(&frame, next_id, &mut out).unwrap() {
                 let reply = |partition: &PartitionData<'_>| {
@@ -287,16 +285,16 @@ impl Shared {
         let values: Vec<_> = RecordIter::new(&header, &records)
             .map(|record| record.unwrap().value.unwrap().to_vec())
             .collect();
-        // Both locks for the whole step: what is answered and what is remembered have one order.
+        // Hold both locks throughout, so that responses and recorded batches have the same order.
         let mut seen = self.seen.lock().unwrap();
         let is_put_off = |beginning: &Vec<u8>| values[0].starts_with(beginning);
-        let guilty = self.guilty.lock().unwrap();
-        let guilty = guilty.as_ref().filter(|(guilty, _)| values.contains(guilty));
-        let code = if let Some((_, code)) = guilty {
+        let rejected = self.rejected.lock().unwrap();
+        let rejected = rejected.as_ref().filter(|(rejected, _)| values.contains(rejected));
+        let code = if let Some((_, code)) = rejected {
             *code
         } else if self.is_behind.load(Ordering::Acquire) && header.max_timestamp >= 0 {
             INVALID_TIMESTAMP
-        } else if self.waiting_room.lock().unwrap().as_ref().is_some_and(is_put_off) {
+        } else if self.delayed_prefix.lock().unwrap().as_ref().is_some_and(is_put_off) {
             LATER
         } else {
             let next = self.script.lock().unwrap().pop_front();
@@ -316,7 +314,7 @@ pub fn read_frame(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// Where the answer describes the cluster, puts its name in.
+/// Sets the cluster ID in `answer` if it is a Metadata response.
 pub fn name_cluster(request: &[u8], answer: &mut Vec<u8>, name: &str) {
     let number = |at: usize| i16::from_be_bytes([request[at], request[at + 1]]);
     let (api, version) = (number(0), number(2));
@@ -334,8 +332,8 @@ pub fn name_cluster(request: &[u8], answer: &mut Vec<u8>, name: &str) {
     writer.finish(0).unwrap();
 }
 
-/// Where the answer says what is offered, makes InitProducerId (22), versions 0 to 1, a request
-/// that nobody knows.
+/// Hides InitProducerId (key 22, versions 0 to 1) in an ApiVersions response, by changing its key
+/// to an unknown one.
 fn hide_producer_ids(answer: &mut [u8]) {
     let offer = [0, 22, 0, 0, 0, 1];
     if let Some(at) = answer.windows(offer.len()).position(|window| window == offer) {

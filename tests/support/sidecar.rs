@@ -44,7 +44,7 @@ impl Host {
         command
     }
 
-    /// Starts a sidecar; the one before it has been killed, if there was one.
+    /// Starts a sidecar. Any previous one must have been killed.
     pub fn start(&mut self, arguments: &[&str]) {
         self.sidecar.take().into_iter().for_each(|mut killed| drop(killed.wait()));
         let started = self.command(arguments).stderr(Stdio::inherit()).spawn().unwrap();
@@ -55,7 +55,7 @@ impl Host {
         crate::support::process::signal(self.sidecar.as_ref().unwrap().id(), signal);
     }
 
-    /// Stops the sidecar in good order.
+    /// Stops the sidecar with SIGTERM and expects success.
     pub fn stop(&mut self) {
         crate::support::process::terminate(self.sidecar.as_ref().unwrap().id());
         assert!(self.sidecar.take().unwrap().wait().unwrap().success());
@@ -68,14 +68,14 @@ impl Host {
         lines.iter().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
-    /// The texts of so many records, once they are there.
+    /// Waits for `count` records and returns the texts of all records.
     pub fn texts(&self, count: usize) -> Vec<String> {
         wait::until(&format!("{count} records arrive"), || self.records().len() >= count);
         let text = |record: &serde_json::Value| record["value"].as_str().unwrap().to_owned();
         self.records().iter().map(text).collect()
     }
 
-    /// The record with this text, once it is there.
+    /// Waits for the record with this text and returns it.
     pub fn record(&self, text: &str) -> serde_json::Value {
         self.record_with("value", text)
     }

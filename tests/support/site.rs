@@ -1,4 +1,5 @@
-//! A place for one test: directories of its own, configurations in them, and what receivers stored.
+//! Temporary directories and client configurations for one test, and helpers that read what
+//! receivers stored.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -14,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::support::wait;
 
-/// See the module's head. Removed when dropped.
+/// The temporary directories of one test. They are removed on drop.
 pub struct Site {
     memory: TempDir,
     disk: TempDir,
@@ -22,7 +23,7 @@ pub struct Site {
 }
 
 impl Site {
-    /// A fresh one: rings and spools on the tmpfs where there is one, receivers on the disk.
+    /// Puts rings and spools on a tmpfs if there is one, and receivers on disk.
     pub fn new() -> Self {
         let shared_memory = Path::new("/dev/shm");
         let memory = if shared_memory.is_dir() {
@@ -35,7 +36,7 @@ impl Site {
         Self { memory, disk: disk.unwrap(), ring_dir }
     }
 
-    /// A fresh one with its rings in a directory of the test's choice.
+    /// Like [`Site::new`], with the rings in `ring_dir`.
     pub fn with_rings_in(ring_dir: PathBuf) -> Self {
         Self { ring_dir, ..Self::new() }
     }
@@ -70,17 +71,17 @@ impl Site {
         self.memory.path().join(name)
     }
 
-    /// A URL for `hosts`, with options that make a test quick: slots in this site, short pauses.
+    /// Returns a URL for `hosts` that uses this site's directories and short timeouts.
     pub fn url(&self, hosts: &[impl ToString], options: &str) -> String {
         self.url_with_scheme("receivers", hosts, options)
     }
 
-    /// As [`Site::url`], of another scheme.
+    /// Like [`Site::url`], with another scheme.
     pub fn url_with_scheme(&self, scheme: &str, hosts: &[impl ToString], options: &str) -> String {
         self.url_of(scheme, "lines", hosts, options)
     }
 
-    /// As [`Site::url`], of another topic.
+    /// Like [`Site::url`], with another topic.
     pub fn url_of_topic(&self, topic: &str, hosts: &[impl ToString], options: &str) -> String {
         self.url_of("receivers", topic, hosts, options)
     }
@@ -90,7 +91,7 @@ impl Site {
         let (hosts, ring) = (hosts.join(","), self.ring_dir());
         let (ring, amp) = (ring.display(), if options.is_empty() { "" } else { "&" });
         let quick = format!("ring.dir={ring}&backoff.min=5ms&backoff.max=200ms");
-        // Where tests send what nobody is to take yet.
+        // Tests send to these unreachable addresses in order to leave a spool for later adoption.
         let quick = format!("{quick}&adoption.former_hosts=127.0.0.1:1,127.0.0.1:9");
         format!("{scheme}://{hosts}/{topic}?{quick}{amp}{options}")
     }
@@ -100,7 +101,7 @@ impl Site {
         Client::start(&Config::from_url(&self.url(hosts, options)).unwrap()).unwrap()
     }
 
-    /// The slots below `root`, of whatever name.
+    /// Returns the slots of all client names below `root`.
     pub fn slots(&self, root: &Path) -> Vec<PathBuf> {
         slots_below(root)
     }
@@ -124,7 +125,7 @@ impl Site {
         entries_below(vec![self.ring_dir(), self.spool_dir()])
     }
 
-    /// Opens a client of the given URL, lets it deliver what dead processes left, and closes it.
+    /// Opens a client for `url`, lets it deliver all orphaned spools, and closes it.
     pub fn drain(&self, url: &str) -> Snapshot {
         let client = Client::start(&Config::from_url(url).unwrap()).unwrap();
         wait::until("everything that was left is delivered", || {
@@ -137,12 +138,13 @@ impl Site {
     }
 }
 
-/// The slots below `root`, of any name, where this release puts them and where the first did.
+/// Returns the slots of all client names below `root`, in both the current and the first release's
+/// layout.
 pub fn slots_below(root: &Path) -> Vec<PathBuf> {
     let below = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten().map(|e| e.path());
     let names = below(root.to_owned());
     let slots = names.flat_map(|name| below(name.join("@slots")).chain(below(name)));
-    // Beside them lie their folder, files that say when somebody looked for the dead, and others.
+    // Skip the `@` directories and the marker files of orphan scans.
     let is_other = |path: &Path| path.file_name().is_some_and(|name| name.as_bytes()[0] == b'@');
     slots.filter(|slot| !is_other(slot) && slot.is_dir()).collect()
 }
@@ -194,7 +196,7 @@ pub fn refusal_reports(dirs: &[PathBuf]) -> u64 {
     json.matches("logdrive.refused").count() as u64
 }
 
-/// Fails unless `found` is `expected`, line by line; says where it first is not.
+/// Fails unless `found` equals `expected`, and shows the first difference.
 pub fn assert_same_lines(found: &[Vec<u8>], expected: &[Vec<u8>]) {
     let first = found.iter().zip(expected).position(|(found, expected)| found != expected);
     let Some(at) = first else { return assert_eq!(found.len(), expected.len(), "lines") };
@@ -210,7 +212,7 @@ pub fn assert_same_lines(found: &[Vec<u8>], expected: &[Vec<u8>]) {
     );
 }
 
-/// Fails unless `logdrive verify` agrees; what it says.
+/// Fails unless `logdrive verify` succeeds, and returns its JSON output.
 pub fn verify(dirs: &[PathBuf]) -> String {
     let (code, out) = run("verify", dirs, &["--json"]);
     let text = String::from_utf8(out).unwrap();
@@ -218,7 +220,7 @@ pub fn verify(dirs: &[PathBuf]) -> String {
     text
 }
 
-/// The exit code of a command of `logdrive` about these directories, and what it prints.
+/// Runs a `logdrive` subcommand on `dirs`, and returns its exit code and standard output.
 pub fn run(command: &str, dirs: &[PathBuf], arguments: &[&str]) -> (Option<i32>, Vec<u8>) {
     let output = Command::new(env!("CARGO_BIN_EXE_logdrive"))
         .arg(command)

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use crate::support::ReceiverProcess;
 use crate::support::certificates::Authority;
 
-/// The arguments of a receiver that is this process's host to those who trust the authority.
+/// Returns the TLS arguments for a receiver with a certificate from `authority` for this process's
+/// host.
 pub fn encrypted(authority: &Authority, dir: &Path, name: &str) -> Vec<String> {
     std::fs::create_dir_all(dir).unwrap();
     let (certificate, key) =

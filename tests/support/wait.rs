@@ -1,15 +1,15 @@
-//! Waiting for a condition, with a deadline; never for a time in the hope of something.
+//! Waits for a condition with a deadline, as the alternative to sleeping.
 
 use std::time::Duration;
 
 use logdrive::clock::Clock;
 
-/// The longest that a test waits for anything. Far above what is needed: two busy cores are enough.
+/// The timeout of every wait in a test. It is generous enough for two busy cores.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two looks.
+/// The interval between checks of the condition.
 const POLL: Duration = Duration::from_millis(5);
 
-/// Waits until `is_met`; fails the test after [`PATIENCE`], naming `what` was waited for.
+/// Waits until `is_met`. After [`PATIENCE`], fails the test with `what` in the message.
 pub fn until(what: &str, mut is_met: impl FnMut() -> bool) {
     let clock = Clock::start();
     let start = clock.moment();

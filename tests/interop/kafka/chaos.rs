@@ -1,6 +1,5 @@
-//! Three brokers of Apache Kafka with replication 3 and min.insync.replicas 2: brokers and the
-//! application are killed, and nothing is missing, nothing is there twice, and each partition keeps
-//! the order.
+//! Three Apache Kafka brokers with replication 3 and min.insync.replicas 2. Brokers and the
+//! application are killed without loss, duplicates or reordering within a partition.
 
 use std::fs;
 use std::fs::File;
@@ -24,7 +23,7 @@ use crate::kafka::records::text;
 use crate::support::scale::scaled;
 
 pub const THREADS: u64 = 4;
-/// Pause of a thread behind each record: three to four thousand records per second in all.
+/// Each thread's pause after a record, for three to four thousand records per second in total.
 const PACE: Duration = Duration::from_millis(1);
 const BROKERS: u64 = 3;
 /// How long a round of killed brokers goes on.
@@ -56,7 +55,8 @@ impl Drop for End<'_> {
     }
 }
 
-/// Logs from all threads while `work` goes on; `note` learns of each accepted record, by thread.
+/// Logs from all threads while `work` runs. Calls `note` with the thread and its count after each
+/// accepted record.
 pub fn log_during(
     client: &Client,
     writer: &str,
@@ -132,7 +132,7 @@ fn kill_brokers_under_load(kafka: &mut Peer, topic: &str) {
     client.close(DEADLINE).unwrap();
 }
 
-/// Names the run and the places of [`application`], which is started as a process of its own.
+/// The variable that passes the cluster, run and directory to [`child_process`].
 const APPLICATION: &str = "CHAOS_APPLICATION";
 
 #[test]

@@ -1,4 +1,4 @@
-//! A receiver read by consumers of other people: librdkafka's, and Spark's.
+//! Third-party consumers read from a receiver: librdkafka and Spark.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -72,7 +72,7 @@ fn every_record_is_read_over_all_files_and_after_a_restart() {
     assert!(records.iter().map(|record| record.offset).eq(start..u64::from(RECORDS)));
 }
 
-/// What a consumer is told that waits for a record while one comes.
+/// Returns the output of a consumer that is waiting when a record arrives.
 fn told(site: &Site, arguments: &[&str]) -> String {
     let receiver = ReceiverProcess::start(&site.receiver_dir(0), arguments);
     ship(site, receiver.address, 0..3);

@@ -1,6 +1,5 @@
-//! Records with keys: those of one key are in one partition, the one that librdkafka would choose
-//! with Java's partitioner, in their order; whether the cluster was known when they were sealed or
-//! not.
+//! Keyed records keep their order and go to the partition that Java's partitioner would choose,
+//! whether or not metadata was known when they were sealed.
 
 use std::collections::BTreeMap;
 

@@ -1,24 +1,24 @@
-//! `kafka://` against software that other people wrote: Apache Kafka of two releases, kfake,
-//! librdkafka's mock cluster. What was accepted is read back by a consumer that is not ours.
+//! `kafka://` against third-party brokers: two Apache Kafka releases, kfake and librdkafka's mock
+//! cluster. A third-party consumer reads the records back.
 
-mod anew;
+mod authentication;
+mod broker_restart;
 mod chaos;
+mod cluster_recreated;
 mod consumers;
-mod dump;
+mod dump_log_segments;
+mod error_codes;
 mod exactly_once;
 mod example;
-mod injected;
 mod interceptor;
+mod isolation;
 mod keyed;
-mod last_sequences;
+mod leader_changes;
 mod model;
-mod moved;
 mod peers;
 mod poison;
-mod real;
 mod records;
 mod relay;
-mod remade;
-mod restarted;
-mod secured;
-mod slow;
+mod sequence_exhaustion;
+mod single_broker;
+mod topic_recreated;

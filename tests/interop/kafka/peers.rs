@@ -1,5 +1,5 @@
-//! The peers as processes: installed by their script, told what to do over their standard input,
-//! ended by its end.
+//! Third-party brokers as child processes. They take commands on standard input and exit when it
+//! closes.
 
 use std::io::BufRead;
 use std::io::BufReader;
@@ -93,7 +93,7 @@ pub fn consume(bootstrap: &str, topic: &str) -> Vec<Consumed> {
     consume_all(bootstrap, &[topic]).remove(0)
 }
 
-/// The same of several topics, by one consumer: it takes a second to start.
+/// Like [`consume`] for several topics, with one consumer, which takes a second to start.
 pub fn consume_all(bootstrap: &str, topics: &[&str]) -> Vec<Vec<Consumed>> {
     let mut command = Command::new(python());
     command.arg(scripts_dir().join("consume.py")).arg(bootstrap).args(topics);

@@ -1,6 +1,5 @@
-//! Batches that are refused for what is in them, or for their size: the guilty records end among
-//! the dead letters, everything else arrives once and in order, also where the application is
-//! killed while it finds them.
+//! Batches rejected for their contents or size. The bad records become dead letters and the rest
+//! arrive once and in order, even if the application is killed during bisection.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,7 +20,7 @@ use crate::kafka::records::text;
 use crate::support::scale::scaled;
 
 const GUILTY: &str = "GUILTY";
-/// Every so many records one is guilty.
+/// The interval between bad records.
 const GUILTY_EVERY: u64 = 41;
 
 fn open(bootstrap: &str, topic: &str, dir: &Path, options: &[(&str, &str)]) -> Client {
@@ -40,7 +39,7 @@ fn is_guilty(number: u64) -> bool {
     number % GUILTY_EVERY == 7
 }
 
-/// The text of a record; a guilty one has a writer of its own.
+/// Returns the text of a record. Bad records have their own writer name.
 fn line(number: u64) -> String {
     text(if is_guilty(number) { GUILTY } else { "good" }, number)
 }
@@ -64,7 +63,7 @@ fn dead_letters(dir: &Path) -> BTreeSet<String> {
     found
 }
 
-/// Of the numbers below `count` those without guilt arrived, once and in order; nothing else did.
+/// Checks that exactly the good records below `count` arrived, once and in order.
 fn check_good(bootstrap: &str, topic: &str, count: u64) {
     let arrived = Arrived::new(&consume(bootstrap, topic));
     let good: Vec<u64> = (0..count).filter(|number| !is_guilty(*number)).collect();
@@ -132,7 +131,7 @@ fn a_smaller_limit_is_learned_and_what_is_larger_alone_is_given_up() {
     assert_eq!(dead_letters(dir.path()), BTreeSet::from(["x".repeat(7_000)]));
 }
 
-/// As large however it is compressed.
+/// Returns text that does not compress.
 fn noise(bytes: usize) -> String {
     let mut state = 1u64;
     let mut next = || {
@@ -179,7 +178,7 @@ fn a_real_broker_refuses_sizes_times_and_records_without_a_key() {
     assert_eq!(stats.sender.delivered, count, "{stats:?}");
     assert!(stats.sender.retries < 20, "its answer names all of a batch: {stats:?}");
     Arrived::new(&consume(&kafka.bootstrap, "compacted")).check("good", count);
-    // The report of the losses has no key either: it is refused too, and no more is said of that.
+    // The loss report has no key either, so it is rejected too, without a further report.
     wait_until(|| {
         client.stats().sender.dropped == [("rejected", count + client.stats().loss_reports)]
     });
@@ -208,8 +207,7 @@ fn a_real_broker_refuses_sizes_times_and_records_without_a_key() {
     assert!(tool(&[]).contains("no dead letters"));
 }
 
-/// Neither the true times nor that of the second try are late enough for this topic: as where a
-/// clock is wrong.
+/// The topic rejects both the true timestamps and the rewritten ones, as with a wrong clock.
 fn take_no_time(kafka: &mut Peer) {
     kafka.tell("create strict 1 1 message.timestamp.before.max.ms=0");
     let dir = tempfile::tempdir().unwrap();
@@ -221,8 +219,7 @@ fn take_no_time(kafka: &mut Peer) {
     Arrived::new(&consume(&kafka.bootstrap, "strict")).check("good", 20);
 }
 
-/// Names the cluster and the directory of [`poisoned_application`], which is started as a process
-/// of its own.
+/// The variable that passes the cluster, topic, run and directory to [`child_process`].
 const APPLICATION: &str = "POISONED_APPLICATION";
 const APPLICATION_RECORDS: u64 = 1_500;
 

@@ -1,4 +1,4 @@
-//! Records that say who wrote them and when, and the check that each arrived once and in order.
+//! Records that name their writer and number, and a check that each arrived once and in order.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,7 @@ pub fn text(writer: &str, number: u64) -> String {
     format!("{writer} {number} the quick brown fox jumps over the lazy dog")
 }
 
-/// What arrived of each writer, logdrive's own reports of losses left out: the numbers, by
-/// partition in the order of offsets.
+/// The partitions and numbers of each writer's records in offset order, without loss reports.
 pub struct Arrived {
     by_writer: BTreeMap<String, Vec<(u32, u64)>>,
 }
@@ -32,15 +31,15 @@ impl Arrived {
         Self { by_writer }
     }
 
-    /// Every record below `accepted` arrived; none twice; nothing is missing before what arrived
-    /// beyond that; and in each partition the numbers rise.
+    /// Checks that the records form a gapless range that includes all below `accepted`, without
+    /// duplicates and in order within each partition.
     pub fn check(&self, writer: &str, accepted: u64) {
         if let Some(complaint) = self.complaint(writer, accepted) {
             panic!("{complaint}");
         }
     }
 
-    /// What is wrong with that, if anything.
+    /// Like [`Arrived::check`], but returns the failure.
     pub fn complaint(&self, writer: &str, accepted: u64) -> Option<String> {
         let none = Vec::new();
         let arrived = self.by_writer.get(writer).unwrap_or(&none);
@@ -67,7 +66,7 @@ impl Arrived {
             .map(|last| format!("{writer}: {last} arrived, but only {count} in all"))
     }
 
-    /// What is wrong with a writer's records, gaps apart, and their numbers.
+    /// Returns a writer's record numbers and any failure other than a gap.
     pub fn numbers(&self, writer: &str) -> (Option<String>, Vec<u64>) {
         let none = Vec::new();
         let arrived = self.by_writer.get(writer).unwrap_or(&none);

@@ -17,7 +17,7 @@ use crate::kafka::records::Arrived;
 use crate::kafka::records::text;
 use crate::support::scale::scaled;
 
-/// One into the cluster, and the options of a client that knows only it.
+/// Starts a relay to the cluster, and returns it with the options of a client for it.
 fn relay(bootstrap: &str, dir: &Path) -> (Receiver, String) {
     let next = format!("kafka://{bootstrap}/any?ring.dir={}", dir.join("rings").display());
     let config = Config::from_url(&next).unwrap();
@@ -51,8 +51,8 @@ fn a_relay_into_a_cluster_delivers_each_record_once() {
     assert_eq!(relay.shutdown(DEADLINE).unwrap().panics, 0);
 }
 
-/// The relay divides nothing, so the application finds the guilty records, counts them, and no good
-/// one is there twice.
+/// The relay does not bisect, so the application isolates and counts the bad records. No good
+/// record is duplicated.
 #[test]
 fn what_the_cluster_refuses_is_found_by_the_application() {
     let mut kfake = Peer::kfake(1, &[]);

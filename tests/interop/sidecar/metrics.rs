@@ -1,4 +1,4 @@
-//! Figures as Prometheus reads them, and the alarms over them.
+//! Metrics as Prometheus scrapes them, and the alert rules.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use crate::support::peers::peer_dir;
 use crate::support::sidecar::Host;
 use crate::support::wait;
 
-/// Waits until all these lines are among the figures; then Prometheus' own tool judges them.
+/// Waits until the metrics contain all `lines`, then validates them with promtool.
 fn expect(address: SocketAddr, lines: &[String]) {
     let mut found = String::new();
     wait::until(&format!("{lines:?}"), || {

@@ -1,5 +1,5 @@
-//! Other people's programs, as their manuals set them up: logrotate, nginx behind HAProxy, and
-//! OpenTelemetry's SDK. Every line is counted by its number.
+//! The sidecar with logrotate, nginx behind HAProxy and the OpenTelemetry SDK, each configured as
+//! its manual says. Every line is checked by its number.
 
 use std::fs;
 use std::fs::File;
@@ -35,7 +35,7 @@ fn append(host: &Host, numbers: std::ops::Range<u32>) {
     }
 }
 
-/// Where the libraries of Debian's packages are that were taken apart at `root`.
+/// Returns the library path of the Debian packages unpacked at `root`.
 pub fn libraries(root: &Path) -> String {
     let dirs = ["x86_64", "aarch64"].map(|machine| format!("usr/lib/{machine}-linux-gnu"));
     dirs.map(|dir| root.join(dir).to_str().unwrap().to_owned()).join(":")
@@ -62,12 +62,12 @@ fn all_modes_of_logrotate_with_the_sidecar_running_and_away() {
     append(&host, 0..50);
     host.start(&arguments);
     host.texts(MODES.len() * 50);
-    // It is there.
+    // The sidecar is running.
     rotate(&host, "1");
     append(&host, 50..100);
     host.texts(MODES.len() * 100);
     host.signal("-KILL");
-    // It is away, and each file is rotated twice with lines that nobody has read.
+    // The sidecar is down, and each file is rotated twice with unread lines.
     append(&host, 100..150);
     rotate(&host, "2");
     append(&host, 150..200);

@@ -1,4 +1,4 @@
-//! Agents that send to a sidecar: rsyslog by syslog and RELP, Flume and curl by posts.
+//! Agents that send to a sidecar: rsyslog over syslog and RELP, and Flume and curl over HTTP.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! What is slow, away or forbidden holds up nothing else: a frozen broker, a quota, a dead topic.
+//! A frozen broker, a quota or an unavailable topic does not block other traffic.
 
 use std::time::Duration;
 

@@ -19,7 +19,7 @@ fn leaders_move_in_librdkafkas_mock_cluster() {
     mock.tell(&format!("create moved {PARTITIONS}"));
     // One broker is slow: what it leads must not hold up the rest, nor be lost.
     mock.tell("rtt 2 50");
-    // What it stores is not compared: it checks no sequences, and is no measure of that.
+    // The stored records are not compared, because the mock does not check sequences.
     let command = |partition, broker| format!("leader moved {partition} {}", broker + 1);
     move_leaders(&mut mock, command);
 }
@@ -37,8 +37,8 @@ fn leaders_move_in_kfake() {
     assert_eq!(arrived.count(), accepted);
 }
 
-/// Moves every partition to every broker in turn, each time once more was delivered. How many
-/// records were accepted, all of which were delivered.
+/// Moves each partition to each broker in turn while records flow. Returns the number of accepted
+/// records, all of which were delivered.
 fn move_leaders(peer: &mut Peer, command: impl Fn(u64, u64) -> String) -> u64 {
     let dir = tempfile::tempdir().unwrap();
     let bootstrap = peer.bootstrap.clone();

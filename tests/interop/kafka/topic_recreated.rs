@@ -1,5 +1,4 @@
-//! A topic that was deleted and made anew with fewer partitions: what was to go to those that are
-//! gone goes to others.
+//! A topic that is recreated with fewer partitions: batches for the removed ones go to the others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -83,11 +82,11 @@ fn a_topic_with_fewer_partitions_gets_everything() {
     assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
     kafka.tell("thaw 1");
     remake(&mut kafka);
-    let heir = open(&kafka.bootstrap, "remade", dir.path());
-    expected.extend(log(&heir, 1_600..1_700));
-    wait_until(|| heir.adoption_done());
-    wait_until(|| heir.flush(DEADLINE).is_ok() && heir.stats().sender.adopted_stored == 0);
-    let stats = heir.close(DEADLINE).unwrap();
+    let adopter = open(&kafka.bootstrap, "remade", dir.path());
+    expected.extend(log(&adopter, 1_600..1_700));
+    wait_until(|| adopter.adoption_done());
+    wait_until(|| adopter.flush(DEADLINE).is_ok() && adopter.stats().sender.adopted_stored == 0);
+    let stats = adopter.close(DEADLINE).unwrap();
     assert_eq!(stats.sender.stored, 0, "{stats:?}");
     check(&kafka, &expected);
 }

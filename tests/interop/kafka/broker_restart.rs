@@ -1,5 +1,5 @@
-//! A broker that was restarted remembers one batch of each producer. What a dead process had sent,
-//! and had no answer for, is there once all the same.
+//! A restarted broker remembers only one batch per producer. A dead process's unanswered batches
+//! must still be stored once.
 
 use std::time::Duration;
 
@@ -23,7 +23,8 @@ fn what_a_dead_process_had_sent_is_there_once_after_a_restart() {
     let mut kafka = Peer::kafka("kafka-4", 1, &[]);
     kafka.tell(&format!("create {TOPIC} 1 1"));
     let dir = tempfile::tempdir().unwrap();
-    // Whoever answers so late that several batches are on their way, and then leaves them in doubt.
+    // This receiver responds late, so that several batches are in flight, and then leaves them in
+    // doubt.
     let silent = ScriptedReceiver::start(&[0], LATER);
     let dead = open(&silent.address.to_string(), TOPIC, dir.path());
     dead.log(Severity::Info, "0").unwrap();
@@ -49,12 +50,12 @@ fn what_a_dead_process_had_sent_is_there_once_after_a_restart() {
     }
     kafka.tell("end 1");
     kafka.tell("start 1");
-    // Who left it had another address of the cluster, which nobody answers any more.
+    // The dead process used another address of the cluster, which no longer responds.
     let former = silent.address;
     drop(silent);
-    let heir = open(&format!("{},{former}", kafka.bootstrap), TOPIC, dir.path());
-    wait_until(|| heir.adoption_done() && heir.stats().sender.adopted_stored == 0);
-    heir.close(DEADLINE).unwrap();
+    let adopter = open(&format!("{},{former}", kafka.bootstrap), TOPIC, dir.path());
+    wait_until(|| adopter.adoption_done() && adopter.stats().sender.adopted_stored == 0);
+    adopter.close(DEADLINE).unwrap();
     let values = consume(&kafka.bootstrap, TOPIC).into_iter().map(|one| one.value);
     let expected = (0..lines).map(|number| number.to_string().into_bytes());
     assert!(values.eq(expected), "missing 0, duplicated 0, in order");

@@ -1,6 +1,5 @@
-//! A cluster that is gone, and another one without any data at its address, as each rebuilt staging
-//! cluster is. Its producer ids begin at 0 again: what was numbered in the former one must not pass
-//! for a repeat there.
+//! A cluster that is replaced by an empty one at the same address. Its producer IDs restart at 0,
+//! so batches with the old cluster's IDs must not be mistaken for duplicates.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use crate::kafka::peers::consume;
 
 const TOPIC: &str = "anew";
 
-/// Logs lines one by one, so that each is a batch; tells which.
+/// Logs each line as its own batch, and returns the lines.
 fn log(client: &Client, who: &str, count: u32) -> BTreeSet<String> {
     let lines = (0..count).map(|number| format!("{who} {number}"));
     lines
@@ -27,7 +26,7 @@ fn log(client: &Client, who: &str, count: u32) -> BTreeSet<String> {
         .collect()
 }
 
-/// Logs lines that nobody answers for; some are on their way then.
+/// Logs lines that get no response, so that some are in flight.
 fn log_in_doubt(client: &Client, who: &str) -> BTreeSet<String> {
     let lines = (0..20).map(|number| format!("{who} in doubt {number}"));
     lines
@@ -44,7 +43,7 @@ fn a_cluster_made_anew_gets_each_record_once() {
     kafka.tell(&format!("create {TOPIC} 2 1"));
     let (living_dir, dead_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let living = open(&kafka.bootstrap, TOPIC, living_dir.path());
-    // Under another name; then under the same, as clusters out of Kafka's own image always have.
+    // First with a new cluster ID, then with the same one, as clusters from Kafka's own image have.
     for name in ["2", "2"] {
         let dead = open(&kafka.bootstrap, TOPIC, dead_dir.path());
         log(&living, "living, before", 3);
@@ -55,11 +54,11 @@ fn a_cluster_made_anew_gets_each_record_once() {
         assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
         kafka.tell(&format!("remake {name}"));
         kafka.tell(&format!("create {TOPIC} 2 1"));
-        let heir = open(&kafka.bootstrap, TOPIC, dead_dir.path());
-        expected.extend(log(&heir, "heir", 5));
+        let adopter = open(&kafka.bootstrap, TOPIC, dead_dir.path());
+        expected.extend(log(&adopter, "heir", 5));
         expected.extend(log(&living, "living", 5));
-        wait_until(|| heir.adoption_done() && heir.stats().sender.adopted_stored == 0);
-        heir.close(DEADLINE).unwrap();
+        wait_until(|| adopter.adoption_done() && adopter.stats().sender.adopted_stored == 0);
+        adopter.close(DEADLINE).unwrap();
         let consumed = consume(&kafka.bootstrap, TOPIC);
         let arrived: BTreeSet<_> =
             consumed.iter().map(|one| String::from_utf8(one.value.clone()).unwrap()).collect();

@@ -1,5 +1,4 @@
-//! A secret that must be seen nowhere: in no output, no error, no statistics, no debug text, no
-//! file of ours.
+//! A secret must not appear in any output, error, statistics, debug text or file.
 
 use std::fs;
 use std::path::Path;

@@ -1,7 +1,7 @@
-//! A real broker at the end of the sequences: the last numbers, and the next epoch.
+//! Sequence exhaustion against a real broker: the last sequences, then the next epoch.
 //!
-//! Two thousand million records would take an hour, so the first of them are only said to have been
-//! sent: a broker takes any sequence from a producer that it does not know.
+//! Two billion records would take an hour, so the test starts near the limit. A broker accepts any
+//! sequence from an unknown producer.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! A receiver that asks who is there: users, strangers, and those who say nothing.
+//! A receiver with authentication: valid users, invalid ones and silent clients.
 
 use std::io::Read;
 use std::io::Write;

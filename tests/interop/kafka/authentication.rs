@@ -1,5 +1,5 @@
-//! Apache Kafka that asks who is there: every mechanism, over TLS with client certificates and
-//! without, and authentications that expire.
+//! Apache Kafka with authentication: every SASL mechanism, with and without TLS client
+//! certificates, and session expiry.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -89,7 +89,7 @@ fn base64_url(text: &str) -> String {
     out
 }
 
-/// The options that say who we are, by mechanism.
+/// Returns the client options for a SASL mechanism.
 fn credentials(dir: &Path, mechanism: &str, password: &str) -> String {
     let mut options = format!("sasl.mechanism={mechanism}");
     let _infallible = if mechanism == "OAUTHBEARER" {

@@ -1,4 +1,4 @@
-//! A client that other people wrote (librdkafka), against our receiver with TLS and SASL PLAIN.
+//! librdkafka against a receiver with TLS and SASL PLAIN.
 
 use std::process::Command;
 

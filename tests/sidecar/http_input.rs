@@ -1,4 +1,4 @@
-//! What programs post: texts, lines, JSON, and logs of OpenTelemetry.
+//! HTTP input: text, lines, JSON and OTLP.
 
 use std::io::Read;
 use std::io::Write;

@@ -1,5 +1,5 @@
-//! kfake, which is strict, answers with every error code there is: each has the effect that the
-//! table of `proto::kafka::errors` names, and every record is accounted for.
+//! kfake returns each Kafka error code. Each must have its documented effect, and every record must
+//! be accounted for.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -13,12 +13,12 @@ use crate::kafka::records::text;
 
 const RECORDS: u64 = 1_000;
 
-/// What becomes of the batches whose first answer has the code.
+/// The outcome of batches whose first response has the error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Effect {
     /// They are sent again, and arrive once.
     Delivered,
-    /// The answer says that they are there, which here is a lie.
+    /// The response claims that they are already stored, which is false here.
     Believed,
 }
 use Effect::*;
@@ -46,14 +46,14 @@ const TABLE: &[(i16, u32, Effect)] = &[
     (21, 1, Delivered),
     (29, 1, Delivered),
     (31, 1, Delivered),
-    // Other times, then none, then halves.
+    // Retried with other timestamps, then without, then bisected.
     (32, 1, Delivered),
     (32, 2, Delivered),
     (32, 4, Delivered),
     (34, 1, Delivered),
     (35, 1, Delivered),
     (42, 4, Delivered),
-    // gzip, then no compression, then no numbers.
+    // Retried with gzip, then uncompressed, then without idempotence.
     (43, 1, Delivered),
     (43, 3, Delivered),
     (44, 1, Delivered),
@@ -125,7 +125,8 @@ fn every_error_code_has_the_effect_of_the_table() {
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
-/// Delivered, dropped, stored, reports of losses (which count as delivered too).
+/// Returns the counts of delivered, dropped and stored records, and of loss reports, which also
+/// count as delivered.
 fn ship(bootstrap: &str, topic: &str, lines: &Path) -> [u64; 4] {
     let spool = tempfile::tempdir().unwrap();
     let shipped = Command::new(env!("CARGO_BIN_EXE_logdrive"))

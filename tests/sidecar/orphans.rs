@@ -1,4 +1,4 @@
-//! Programs that log through logdrive themselves, beside a sidecar that outlives them.
+//! The sidecar delivers the orphaned spools of programs that link logdrive.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use crate::support::inspect_spool;
 use crate::support::lasting_address;
 use crate::support::wait;
 
-/// Has a program of this name log a line that finds no receiver, and kills it.
+/// Runs a program with this name that logs a line without a receiver, and kills it.
 fn log_and_die(host: &Host, name: &str, spool: Option<PathBuf>) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
     command.args(["ship", "--to", &host.url(), "--set", &format!("name={name}")]);
