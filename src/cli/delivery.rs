@@ -1,8 +1,8 @@
-//! What `ship` and `drain` share: wait for the acknowledgements and show how it goes.
+//! Waits for acknowledgements and shows progress, for `ship` and `drain`.
 //!
-//! On a terminal a line with rate and backlog on standard error, else only warnings; SIGINT and
-//! SIGTERM end the waiting, and what is not acknowledged by then stays stored. What was read by
-//! then and finds no room is counted.
+//! On a terminal, standard error shows a line with the rate and backlog; otherwise only warnings.
+//! SIGINT and SIGTERM end the wait. Unacknowledged records then stay in the spool, and records that
+//! were read but not accepted are counted as refused.
 
 use std::io;
 use std::io::IsTerminal;
@@ -23,27 +23,27 @@ use signal_hook::consts::SIGTERM;
 
 use crate::cli::summary::Summary;
 
-/// Pause between two looks at the figures.
+/// The interval between checks of the client's statistics.
 const POLL: Duration = Duration::from_millis(20);
-/// Pause between two lines on the terminal.
+/// The minimum interval between updates of the progress line.
 const SHOW_INTERVAL: Duration = Duration::from_millis(200);
-/// Records between two looks at the clock while reading.
-const RECORDS_PER_LOOK: u64 = 4096;
-/// How long the end waits for threads once everything is acknowledged.
+/// The number of records logged between checks whether to update the progress line.
+const RECORDS_PER_CHECK: u64 = 4096;
+/// How long closing waits for the client's threads once everything is acknowledged.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(5);
-/// A wait without a deadline is explained after this time without an acknowledgement, and then
+/// A wait without a deadline causes a warning after this time without an acknowledgement, and then
 /// once per interval.
 const STALL: Duration = Duration::from_secs(5);
 const STALL_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The names under which the client counts calls that are tried again, see [`Delivery::log`].
-const TRIED_AGAIN: [&str; 3] = ["ring_full", "spool_full", "starting"];
-/// The name of our own for records that found no room before the stop.
+/// The refusal reasons that [`Delivery::log`] retries, and which are therefore not losses.
+const RETRIED_REASONS: [&str; 3] = ["ring_full", "spool_full", "starting"];
+/// The refusal reason for records that were read but not accepted before the stop.
 const STOPPED: &str = "stopped";
-/// For how long records that were read before the signal are still logged.
+/// How long after a stop signal the records already read are still logged.
 const AFTER_STOP: Duration = Duration::from_secs(1);
 
-/// A run that delivers records and watches them arrive.
+/// A client, with the deadlines and progress display of one command's run.
 pub(crate) struct Delivery {
     client: Client,
     clock: Clock,
@@ -57,8 +57,7 @@ pub(crate) struct Delivery {
     is_terminal: bool,
     accepted: u64,
     stopped: u64,
-    /// How many batches had been acknowledged at the last look of somebody who waited for room, and
-    /// since when.
+    /// The number of server responses at the last check, and when that number last changed.
     answered: (u64, Moment),
     has_given_up: bool,
     stall_warned_at: Option<Moment>,
@@ -66,14 +65,14 @@ pub(crate) struct Delivery {
 }
 
 impl Delivery {
-    /// Starts to watch `client`. `deadline` limits each wait without an acknowledgement, at the end
-    /// or while a record finds no room. `is_stopping` ends the run early.
+    /// Starts to monitor `client`. `deadline` limits each wait without an acknowledgement, both at
+    /// the end and while the buffers are full. Setting `is_stopping` ends the run early.
     pub(crate) fn start(
         client: Client,
         deadline: Option<Duration>,
         is_stopping: Arc<AtomicBool>,
     ) -> Self {
-        client.never_report(&TRIED_AGAIN);
+        client.never_report(&RETRIED_REASONS);
         let clock = Clock::start();
         let now = clock.moment();
         let is_terminal = io::stderr().is_terminal();
@@ -101,54 +100,55 @@ impl Delivery {
         Self { ends_at: limit.map(|limit| self.start.after(limit)), ..self }
     }
 
-    /// Whether a signal asked us to stop.
+    /// Returns whether a stop was requested.
     pub(crate) fn is_stopping(&self) -> bool {
-        // Relaxed: a flag set by a signal handler; nothing is published by it.
+        // Relaxed: the flag publishes no other data.
         self.is_stopping.load(Ordering::Relaxed)
     }
 
-    /// Whether the deadline passed while a record found no room.
+    /// Returns whether the run was abandoned, because the deadline passed or the output pipe
+    /// closed.
     pub(crate) fn has_given_up(&self) -> bool {
         self.has_given_up
     }
 
-    /// Logs a record by `log`, again and again until there is room.
+    /// Calls `log`, and retries while the buffers are full.
     ///
     /// # Errors
     ///
-    /// Why it was refused for good; `DeadlineExceeded` where we were told to stop and there was no
-    /// room in time. Either is counted.
+    /// The reason for a permanent refusal, or `DeadlineExceeded` if the run stopped before the
+    /// record was accepted. Both are counted.
     pub(crate) fn log(&mut self, log: impl Fn(&Client) -> Result<(), Code>) -> Result<(), Code> {
         let mut waiting_since = None;
         loop {
             if self.is_over() {
-                self.note_stopped();
+                self.count_stopped();
                 return Err(Code::DeadlineExceeded);
             }
             match log(&self.client) {
                 Ok(()) => break,
-                // The receivers are slower than we read, or the system is short of threads: wait,
-                // and say so where somebody looks.
+                // The destination is slower than the input, or the client's threads have not
+                // started. Wait, and show why.
                 Err(Code::RingFull | Code::SpoolFull | Code::Starting) => {
                     self.show();
                     let since = *waiting_since.get_or_insert_with(|| self.clock.moment());
-                    self.give_up_in_time(since);
+                    self.give_up_if_overdue(since);
                     self.warn_of_stall(since);
-                    // Most of these calls have waited themselves, but not all do.
+                    // Most of these calls have already blocked, but not all, so avoid spinning.
                     std::thread::sleep(POLL);
                 }
                 Err(refused) => return Err(refused),
             }
         }
         self.accepted += 1;
-        if self.accepted.is_multiple_of(RECORDS_PER_LOOK) {
+        if self.accepted.is_multiple_of(RECORDS_PER_CHECK) {
             self.show();
         }
         Ok(())
     }
 
-    /// Stops as a signal would, once nobody has answered for as long as we may wait.
-    fn give_up_in_time(&mut self, waiting_since: Moment) {
+    /// Stops as a signal would, once the deadline passes without a response.
+    fn give_up_if_overdue(&mut self, waiting_since: Moment) {
         if self.is_overdue(waiting_since) {
             self.give_up();
         }
@@ -156,18 +156,18 @@ impl Delivery {
 
     fn give_up(&mut self) {
         self.has_given_up = true;
-        // Relaxed: as a signal handler sets it.
+        // Relaxed: the flag publishes no other data.
         self.is_stopping.store(true, Ordering::Relaxed);
     }
 
     /// Whether the deadline has passed since both `waiting_since` and the last acknowledgement.
     fn is_overdue(&mut self, waiting_since: Moment) -> bool {
-        self.has_lost_its_reader()
+        self.is_pipe_closed()
             || self.deadline.is_some_and(|deadline| self.stalled_for(waiting_since) >= deadline)
     }
 
     /// Whether the output is a standard stream whose reader has left, which is final.
-    pub(crate) fn has_lost_its_reader(&self) -> bool {
+    pub(crate) fn is_pipe_closed(&self) -> bool {
         let broken_pipe = io::Error::from_raw_os_error(libc::EPIPE).to_string();
         self.client.stats().sender.receivers.iter().any(|it| {
             matches!(it.address.as_str(), "stdout" | "stderr") && it.last_failure == broken_pipe
@@ -185,7 +185,7 @@ impl Delivery {
         now.since(waiting_since.max(self.answered.1))
     }
 
-    /// Explains a wait that may never end.
+    /// Warns about the cause of a wait that has no deadline.
     fn warn_of_stall(&mut self, waiting_since: Moment) {
         let now = self.clock.moment();
         let is_limited = self.deadline.is_some() || self.ends_at.is_some();
@@ -218,13 +218,13 @@ impl Delivery {
         stdio::remark(format_args!("{clear_line}logdrive: {message}"));
     }
 
-    /// A record was read, and is not logged because we were told to stop.
-    pub(crate) fn note_stopped(&mut self) {
+    /// Counts a record that was read but not logged because of the stop.
+    pub(crate) fn count_stopped(&mut self) {
         self.stopped += 1;
     }
 
-    /// Whether we were told to stop and what had been read then has had its time. All of it
-    /// together: a call may wait for a second, and thousands of lines are read at once.
+    /// Returns whether logging must end. After a signal, all records already read share one grace
+    /// period, because there may be thousands and each call may block for a second.
     fn is_over(&mut self) -> bool {
         if !self.is_stopping() || self.has_given_up {
             return self.has_given_up;
@@ -233,7 +233,7 @@ impl Delivery {
         now.since(*self.stopping_since.get_or_insert(now)) >= AFTER_STOP
     }
 
-    /// Renews the line on the terminal, if there is one and it is old enough.
+    /// Updates the progress line, at most once per [`SHOW_INTERVAL`].
     pub(crate) fn show(&mut self) {
         let now = self.clock.moment();
         if now.since(self.shown_at) < SHOW_INTERVAL {
@@ -241,7 +241,7 @@ impl Delivery {
         }
         self.shown_at = now;
         self.warn_of_page();
-        if self.has_lost_its_reader() {
+        if self.is_pipe_closed() {
             self.give_up();
         }
         if !self.is_terminal {
@@ -252,7 +252,7 @@ impl Delivery {
         let delivered = stats.sender.delivered + stats.sender.adopted_delivered;
         let connected = stats.sender.receivers.iter().filter(|one| one.is_connected).count();
         let mut err = io::stderr().lock();
-        // A terminal that is gone is no reason to stop shipping.
+        // A closed terminal must not stop the delivery.
         let _gone = write!(
             err,
             "\r{} read, {delivered} delivered, {:.0}/s, {} pending, {connected} of {} connected\x1b[K",
@@ -263,8 +263,8 @@ impl Delivery {
         );
     }
 
-    /// Waits until everything is acknowledged, also what dead processes left; until the deadline or
-    /// a signal at most.
+    /// Waits until all records, including those of adopted spools, are acknowledged, or until the
+    /// deadline or a signal.
     pub(crate) fn wait_until_delivered(&mut self) {
         let waiting_since = self.clock.moment();
         loop {
@@ -288,26 +288,25 @@ impl Delivery {
         self.warn_of_page();
     }
 
-    /// Waits as [`Delivery::wait_until_delivered`]; then sums up.
+    /// Waits for delivery, closes the client and returns the summary.
     pub(crate) fn finish(mut self) -> Summary {
         self.wait_until_delivered();
         let seconds = self.clock.moment().since(self.start).as_secs_f64();
         if self.is_terminal {
-            // As in `show`.
+            // A closed terminal must not stop the delivery.
             let _gone = write!(io::stderr().lock(), "\r\x1b[K");
         }
         let is_delivered = self.client.stats().sender.stored == 0;
         let closed = self.client.clone();
-        // What is still stored is in the figures.
+        // The statistics below report any records that remain in the spool.
         let _stored = closed.close(if is_delivered { CLOSE_DEADLINE } else { POLL });
-        // Those of the end, however it ended: on the way there what was given up is reported, by
-        // records that have numbers of their own.
+        // Read the statistics after closing, because closing may add loss reports, which are
+        // records too.
         let mut stats = self.client.stats();
-        // The client counts what it has taken out of its rings; what is still there was accepted
-        // too.
+        // The client counts only the records drained from its rings, so use the count kept here.
         stats.accepted = self.accepted + stats.loss_reports;
-        // These made us wait, no more: the line was tried again.
-        stats.refused.retain(|(reason, _)| !TRIED_AGAIN.contains(reason));
+        // These calls were retried, so nothing was refused.
+        stats.refused.retain(|(reason, _)| !RETRIED_REASONS.contains(reason));
         if self.stopped > 0 {
             stats.refused.push((STOPPED, self.stopped));
         }
@@ -315,7 +314,7 @@ impl Delivery {
     }
 }
 
-/// A flag that SIGINT and SIGTERM raise.
+/// Returns a flag that SIGINT and SIGTERM set.
 pub(crate) fn stop_flag() -> io::Result<Arc<AtomicBool>> {
     let is_stopping = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
@@ -324,7 +323,7 @@ pub(crate) fn stop_flag() -> io::Result<Arc<AtomicBool>> {
     Ok(is_stopping)
 }
 
-/// A duration as options are written.
+/// Parses a duration in the syntax of client options.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     config::parse_duration(text).ok_or_else(|| {
         format!("'{text}': expected a duration with a unit, such as 500ms, 5s, 2m or 1h")

@@ -1,8 +1,8 @@
-//! What `ship` reads: files and standard input, in pieces, by a thread of its own.
+//! Reads the inputs of `ship` in chunks, on a separate thread.
 //!
-//! A pipe may be silent for hours; who waits for it here can still be told to stop. Bounded: a few
-//! pieces are read ahead. What is read of the files themselves is counted, so that somebody can
-//! tell how much was not.
+//! A pipe may be idle for hours, and the main thread must still react to a stop signal. Only a few
+//! chunks are read ahead. Bytes read from regular files are counted, so that the unread rest can be
+//! reported.
 
 use std::io;
 use std::io::ErrorKind;
@@ -16,55 +16,53 @@ use std::sync::mpsc::Receiver;
 use std::sync::mpsc::SyncSender;
 
 use crate::cli::plain_text;
-use crate::cli::plain_text::Source;
+use crate::cli::plain_text::ByteStream;
 
-/// Bytes read at once.
-const PIECE_BYTES: usize = 256 * 1024;
-/// Pieces that are read ahead.
-const PIECES_AHEAD: usize = 4;
+/// The size of one read.
+const CHUNK_BYTES: usize = 256 * 1024;
+/// The maximum number of chunks read ahead.
+const CHUNKS_AHEAD: usize = 4;
 
-/// What is read, in order.
-pub(crate) enum Piece {
-    /// An input of that name begins.
+/// A message from the reader thread.
+pub(crate) enum Chunk {
+    /// The input with this name starts.
     Begin(String),
-    /// Some bytes of it.
+    /// The next bytes of the current input.
     Bytes(Vec<u8>),
-    /// Its end, or why no more of it can be read; the next one begins a line of its own.
+    /// The current input ended, possibly with an error. This also ends its last line.
     End(Option<io::Error>),
 }
 
-/// One input.
+/// A file or standard input.
 pub(crate) struct Input {
-    /// How an error names it.
+    /// The name used in error messages.
     pub name: String,
-    /// Its bytes.
-    pub source: Source,
+    pub source: ByteStream,
 }
 
 /// A file whose bytes are counted as they are read.
 pub(crate) struct Counted<R> {
-    /// The file.
     pub source: R,
-    /// Grows with each read.
+    /// The total number of bytes read.
     pub count: Arc<AtomicU64>,
 }
 
 impl<R: Read> Read for Counted<R> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let count = self.source.read(bytes)?;
-        // Relaxed: a figure for people.
+        // Relaxed: the count is only displayed.
         self.count.fetch_add(count as u64, Ordering::Relaxed);
         Ok(count)
     }
 }
 
-/// Starts to read `inputs`, one after the other. The channel ends behind the last one, or behind
-/// what was read before `is_stopping` was raised, but not while an input is silent.
+/// Starts a thread that reads `inputs` in order. The channel closes after the last input, or once
+/// `is_stopping` is set and the current read returns.
 pub(crate) fn read(
     inputs: Vec<Input>,
     is_stopping: Arc<AtomicBool>,
-) -> io::Result<Receiver<Piece>> {
-    let (sender, receiver) = mpsc::sync_channel(PIECES_AHEAD);
+) -> io::Result<Receiver<Chunk>> {
+    let (sender, receiver) = mpsc::sync_channel(CHUNKS_AHEAD);
     let read = move || {
         for input in inputs {
             if !read_one(input, &sender, &is_stopping) {
@@ -72,30 +70,30 @@ pub(crate) fn read(
             }
         }
     };
-    // Detached: it may be waiting for a silent pipe when the program ends.
+    // The thread is detached, because it may be blocked on an idle pipe when the program exits.
     std::thread::Builder::new().name("input".to_owned()).spawn(read)?;
     Ok(receiver)
 }
 
-/// False where the stop ended it, or nobody wants to know any more.
-fn read_one(input: Input, sender: &SyncSender<Piece>, is_stopping: &AtomicBool) -> bool {
-    if sender.send(Piece::Begin(input.name.clone())).is_err() {
+/// Reads one input. Returns false after a stop signal, or if the channel was closed.
+fn read_one(input: Input, sender: &SyncSender<Chunk>, is_stopping: &AtomicBool) -> bool {
+    if sender.send(Chunk::Begin(input.name.clone())).is_err() {
         return false;
     }
     let mut source = match plain_text::of(input.source, &input.name) {
         Ok(source) => source,
-        Err(error) => return sender.send(Piece::End(Some(error))).is_ok(),
+        Err(error) => return sender.send(Chunk::End(Some(error))).is_ok(),
     };
-    // Relaxed: a flag set by a signal handler; nothing is published by it.
+    // Relaxed: the flag publishes no other data.
     while !is_stopping.load(Ordering::Relaxed) {
-        let mut bytes = vec![0; PIECE_BYTES];
+        let mut bytes = vec![0; CHUNK_BYTES];
         match source.read(&mut bytes) {
-            Ok(0) => return sender.send(Piece::End(None)).is_ok(),
+            Ok(0) => return sender.send(Chunk::End(None)).is_ok(),
             Ok(count) => bytes.truncate(count),
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-            Err(error) => return sender.send(Piece::End(Some(error))).is_ok(),
+            Err(error) => return sender.send(Chunk::End(Some(error))).is_ok(),
         }
-        if sender.send(Piece::Bytes(bytes)).is_err() {
+        if sender.send(Chunk::Bytes(bytes)).is_err() {
             return false;
         }
     }

@@ -1,9 +1,8 @@
-//! The text of a file, however it was saved: UTF-16 and gzip are told by their first bytes and
-//! undone while reading.
+//! Decodes gzip and UTF-16 input while it is read, detecting both by their first bytes.
 //!
-//! A byte-order mark is no part of the text. Other compressions are refused with the command that
-//! undoes them. Whatever else there is passes byte for byte. Memory is bounded: nothing is read as
-//! a whole, and only one compression is undone.
+//! A byte order mark is removed. Other compression formats are rejected, with the command that
+//! decompresses them. Any other input passes through unchanged. Decoding is streamed and handles
+//! one layer of compression, so memory is bounded.
 
 use std::io;
 use std::io::Cursor;
@@ -13,36 +12,36 @@ use std::io::Read;
 use encoding_rs::{Decoder, Encoding, UTF_16BE, UTF_16LE};
 use flate2::read::MultiGzDecoder;
 
-/// Bytes that are read at once of UTF-16.
-const PIECE_BYTES: usize = 64 * 1024;
+/// The read size for UTF-16 input.
+const CHUNK_BYTES: usize = 64 * 1024;
 
-/// Where bytes come from.
-pub(crate) type Source = Box<dyn Read + Send>;
+pub(crate) type ByteStream = Box<dyn Read + Send>;
 
-/// What the first bytes tell.
+/// A format detected from the first bytes.
 #[derive(Clone, Copy)]
 enum Kind {
     Utf8,
     Utf16(&'static Encoding),
     Gzip,
-    /// Compressed by something else; the command that undoes it.
-    Packed(&'static str),
+    /// An unsupported compression, with the command that decompresses it.
+    Unsupported(&'static str),
 }
 
-const MARKS: [(&[u8], Kind); 6] = [
+const SIGNATURES: [(&[u8], Kind); 6] = [
     (b"\xef\xbb\xbf", Kind::Utf8),
     (b"\xff\xfe", Kind::Utf16(UTF_16LE)),
     (b"\xfe\xff", Kind::Utf16(UTF_16BE)),
     (b"\x1f\x8b\x08", Kind::Gzip),
-    (b"\xfd7zXZ\0", Kind::Packed("xzcat")),
-    (b"\x28\xb5\x2f\xfd", Kind::Packed("zstdcat")),
+    (b"\xfd7zXZ\0", Kind::Unsupported("xzcat")),
+    (b"\x28\xb5\x2f\xfd", Kind::Unsupported("zstdcat")),
 ];
 
-/// The text of `source`, which errors call `name`. Waits for its first bytes.
-pub(crate) fn of(source: Source, name: &str) -> io::Result<Source> {
-    let (mut kind, mut source) = look(source)?;
+/// Wraps `source` in the decoders that it needs. Blocks until its first bytes arrive. `name` is
+/// used in errors.
+pub(crate) fn of(source: ByteStream, name: &str) -> io::Result<ByteStream> {
+    let (mut kind, mut source) = detect(source)?;
     if let Some(Kind::Gzip) = kind {
-        (kind, source) = look(Box::new(MultiGzDecoder::new(source)))?;
+        (kind, source) = detect(Box::new(MultiGzDecoder::new(source)))?;
     }
     match kind {
         None | Some(Kind::Utf8) => Ok(source),
@@ -53,19 +52,19 @@ pub(crate) fn of(source: Source, name: &str) -> io::Result<Source> {
         Some(Kind::Gzip) => {
             Err(io::Error::other("nested compression is not supported; decompress the file first"))
         }
-        Some(Kind::Packed(command)) => Err(io::Error::other(format!(
+        Some(Kind::Unsupported(command)) => Err(io::Error::other(format!(
             "unsupported compression; use: {command} {name} | logdrive ship --to URL"
         ))),
     }
 }
 
-/// What `source` begins with; a byte-order mark is taken away.
-fn look(mut source: Source) -> io::Result<(Option<Kind>, Source)> {
+/// Detects the format of `source`, and removes a byte order mark.
+fn detect(mut source: ByteStream) -> io::Result<(Option<Kind>, ByteStream)> {
     let mut head = Vec::new();
-    // A pipe may have said one byte and be silent then: more is waited for only where that can tell
-    // something.
+    // A pipe may deliver one byte and then go idle, so wait for more only while a signature could
+    // still match.
     let may_be_more = |head: &[u8]| {
-        MARKS.iter().any(|(mark, _)| mark.len() > head.len() && mark.starts_with(head))
+        SIGNATURES.iter().any(|(mark, _)| mark.len() > head.len() && mark.starts_with(head))
     };
     while may_be_more(&head) {
         let mut byte = [0];
@@ -76,16 +75,16 @@ fn look(mut source: Source) -> io::Result<(Option<Kind>, Source)> {
             Err(error) => return Err(error),
         }
     }
-    let found = MARKS.iter().find(|(mark, _)| head == *mark);
+    let found = SIGNATURES.iter().find(|(mark, _)| head == *mark);
     if let Some((_, Kind::Utf8 | Kind::Utf16(_))) = found {
         head.clear();
     }
     Ok((found.map(|(_, kind)| *kind), Box::new(Cursor::new(head).chain(source))))
 }
 
-/// Turns UTF-16 into UTF-8; what is none becomes U+FFFD.
+/// Converts UTF-16 to UTF-8. Invalid sequences become U+FFFD.
 struct Utf16 {
-    source: Source,
+    source: ByteStream,
     /// `None` after the end of the input.
     decoder: Option<Decoder>,
     text: Cursor<String>,
@@ -99,7 +98,7 @@ impl Read for Utf16 {
                 return Ok(count);
             }
             let Some(decoder) = &mut self.decoder else { return Ok(0) };
-            let mut piece = vec![0; PIECE_BYTES];
+            let mut piece = vec![0; CHUNK_BYTES];
             let count = self.source.read(&mut piece)?;
             let capacity = decoder.max_utf8_buffer_length(count).ok_or(ErrorKind::OutOfMemory)?;
             let mut text = String::with_capacity(capacity);

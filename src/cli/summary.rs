@@ -1,4 +1,4 @@
-//! What came of a delivery, in words and as JSON.
+//! The summary of a delivery, as text and as JSON.
 
 use std::fmt::Write as _;
 
@@ -11,44 +11,43 @@ use crate::stats::ReceiverStats;
 use crate::cli::Outcome;
 use crate::cli::json;
 
-/// The figures of one client's run, or of several one after the other.
+/// The final statistics of one client, or the sum over several consecutive ones.
 #[derive(Default, Serialize)]
 pub(crate) struct Summary {
-    /// Records that were accepted from the input, and our own reports of losses.
+    /// Records accepted from the input, plus generated loss reports.
     pub accepted: u64,
-    /// Records acknowledged, of this run and of adopted ones.
+    /// Acknowledged records, including those of adopted spools.
     pub delivered: u64,
-    /// Those of adopted runs among them.
+    /// The part of `delivered` that came from adopted spools.
     pub adopted_delivered: u64,
-    /// Records sent where no acknowledgement comes.
+    /// Records sent over a protocol without acknowledgements.
     pub unconfirmed: u64,
     #[serde(serialize_with = "json::object")]
     dropped: Vec<(&'static str, u64)>,
     #[serde(serialize_with = "json::object")]
     refused: Vec<(&'static str, u64)>,
     damaged: u64,
-    /// Records that no file took before the end.
+    /// Records that could not be written to any file before the client closed.
     lost: u64,
     loss_reports: u64,
     spool_errors: u64,
-    /// Records neither acknowledged nor given up: in the spool, or still in the rings.
+    /// Unresolved records, in the spool or still in the rings.
     pub stored: u64,
     bytes_in: u64,
     bytes_wire: u64,
     #[serde(serialize_with = "three_decimals")]
     pub seconds: f64,
-    /// Who logged, and how many records: what `verify --expect` wants. Without those that logged
-    /// nothing.
+    /// Each instance that logged and its record count, as `verify --expect` takes them.
     #[serde(serialize_with = "json::object")]
     instances: Vec<(String, u64)>,
     #[serde(serialize_with = "receivers_json")]
     receivers: Vec<ReceiverStats>,
-    /// What is wrong with the list of receivers.
+    /// The last error from receiver discovery, or empty.
     discovery_failure: String,
 }
 
 impl Summary {
-    /// Of one client's figures at its end.
+    /// Summarizes a client's final statistics.
     pub(crate) fn of(stats: &Snapshot, seconds: f64) -> Self {
         let sender = &stats.sender;
         let ended = sender.delivered
@@ -83,7 +82,7 @@ impl Summary {
         }
     }
 
-    /// Adds the run that came next.
+    /// Adds the summary of a later client.
     pub(crate) fn add(&mut self, next: Summary) {
         self.instances.extend(next.instances);
         self.accepted += next.accepted;
@@ -113,7 +112,7 @@ impl Summary {
         }
     }
 
-    /// Good only where nothing was refused, dropped or damaged, and nothing is left.
+    /// Returns `Good` only if nothing was refused, dropped, damaged or left in the spool.
     pub(crate) fn outcome(&self) -> Outcome {
         let is_good = self.stored == 0
             && self.dropped.is_empty()
@@ -124,11 +123,11 @@ impl Summary {
         if is_good { Outcome::Good } else { Outcome::Bad }
     }
 
-    /// One line for people.
+    /// Formats the summary as one line of text.
     pub(crate) fn text(&self) -> String {
         let rate = self.delivered as f64 / self.seconds.max(0.001);
         let mut text = format!("{} records delivered", self.delivered);
-        // Writing into a string does not fail, here and below.
+        // Writing to a `String` cannot fail, here and below.
         if self.adopted_delivered > 0 {
             let _infallible =
                 write!(text, ", {} of them from earlier runs", self.adopted_delivered);
@@ -175,7 +174,7 @@ impl Summary {
         }
         if self.stored > 0 {
             let _infallible = write!(text, "; {} pending", counted(self.stored, "record"));
-            text.push_str(&self.who_is_away());
+            text.push_str(&self.backlog_cause());
         } else if !self.dropped.is_empty() {
             for server in self.receivers.iter().filter(|one| !one.last_failure.is_empty()) {
                 let _infallible = write!(text, "; last error from {}", reason(server));
@@ -184,8 +183,8 @@ impl Summary {
         text
     }
 
-    /// Why something is stored, as far as connections tell.
-    fn who_is_away(&self) -> String {
+    /// Explains from the connection states why records remain in the spool.
+    fn backlog_cause(&self) -> String {
         let away = self.receivers.iter().filter(|receiver| !receiver.is_connected);
         let away: Vec<_> = away.map(reason).collect();
         if self.receivers.is_empty() {
@@ -216,7 +215,7 @@ impl Summary {
     }
 }
 
-/// An address, and why the last connection to it failed.
+/// Formats an address with its last connection failure.
 fn reason(receiver: &ReceiverStats) -> String {
     match receiver.last_failure.as_str() {
         "" => receiver.address.clone(),

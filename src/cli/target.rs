@@ -1,4 +1,4 @@
-//! Where `ship`, `drain` and `sidecar` deliver to, and with which options.
+//! The destination and client options of `ship`, `drain` and `sidecar`.
 
 use std::error::Error;
 use std::path::Path;
@@ -9,26 +9,26 @@ use crate::Config;
 use crate::common::service;
 use crate::config::ConfigError;
 
-/// What a command has in place of a program's defaults.
+/// The client defaults of one command.
 pub(crate) struct Defaults {
-    /// The name under which it keeps what it has not delivered.
+    /// The client name, which selects the spool.
     pub name: &'static str,
-    /// Options, as in a URL.
+    /// Client options in URL query syntax.
     pub options: &'static str,
-    /// Where it keeps that, unless somebody says; in memory where it has no place.
+    /// Returns the default spool directory, or `None` for shared memory.
     pub spool_dir: fn() -> Option<PathBuf>,
 }
 
-/// Nothing is dropped, whatever level the environment has for programs. A line waits for room this
-/// long before the tool looks whether it was told to stop.
+/// The defaults of `ship`. Nothing is filtered or dropped, whatever the environment sets for
+/// applications. A blocked call returns after a second, so that a stop signal is noticed.
 pub(crate) const SHIP: Defaults = Defaults {
     name: "ship",
     options: "level=trace&spool.full=block&ring.full=block&ring.full_deadline=1s",
     spool_dir: || None,
 };
-/// Gives another name.
+/// Overrides [`Defaults::name`].
 const NAME_VARIABLE: &str = "LOGDRIVE_NAME";
-/// Gives another place.
+/// Overrides [`Defaults::spool_dir`].
 const SPOOL_VARIABLE: &str = "LOGDRIVE_SPOOL_DIR";
 
 #[derive(clap::Args)]
@@ -44,7 +44,6 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// As the two arguments say.
     pub(crate) fn new(to: String, set: Vec<String>) -> Self {
         Self { to, set }
     }
@@ -62,11 +61,13 @@ impl Target {
         Ok(config)
     }
 
-    /// The environment, then the command's defaults (but for the name), the URL, `--set`.
+    /// Builds the client configuration. In increasing priority, it applies the environment, the
+    /// command's defaults, the URL and `--set`. Only the name and spool directory from the
+    /// environment override the defaults.
     ///
     /// # Errors
     ///
-    /// Which option or which part of the URL is wrong, and what is allowed.
+    /// Names the invalid option or part of the URL, and the allowed values.
     pub(crate) fn config_with_destinations(
         &self,
         defaults: &Defaults,
@@ -76,7 +77,7 @@ impl Target {
         let spool_dir = (defaults.spool_dir)().map(|dir| (SPOOL_VARIABLE, dir));
         config.load_environment(spool_dir)?;
         config.load_environment(std::env::vars_os())?;
-        // As another URL, for a later one of those overrides it.
+        // Set the defaults as a URL, so that the user's URL overrides them.
         let place = self.to.split('?').next().unwrap_or_default();
         config.set("url", &format!("{place}?{}", defaults.options))?;
         if std::env::var_os(NAME_VARIABLE).is_none() {
@@ -93,7 +94,7 @@ impl Target {
                 pair.split_once('=').ok_or_else(|| format!("--set {pair}: expected NAME=VALUE"))?;
             config.set(name, value)?;
         }
-        // So that a contradiction between options is told before a file is opened.
+        // Validate now, so that conflicting options are reported before any file is opened.
         let place = config.settings()?.local.place;
         place.filter(|place| place.number().is_some()).map_or(Ok(()), |stream| stream.probe())?;
         prepare(&mut config)?;

@@ -1,4 +1,4 @@
-//! `logdrive ship`: lines of files or standard input, one record each.
+//! `logdrive ship`: sends each line of files or standard input as a record.
 
 use std::error::Error;
 use std::fs::File;
@@ -22,22 +22,22 @@ use crate::cli::Outcome;
 use crate::cli::delivery;
 use crate::cli::delivery::Delivery;
 use crate::cli::input;
+use crate::cli::input::Chunk;
 use crate::cli::input::Counted;
 use crate::cli::input::Input;
-use crate::cli::input::Piece;
 use crate::cli::target;
 use crate::cli::target::Target;
 use crate::common::stdio;
 
-/// How long a silent input is waited for before the tool looks whether it was told to stop.
-const LOOK: Duration = Duration::from_millis(50);
-/// What is kept of a line: more than any record may have.
+/// How long to wait for input before checking for a stop signal.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The maximum buffered length of a line. It exceeds the largest possible record.
 const LINE_BYTES_MAX: usize = 1 << 20;
-/// The most that the option `record.bytes_max` allows.
+/// The highest allowed value of `record.bytes_max`.
 const RECORD_BYTES_MAX: usize = 900_000;
-/// So many lines that are too large are named; all are counted.
-const TOO_LARGE_NAMED_MAX: u64 = 10;
-/// Standard input among the files.
+/// The maximum number of oversized lines reported individually. All are counted.
+const TOO_LARGE_REPORTED_MAX: u64 = 10;
+/// The file name that stands for standard input.
 const STANDARD_INPUT: &str = "-";
 
 /// Send files or standard input, one record per line.
@@ -77,16 +77,16 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut config =
         arguments.target.config_with_destinations(&target::SHIP, arguments.spool.as_deref())?;
     config.make_stream_private();
-    // Opened before anything starts: where no file can be, that is a usage error.
+    // Open the files before starting the client. It is a usage error if none can be opened.
     let mut opened = Opened::of(&arguments.files)?;
     let client = Client::start(&config)?;
     let is_stopping = delivery::stop_flag()?;
     let mut delivery = Delivery::start(client.clone(), arguments.deadline, is_stopping.clone());
     let record_bytes_max = config.settings()?.ring.record_bytes_max;
-    let pieces = input::read(std::mem::take(&mut opened.inputs), is_stopping)?;
-    let is_whole = Shipper::new(&mut delivery, record_bytes_max).ship(&pieces);
+    let chunks = input::read(std::mem::take(&mut opened.inputs), is_stopping)?;
+    let is_whole = Shipper::new(&mut delivery, record_bytes_max).ship(&chunks);
     let has_given_up = delivery.has_given_up();
-    let cause = match delivery.has_lost_its_reader() {
+    let cause = match delivery.is_pipe_closed() {
         true => "the reader has closed the pipe",
         false => "no acknowledgement within --deadline",
     };
@@ -110,19 +110,19 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     Ok(if is_good { summary.outcome() } else { Outcome::Bad })
 }
 
-/// What is to be read.
+/// The opened inputs.
 struct Opened {
     inputs: Vec<Input>,
-    /// Whether every file could be opened; the others are named.
+    /// Whether every file could be opened.
     is_whole: bool,
-    /// How long the files are together; a pipe does not tell.
+    /// The total size of the regular files. Pipes have no known size.
     bytes: u64,
-    /// How much was read of them.
+    /// The number of bytes read from the regular files.
     read: Arc<AtomicU64>,
 }
 
 impl Opened {
-    /// Standard input where no file is named.
+    /// Opens `files`, or standard input if there are none, and reports those that fail.
     fn of(files: &[PathBuf]) -> Result<Self, Box<dyn Error>> {
         let mut opened =
             Self { inputs: Vec::new(), is_whole: true, bytes: 0, read: Arc::default() };
@@ -144,7 +144,7 @@ impl Opened {
     }
 
     fn unread_bytes(&self) -> u64 {
-        // Relaxed: a figure for people.
+        // Relaxed: the count is only displayed.
         self.bytes.saturating_sub(self.read.load(Ordering::Relaxed))
     }
 
@@ -172,16 +172,16 @@ impl Opened {
     }
 }
 
-/// Makes records of lines: one of each, a last one without its newline included.
+/// Logs one record per line, including a last line without a newline.
 struct Shipper<'a> {
     delivery: &'a mut Delivery,
     /// The option `record.bytes_max`.
     record_bytes_max: u64,
-    /// What is read now.
+    /// The name of the current input.
     input: String,
-    /// How many of its lines were read.
+    /// The number of lines read from the current input.
     lines: u64,
-    /// The line that has begun.
+    /// The incomplete current line.
     line: Vec<u8>,
     /// Lines that were refused as too large, over all inputs.
     too_large: u64,
@@ -195,22 +195,23 @@ impl<'a> Shipper<'a> {
         Self { delivery, record_bytes_max, input, lines: 0, line, too_large: 0, is_whole: true }
     }
 
-    /// Ships all that is read; false where an input could not be read to its end.
-    fn ship(mut self, pieces: &Receiver<Piece>) -> bool {
+    /// Ships all input. Returns false if an input could not be read to its end.
+    fn ship(mut self, chunks: &Receiver<Chunk>) -> bool {
         loop {
-            match pieces.recv_timeout(LOOK) {
-                Ok(Piece::Begin(name)) => (self.input, self.lines) = (name, 0),
-                Ok(Piece::Bytes(bytes)) => self.ship_piece(&bytes),
-                Ok(Piece::End(error)) => self.end(error),
-                // All that was read is here: who reads waits for a silent input.
+            match chunks.recv_timeout(POLL_INTERVAL) {
+                Ok(Chunk::Begin(name)) => (self.input, self.lines) = (name, 0),
+                Ok(Chunk::Bytes(bytes)) => self.ship_chunk(&bytes),
+                Ok(Chunk::End(error)) => self.end(error),
+                // The reader is blocked on an idle input, so everything that it read has been
+                // shipped.
                 Err(RecvTimeoutError::Timeout) if self.delivery.is_stopping() => break,
                 Err(RecvTimeoutError::Timeout) => self.delivery.show(),
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
         if !self.line.is_empty() {
-            // Only a stop leaves the begin of a line.
-            self.delivery.note_stopped();
+            // A partial line remains only after a stop signal.
+            self.delivery.count_stopped();
         }
         self.is_whole
     }
@@ -229,9 +230,8 @@ impl<'a> Shipper<'a> {
         }
     }
 
-    /// Ships the lines that end in this piece; the first one may have begun before it, the last one
-    /// goes on behind it.
-    fn ship_piece(&mut self, mut bytes: &[u8]) {
+    /// Ships the lines that end in this chunk, and buffers the incomplete last one.
+    fn ship_chunk(&mut self, mut bytes: &[u8]) {
         while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
             self.append(&bytes[..end]);
             self.ship_line();
@@ -240,7 +240,8 @@ impl<'a> Shipper<'a> {
         self.append(bytes);
     }
 
-    /// Of a line that is too large anyway only so much is kept that it is refused.
+    /// Appends to the current line. An oversized line is truncated to a length that is still
+    /// refused.
     fn append(&mut self, bytes: &[u8]) {
         let room = LINE_BYTES_MAX.saturating_sub(self.line.len());
         self.line.extend_from_slice(&bytes[..room.min(bytes.len())]);
@@ -248,27 +249,27 @@ impl<'a> Shipper<'a> {
 
     fn ship_line(&mut self) {
         self.lines += 1;
-        // Whatever the reason of a refusal, the summary counts it.
+        // The summary counts every refusal, whatever its reason.
         let logged = self.delivery.log(|client| client.log(Severity::Info, &self.line));
         if logged == Err(Code::RecordTooLarge) {
             self.too_large += 1;
-            if self.too_large <= TOO_LARGE_NAMED_MAX {
-                self.name_too_large();
+            if self.too_large <= TOO_LARGE_REPORTED_MAX {
+                self.report_too_large();
             }
         }
         self.line.clear();
     }
 
-    fn name_too_large(&self) {
+    fn report_too_large(&self) {
         let Self { input, lines, record_bytes_max, .. } = self;
-        let cure = if self.line.len() + HEAD_BYTES <= RECORD_BYTES_MAX {
+        let remedy = if self.line.len() + HEAD_BYTES <= RECORD_BYTES_MAX {
             format!("raise the limit with --set record.bytes_max={RECORD_BYTES_MAX}")
         } else {
             "split the line, which exceeds the highest possible limit".to_owned()
         };
         stdio::remark(format_args!(
             "logdrive: {input}, line {lines}: refused, it is larger than \
-             record.bytes_max={record_bytes_max}: {cure}"
+             record.bytes_max={record_bytes_max}: {remedy}"
         ));
     }
 }
