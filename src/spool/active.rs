@@ -22,7 +22,7 @@ use crate::spool::format::FRAME_WORDS_BYTES;
 use crate::spool::format::FrameHeader;
 use crate::spool::format::GROUP_HEADER_BYTES;
 use crate::spool::format::GroupHeader;
-use crate::spool::store::Copied;
+use crate::spool::store::CopiedRange;
 use crate::spool::store::StoreWriter;
 use crate::spool::types::Batch;
 use crate::spool::types::CommitError;
@@ -34,7 +34,7 @@ use crate::sys::faults::crash_point;
 
 /// The segment that groups are appended to.
 #[derive(Debug)]
-pub(super) struct Active {
+pub(super) struct ActiveSegment {
     pub(super) store: StoreWriter,
     pub(super) number: u64,
     /// Position of its first group in the stream of committed bytes.
@@ -47,10 +47,10 @@ pub(super) struct Active {
     pub(super) is_memory: bool,
     /// Set after an I/O error. The segment then takes no more groups, and the reader, which shares
     /// this flag, copies it to a new file.
-    pub(super) is_suspect: Arc<AtomicBool>,
+    pub(super) has_failed: Arc<AtomicBool>,
 }
 
-impl Active {
+impl ActiveSegment {
     pub(super) fn position(&self) -> u64 {
         self.start + (self.end - DATA_START) as u64
     }
@@ -61,19 +61,19 @@ impl Active {
     }
 
     pub(super) fn room(&self) -> usize {
-        if self.is_suspect() { 0 } else { self.store.len() - self.end }
+        if self.has_failed() { 0 } else { self.store.len() - self.end }
     }
 
-    pub(super) fn is_suspect(&self) -> bool {
+    pub(super) fn has_failed(&self) -> bool {
         // Relaxed: a store by the reader only has to be seen eventually, since the reader waits for
         // the next segment to begin.
-        self.is_suspect.load(Ordering::Relaxed)
+        self.has_failed.load(Ordering::Relaxed)
     }
 
     /// Marks the segment as failed, because its pages may never reach the disk.
-    pub(super) fn give_up(&self) {
-        // Release: pairs with the load in `Segment::wants_home`.
-        self.is_suspect.store(true, Ordering::Release);
+    pub(super) fn mark_failed(&self) {
+        // Release: pairs with the load in `Segment::needs_relocation`.
+        self.has_failed.store(true, Ordering::Release);
     }
 
     /// Appends and commits a group. With `durable`, also syncs it.
@@ -86,7 +86,7 @@ impl Active {
         group: &Group<'_>,
         plan: &Plan,
         durable: bool,
-    ) -> io::Result<Option<Copied>> {
+    ) -> io::Result<Option<CopiedRange>> {
         let group_bytes = plan.header.group_bytes as usize;
         let committed = self.append(instance, group, plan).and_then(|copied| {
             crash_point(Point::GroupCopied);
@@ -104,7 +104,7 @@ impl Active {
                 self.store.freeze(self.end);
                 crash_point(Point::GroupCommitted);
             }
-            Err(_) => self.withdraw(),
+            Err(_) => self.roll_back(),
         }
         committed
     }
@@ -115,7 +115,7 @@ impl Active {
         instance: InstanceId,
         group: &Group<'_>,
         plan: &Plan,
-    ) -> io::Result<Option<Copied>> {
+    ) -> io::Result<Option<CopiedRange>> {
         let address = Address { instance, segment: self.number };
         let group_header = plan.header.encode(&address, self.end, &plan.positions);
         let mut at = self.end + group_header.len();
@@ -158,15 +158,15 @@ impl Active {
     ///
     /// This is best effort, since the disk has just failed. If recovery finds two groups with the
     /// same record numbers, it uses one.
-    pub(super) fn withdraw(&mut self) {
+    pub(super) fn roll_back(&mut self) {
         let _ = self.store_committed(self.end);
         let _ = self.store.write(self.end, &[&[0; GROUP_HEADER_BYTES]]);
-        self.give_up();
+        self.mark_failed();
     }
 
     /// Syncs the groups that were committed since the last sync.
     pub(super) fn sync_rest(&mut self) -> io::Result<()> {
-        if self.is_memory || self.is_suspect() || self.synced == self.end {
+        if self.is_memory || self.has_failed() || self.synced == self.end {
             return Ok(());
         }
         let synced = self.store.sync(self.synced..self.end);
@@ -176,7 +176,7 @@ impl Active {
                 Ok(())
             }
             Err(error) => {
-                self.give_up();
+                self.mark_failed();
                 Err(error)
             }
         }

@@ -15,12 +15,12 @@ use crate::spool::format::{
     SegmentHeader, array_at, u32_at, u64_at,
 };
 use crate::spool::frame::Frame;
-use crate::spool::ledger::{self, Ledger, SLOT_BYTES, Tally};
+use crate::spool::ledger::{self, Ledger, OutcomeCounts, SLOT_BYTES};
 use crate::spool::lost::LostRanges;
 use crate::spool::outcomes::Outcomes;
-use crate::spool::scan::Source;
+use crate::spool::scan::ScanSource;
 use crate::spool::segment::SegmentBytes;
-use crate::spool::track::{Mark, Tracked};
+use crate::spool::segment_state::{LogPosition, SegmentState};
 use crate::spool::{BATCH_HEADER_BYTES, Batch};
 
 /// The header page and the summary of an empty copy, rounded up.
@@ -35,12 +35,12 @@ const RANGE_BYTES: usize = 16;
 /// A segment that is still being delivered will soon be released, so it is skipped unless
 /// `is_urgent` is set. The `evicted` segment is compacted however many records it still has.
 pub(super) fn choose(
-    tracked: &VecDeque<Tracked>,
+    tracked: &VecDeque<SegmentState>,
     segment_bytes: u64,
     is_urgent: bool,
     evicted: Option<u64>,
 ) -> Option<Range<usize>> {
-    let is_candidate = |it: &Tracked| {
+    let is_candidate = |it: &SegmentState| {
         let is_sparse = 2 * it.live_bytes() <= it.file_bytes() && (is_urgent || !it.is_changing);
         it.end.is_some()
             && (is_sparse || it.file_bytes() <= segment_bytes / 4 || evicted == Some(it.number))
@@ -67,8 +67,8 @@ pub(super) fn choose(
 pub(super) struct Summary {
     /// The first record of the replaced segments, and the position after their last one.
     pub(super) first_record: u64,
-    pub(super) end: Mark,
-    pub(super) tally: Tally,
+    pub(super) end: LogPosition,
+    pub(super) counts: OutcomeCounts,
     pub(super) lost: LostRanges,
     /// The record ranges of the copied frames, in order. If one of them is missing, it is damaged.
     pub(super) kept: Vec<Range<u64>>,
@@ -84,7 +84,7 @@ impl Summary {
             next_group: self.end.group,
             records: self.end.record,
             batches: self.end.batches,
-            tally: self.tally,
+            counts: self.counts,
             lost: self.lost.clone(),
             account_unknown: false,
         };
@@ -113,12 +113,13 @@ impl Summary {
         let is_valid = u32_at(bytes, 0) == checksum::crc32c(&bytes[4..])
             && (account.instance, account.released_through) == (address.instance, address.segment)
             && [first_record].into_iter().chain(bounds).chain([account.records]).is_sorted();
-        let Ledger { next_group: group, records: record, batches, tally, lost, .. } = account;
-        let counts = [tally.delivered, tally.unconfirmed, tally.damaged].into_iter();
+        let Ledger { next_group: group, records: record, batches, counts, lost, .. } = account;
+        let undropped = [counts.delivered, counts.unconfirmed, counts.damaged].into_iter();
         let kept_counts = is_valid.then(|| kept.iter().map(|it| it.end - it.start))?;
-        let count = counts.chain(tally.dropped).chain(kept_counts).try_fold(0, u64::checked_add)?;
-        let end = Mark { group, record, batches };
-        (count == record - first_record).then_some(Self { first_record, end, tally, lost, kept })
+        let count =
+            undropped.chain(counts.dropped).chain(kept_counts).try_fold(0, u64::checked_add)?;
+        let end = LogPosition { group, record, batches };
+        (count == record - first_record).then_some(Self { first_record, end, counts, lost, kept })
     }
 }
 
@@ -168,9 +169,9 @@ impl CompactedFile {
         let mut records = frame.records();
         if let Some((thinned, outcomes)) = thinned.as_ref().zip(outcomes.as_mut()) {
             records = thinned.records.clone();
-            self.summary.tally.add(&outcomes.tally());
+            self.summary.counts.add(&outcomes.counts());
             *outcomes = outcomes.slice(&records);
-            self.summary.tally.subtract(&outcomes.tally());
+            self.summary.counts.subtract(&outcomes.counts());
             batch.first_record = records.start;
             batch.record_count = (records.end - records.start) as u32;
             (batch.header, batch.body) = (&thinned.header, &thinned.body);
@@ -181,8 +182,8 @@ impl CompactedFile {
         bytes.resize(FRAME_TOPIC, 0);
         bytes.extend([batch.topic.as_bytes(), batch.header, batch.body].concat());
         bytes.resize(frame_header.frame_bytes as usize, 0);
-        if let Some(binding) = frame.binding() {
-            let words = format::encode_binding(&self.address, self.end, 1, &binding);
+        if let Some(send_state) = frame.binding() {
+            let words = format::encode_send_state(&self.address, self.end, 1, &send_state);
             put_words(&mut bytes[FRAME_BINDINGS[0]..], &words);
         }
         let table = bytes.len() - format::table_bytes(batch.partition, batch.record_count);
@@ -199,11 +200,11 @@ impl CompactedFile {
     /// data that may already be on the disk.
     pub(super) fn finish<'a>(
         mut self,
-        replaced: impl Iterator<Item = &'a Tracked>,
+        replaced: impl Iterator<Item = &'a SegmentState>,
     ) -> io::Result<()> {
         let mut last_segment = self.address.segment;
         for tracked in replaced {
-            self.summary.tally.add(&tracked.tally);
+            self.summary.counts.add(&tracked.counts);
             self.summary.lost.extend(&tracked.lost);
             (self.summary.end, last_segment) = (tracked.end.unwrap_or_default(), tracked.last);
         }

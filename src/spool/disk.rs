@@ -177,7 +177,7 @@ impl Directory {
     }
 
     /// Whether the directory exists. An error counts as false.
-    pub(crate) fn is_there(&self) -> bool {
+    pub(crate) fn exists(&self) -> bool {
         self.disk.exists(&self.path).unwrap_or(false)
     }
 
@@ -188,12 +188,12 @@ impl Directory {
 }
 
 /// Tries a read up to three times, because data that cannot be read is counted as lost.
-pub(crate) fn insist<T>(mut read: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+pub(crate) fn retry_read<T>(mut read: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     read().or_else(|_| read()).or_else(|_| read())
 }
 
 /// Whether the error is temporary, such as a lack of memory or descriptors.
-pub(crate) fn is_shortage(error: &io::Error) -> bool {
+pub(crate) fn is_transient_error(error: &io::Error) -> bool {
     matches!(
         error.raw_os_error(),
         Some(libc::ENOMEM | libc::EMFILE | libc::ENFILE | libc::EAGAIN | libc::EINTR)
@@ -209,7 +209,7 @@ mod tests {
         let mut tries = 0;
         let mut read = |failures: u32| {
             tries = 0;
-            let outcome = insist(|| {
+            let outcome = retry_read(|| {
                 tries += 1;
                 if tries > failures { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::EIO)) }
             });

@@ -441,41 +441,41 @@ pub fn committed_bytes(word: u64) -> Option<usize> {
 }
 
 /// Encodes a send state slot. The first word has the generation and checksum, and is stored last.
-pub(crate) fn encode_binding(
+pub(crate) fn encode_send_state(
     address: &Address,
     offset: usize,
     generation: u32,
-    binding: &Binding,
+    send_state: &Binding,
 ) -> [u64; BINDING_WORDS] {
-    let epoch = u64::from(binding.epoch.cast_unsigned());
-    let part = binding.part;
+    let epoch = u64::from(send_state.epoch.cast_unsigned());
+    let part = send_state.part;
     let rewrite = u64::from(part.rewrite) << 16;
     let mut words = [
         0,
-        binding.producer_id.cast_unsigned(),
-        epoch | rewrite | u64::from(binding.base_sequence.cast_unsigned()) << 32,
-        u64::from(binding.partition.cast_unsigned()) | u64::from(binding.batch_crc) << 32,
+        send_state.producer_id.cast_unsigned(),
+        epoch | rewrite | u64::from(send_state.base_sequence.cast_unsigned()) << 32,
+        u64::from(send_state.partition.cast_unsigned()) | u64::from(send_state.batch_crc) << 32,
         u64::from(part.first) | u64::from(part.count) << 32,
-        u64::from(binding.origin.word()) | u64::from(part.rejected) << 32,
+        u64::from(send_state.origin.word()) | u64::from(part.rejected) << 32,
         part.time_ms.cast_unsigned(),
     ];
-    let crc = binding_crc(address, offset, generation, &words);
+    let crc = send_state_crc(address, offset, generation, &words);
     words[0] = u64::from(generation) | u64::from(crc) << 32;
     words
 }
 
 /// Decodes a slot's generation and send state, or returns `None` if it is empty or torn.
 #[allow(clippy::cast_possible_truncation)]
-pub(crate) fn decode_binding(
+pub(crate) fn decode_send_state(
     address: &Address,
     offset: usize,
     words: &[u64; BINDING_WORDS],
 ) -> Option<(u32, Binding)> {
     let generation = words[0] as u32;
-    if (words[0] >> 32) as u32 != binding_crc(address, offset, generation, words) {
+    if (words[0] >> 32) as u32 != send_state_crc(address, offset, generation, words) {
         return None;
     }
-    let binding = Binding {
+    let send_state = Binding {
         producer_id: words[1].cast_signed(),
         epoch: (words[2] as u16).cast_signed(),
         base_sequence: ((words[2] >> 32) as u32).cast_signed(),
@@ -490,10 +490,10 @@ pub(crate) fn decode_binding(
             time_ms: words[6].cast_signed(),
         },
     };
-    Some((generation, binding))
+    Some((generation, send_state))
 }
 
-fn binding_crc(address: &Address, offset: usize, generation: u32, words: &[u64]) -> u32 {
+fn send_state_crc(address: &Address, offset: usize, generation: u32, words: &[u64]) -> u32 {
     let crc = checksum::extend(address.crc(offset), &generation.to_le_bytes());
     words[1..].iter().fold(crc, |crc, word| checksum::extend(crc, &word.to_le_bytes()))
 }

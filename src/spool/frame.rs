@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::common::checksum;
 use crate::spool::format::{FrameHeader, array_at};
-use crate::spool::scan::Source;
+use crate::spool::scan::ScanSource;
 use crate::spool::segment::SegmentBytes;
 use crate::spool::{BATCH_HEADER_BYTES, Binding};
 

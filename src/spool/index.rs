@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::spool::format::{MIXED_KEYS, array_at};
 use crate::spool::frame::Frame;
-use crate::spool::track::Amount;
+use crate::spool::segment_state::FrameTotals;
 
 const RUN_FRAMES_MAX: u64 = 256;
 /// Runs are unloaded when this many entries, of about 56 bytes each, are in memory.
@@ -104,8 +104,8 @@ impl Entry {
         self.offset as usize..self.offset as usize + self.bytes as usize
     }
 
-    pub(super) fn amount(&self) -> Amount {
-        Amount { batches: 1, records: self.record_count.into(), bytes: self.bytes.into() }
+    pub(super) fn totals(&self) -> FrameTotals {
+        FrameTotals { batches: 1, records: self.record_count.into(), bytes: self.bytes.into() }
     }
 }
 
@@ -114,7 +114,7 @@ impl Entry {
 pub(super) struct Run {
     pub(super) first: Entry,
     pub(super) last: Entry,
-    pub(super) amount: Amount,
+    pub(super) totals: FrameTotals,
     /// The first record numbers of the queue's resolved frames after `first`. Reloading cannot rely
     /// on state words instead, because a corrupt one would make a resolved frame look unresolved.
     pub(super) resolved: Vec<u64>,
@@ -153,9 +153,9 @@ impl Index {
         queue.bytes += u64::from(entry.bytes);
         if let Some((_, run)) = queue.runs.range_mut(..entry.first_record).next_back() {
             let is_loaded = !run.entries.is_empty();
-            if run.first.segment == entry.segment && run.amount.batches < RUN_FRAMES_MAX {
+            if run.first.segment == entry.segment && run.totals.batches < RUN_FRAMES_MAX {
                 run.last = entry;
-                run.amount.add(&entry.amount());
+                run.totals.add(&entry.totals());
                 run.entries.extend(is_loaded.then_some(entry));
                 self.loaded += usize::from(is_loaded);
                 return;
@@ -164,8 +164,8 @@ impl Index {
                 self.loaded -= std::mem::take(&mut run.entries).len();
             }
         }
-        let (amount, entries) = (entry.amount(), [entry].into());
-        let run = Run { first: entry, last: entry, amount, resolved: Vec::new(), entries };
+        let (totals, entries) = (entry.totals(), [entry].into());
+        let run = Run { first: entry, last: entry, totals, resolved: Vec::new(), entries };
         queue.runs.insert(entry.first_record, run);
         self.loaded += 1;
     }
@@ -208,14 +208,14 @@ impl Index {
         let Some(queue) = self.queues.get_mut(key) else { return };
         let Some((start, _)) = queue.run_from(run.first.first_record) else { return };
         queue.runs.remove(&start);
-        queue.bytes -= run.amount.bytes;
+        queue.bytes -= run.totals.bytes;
         if let Some((first, last)) = entries.first().copied().zip(entries.last().copied()) {
-            let mut amount = Amount::default();
-            entries.iter().for_each(|entry| amount.add(&entry.amount()));
-            queue.bytes += amount.bytes;
+            let mut totals = FrameTotals::default();
+            entries.iter().for_each(|entry| totals.add(&entry.totals()));
+            queue.bytes += totals.bytes;
             self.loaded += entries.len();
             let (resolved, entries) = (run.resolved.clone(), entries.into());
-            queue.runs.insert(start, Run { first, last, amount, resolved, entries });
+            queue.runs.insert(start, Run { first, last, totals, resolved, entries });
         } else if queue.runs.is_empty() {
             self.queues.remove(key);
         }
@@ -228,7 +228,7 @@ impl Index {
         let index = run.entries.partition_point(|it| it.first_record < entry.first_record);
         run.entries.remove(index);
         run.resolved.extend((index > 0).then_some(entry.first_record));
-        run.amount.subtract(&entry.amount());
+        run.totals.subtract(&entry.totals());
         match run.entries.front().zip(run.entries.back()) {
             Some((first, last)) => (run.first, run.last) = (*first, *last),
             None => drop(queue.runs.remove(&start)),
@@ -244,7 +244,7 @@ impl Index {
     pub(super) fn remove_segments(&mut self, records: &Range<u64>) {
         self.queues.retain(|_, queue| {
             for (_, run) in queue.runs.extract_if(records.clone(), |_, _| true) {
-                queue.bytes -= run.amount.bytes;
+                queue.bytes -= run.totals.bytes;
                 self.loaded -= run.entries.len();
             }
             !queue.runs.is_empty()

@@ -16,8 +16,8 @@ use crate::common::loss::Cause;
 use crate::common::loss::Loss;
 use crate::spool::disk::Directory;
 use crate::spool::disk::DiskFile;
-use crate::spool::disk::insist;
-use crate::spool::disk::is_shortage;
+use crate::spool::disk::is_transient_error;
+use crate::spool::disk::retry_read;
 use crate::spool::format::array_at;
 use crate::spool::format::u32_at;
 use crate::spool::format::u64_at;
@@ -31,7 +31,7 @@ pub(crate) const LEDGER_FILE: &str = "ledger";
 
 /// The record counts of all released segments of an instance.
 ///
-/// `records` equals `tally.records()`, unless `account_unknown` is set.
+/// `records` equals `counts.records()`, unless `account_unknown` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ledger {
     pub instance: InstanceId,
@@ -44,7 +44,7 @@ pub(crate) struct Ledger {
     /// Batches in released segments.
     pub batches: u64,
     /// The outcomes of those records.
-    pub tally: Tally,
+    pub counts: OutcomeCounts,
     /// The most recent ranges of lost records among them.
     pub lost: LostRanges,
     /// An earlier ledger was unreadable, and no segment was released since: `records` is unknown.
@@ -53,7 +53,7 @@ pub(crate) struct Ledger {
 
 /// Record counts by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
+pub(crate) struct OutcomeCounts {
     pub delivered: u64,
     pub unconfirmed: u64,
     /// Indexed by the number of the drop reason.
@@ -61,7 +61,7 @@ pub(crate) struct Tally {
     pub damaged: u64,
 }
 
-impl Tally {
+impl OutcomeCounts {
     pub(crate) fn records(&self) -> u64 {
         let dropped: u64 = self.dropped.iter().sum();
         self.delivered + self.unconfirmed + dropped + self.damaged
@@ -77,7 +77,7 @@ impl Tally {
     }
 
     /// Subtracts outcomes. Saturates, because they were read from a file that may have changed.
-    pub(crate) fn subtract(&mut self, other: &Tally) {
+    pub(crate) fn subtract(&mut self, other: &OutcomeCounts) {
         self.delivered = self.delivered.saturating_sub(other.delivered);
         self.unconfirmed = self.unconfirmed.saturating_sub(other.unconfirmed);
         for (sum, dropped) in self.dropped.iter_mut().zip(other.dropped) {
@@ -85,7 +85,7 @@ impl Tally {
         }
     }
 
-    pub(crate) fn add(&mut self, other: &Tally) {
+    pub(crate) fn add(&mut self, other: &OutcomeCounts) {
         self.delivered += other.delivered;
         self.unconfirmed += other.unconfirmed;
         self.damaged += other.damaged;
@@ -158,10 +158,10 @@ pub(crate) fn read(file: &dyn DiskFile) -> io::Result<Option<(u64, Ledger)>> {
     let mut found = Vec::new();
     for offset in SLOT_OFFSETS {
         let mut slot = [0; SLOT_BYTES];
-        match insist(|| file.read_exact_at(&mut slot, offset)) {
+        match retry_read(|| file.read_exact_at(&mut slot, offset)) {
             Ok(()) => found.extend(decode(&slot)),
             // The older slot must not win only because the newer one is temporarily unreadable.
-            Err(error) if is_shortage(&error) => return Err(error),
+            Err(error) if is_transient_error(&error) => return Err(error),
             Err(_unreadable) => {}
         }
     }
@@ -179,16 +179,16 @@ pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; SLOT_BYTES] {
         ledger.next_group,
         ledger.records,
         ledger.batches,
-        ledger.tally.delivered,
-        ledger.tally.unconfirmed,
-        ledger.tally.damaged,
+        ledger.counts.delivered,
+        ledger.counts.unconfirmed,
+        ledger.counts.damaged,
         u64::from(ledger.account_unknown),
     ];
     let lost = ledger
         .lost
         .iter()
         .flat_map(|loss| [loss.records.start, loss.records.end, u64::from(loss.cause.number())]);
-    let words = words.into_iter().chain(ledger.tally.dropped).chain(lost);
+    let words = words.into_iter().chain(ledger.counts.dropped).chain(lost);
     for (slot, word) in bytes[WORDS..].chunks_exact_mut(8).zip(words) {
         slot.copy_from_slice(&word.to_le_bytes());
     }
@@ -223,7 +223,7 @@ pub(super) fn decode(bytes: &[u8; SLOT_BYTES]) -> Option<(u64, Ledger)> {
         next_group: word(2),
         records: word(3),
         batches: word(4),
-        tally: Tally {
+        counts: OutcomeCounts {
             delivered: word(5),
             unconfirmed: word(6),
             damaged: word(7),
@@ -265,7 +265,11 @@ mod tests {
             next_group: 4,
             records,
             batches: 6,
-            tally: Tally { delivered: records - 1, damaged: 1, ..Tally::default() },
+            counts: OutcomeCounts {
+                delivered: records - 1,
+                damaged: 1,
+                ..OutcomeCounts::default()
+            },
             lost: LostRanges::default(),
             account_unknown: true,
         }
@@ -274,12 +278,12 @@ mod tests {
     #[test]
     fn golden_bytes_of_a_slot() {
         let mut value = ledger(10);
-        value.tally.dropped[15] = 0x55;
-        let mut lose = |records, cause| {
+        value.counts.dropped[15] = 0x55;
+        let mut record_damage = |records, cause| {
             value.lost.add(Loss { instance: value.instance, records, cause });
         };
-        lose(2..4, Cause::Dropped(DropReason::InDoubt));
-        lose(6..7, Cause::Damaged);
+        record_damage(2..4, Cause::Dropped(DropReason::InDoubt));
+        record_damage(6..7, Cause::Damaged);
         let bytes = encode(9, &value);
         assert_eq!(bytes.len(), 1768);
         assert_eq!(&bytes[0..8], b"LDLEDGR1");

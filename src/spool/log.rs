@@ -15,17 +15,17 @@ use std::sync::Arc;
 
 use crate::common::loss::{Cause, Loss};
 use crate::spool::contents::{MAPPINGS_MAX, Scan};
-use crate::spool::disk::{Directory, insist, is_shortage};
-use crate::spool::doubt::Doubt;
+use crate::spool::disk::{Directory, is_transient_error, retry_read};
 use crate::spool::format::Address;
-use crate::spool::home::move_home;
 use crate::spool::ledger::{LEDGER_FILE, Ledger, LedgerFile};
 use crate::spool::quarantine::Quarantine;
-use crate::spool::scan::{Source, Trust};
+use crate::spool::relocate::copy_to_new_file;
+use crate::spool::scan::{ScanSource, Trust};
 use crate::spool::segment::{Segment, SegmentBytes, segment_name};
+use crate::spool::segment_state::{Content, LogPosition, SegmentState};
 use crate::spool::send_log::{EntryId, SavedBatch, SendLog};
-use crate::spool::shared::Shared;
-use crate::spool::track::{Content, Mark, Tracked};
+use crate::spool::shared::SharedState;
+use crate::spool::unreadable::UnreadableRanges;
 use crate::spool::{Damage, Options, SpoolError, StoreKind};
 use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
@@ -40,56 +40,56 @@ pub(crate) struct Unavailable;
 
 /// The files of a spool, and the errors and damage found in them.
 #[derive(Debug)]
-pub(super) struct Log {
+pub(super) struct SegmentLog {
     pub(super) directory: Directory,
     pub(super) segment_bytes: u64,
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<SharedState>,
     /// `None` until the disk accepts the file.
     ledger_file: Option<LedgerFile>,
     /// After a move, the ledger in the old directory, until its segments are copied.
-    left_ledger: Option<LedgerFile>,
+    old_ledger: Option<LedgerFile>,
     pub(super) ledger: Ledger,
     pub(super) send_log: SendLog,
     quarantine: Quarantine,
     /// Segments that are not released, in order. Sealed and indexed ones come first.
-    pub(super) tracked: VecDeque<Tracked>,
+    pub(super) tracked: VecDeque<SegmentState>,
     /// The bytes that were last read from a file that is not mapped.
     loaded: Option<SegmentBytes>,
     /// The first lost record whose loss is recorded only in memory.
     pub(super) first_lost: Option<u64>,
-    pub(super) doubt: Doubt,
+    pub(super) unreadable: UnreadableRanges,
     pub(super) damages: VecDeque<Damage>,
     pub(super) error: Option<SpoolError>,
     /// The value of `memory_entries` when every segment was last known to be in a working file.
-    troubles_settled: u64,
+    handled_failures: u64,
 }
 
-impl Log {
+impl SegmentLog {
     /// `tracked` has the segments that recovery found.
     pub(super) fn new(
         directory: Directory,
         options: &Options,
-        shared: Shared,
+        shared: SharedState,
         (ledger_file, ledger): (Option<LedgerFile>, Ledger),
         quarantine: Quarantine,
-        tracked: VecDeque<Tracked>,
+        tracked: VecDeque<SegmentState>,
     ) -> Self {
         Self {
             directory,
             segment_bytes: options.segment_bytes,
             shared: Arc::new(shared),
             ledger_file,
-            left_ledger: None,
+            old_ledger: None,
             ledger,
             send_log: SendLog::default(),
             quarantine,
             tracked,
             loaded: None,
             first_lost: None,
-            doubt: Doubt::default(),
+            unreadable: UnreadableRanges::default(),
             damages: VecDeque::new(),
             error: None,
-            troubles_settled: 0,
+            handled_failures: 0,
         }
     }
 
@@ -98,19 +98,19 @@ impl Log {
     }
 
     /// Keeps an error for [`Reader::take_error`](super::Reader::take_error).
-    pub(super) fn note(&mut self, action: &'static str, outcome: io::Result<()>) {
+    pub(super) fn record_error(&mut self, action: &'static str, outcome: io::Result<()>) {
         if let Err(source) = outcome {
             self.error = Some(SpoolError::io(action, &self.directory.path)(source));
         }
     }
 
-    pub(super) fn note_lost(&mut self, record: u64) {
+    pub(super) fn record_lost(&mut self, record: u64) {
         self.first_lost = Some(self.first_lost.unwrap_or(record).min(record));
     }
 
     pub(super) fn report(&mut self, segment: u64, bytes: Range<usize>, records: Range<u64>) {
         if !records.is_empty() {
-            self.note_lost(records.start);
+            self.record_lost(records.start);
         }
         if self.damages.len() < DAMAGES_MAX {
             let bytes = bytes.start as u64..bytes.end as u64;
@@ -130,12 +130,12 @@ impl Log {
 
     pub(super) fn records_of(&self, segments: Range<usize>) -> Range<u64> {
         let before = |at: usize| at.checked_sub(1).and_then(|at| self.tracked[at].end);
-        let record = |at: usize| before(at).map_or(self.ledger.records, |mark| mark.record);
+        let record = |at: usize| before(at).map_or(self.ledger.records, |position| position.record);
         record(segments.start)..record(segments.end)
     }
 
     /// Records a range as damaged. With `is_deferred`, it is reported when the segment is released.
-    pub(super) fn lose(&mut self, at: usize, records: Range<u64>, is_deferred: bool) {
+    pub(super) fn record_damage(&mut self, at: usize, records: Range<u64>, is_deferred: bool) {
         let (instance, cause) = (self.ledger.instance, Cause::Damaged);
         self.tracked[at].lost.add(Loss { instance, records: records.clone(), cause });
         if !is_deferred {
@@ -144,7 +144,7 @@ impl Log {
     }
 
     /// Records indexed ranges as damaged. `is_unread` means a read error rather than corruption.
-    pub(super) fn lose_all(
+    pub(super) fn record_all_damage(
         &mut self,
         at: usize,
         all: impl Iterator<Item = Range<u64>>,
@@ -152,24 +152,24 @@ impl Log {
     ) {
         for records in all.filter(|records| !records.is_empty()) {
             if is_unread && self.tracked[at].is_own {
-                self.doubt.note_unread(self.tracked[at].number);
+                self.unreadable.record_failed_read(self.tracked[at].number);
             }
-            let is_deferred = is_unread && self.doubt.take(&records);
-            self.lose(at, records, is_deferred);
+            let is_deferred = is_unread && self.unreadable.take(&records);
+            self.record_damage(at, records, is_deferred);
         }
     }
 }
 
 /// Reading.
-impl Log {
+impl SegmentLog {
     /// Tracks the segments that the writer has started. Returns the published position in the
     /// stream of committed bytes.
     pub(super) fn receive(&mut self) -> u64 {
         // Loaded first, so that every segment up to this position is already in the queue.
         let published = self.shared.published();
-        while let Some(segment) = self.shared.next_arrival() {
-            let tracked = Tracked::new(segment.address.segment, Content::Open(segment));
-            self.tracked.push_back(Tracked { is_own: true, ..tracked });
+        while let Some(segment) = self.shared.pop_new_segment() {
+            let tracked = SegmentState::new(segment.address.segment, Content::Open(segment));
+            self.tracked.push_back(SegmentState { is_own: true, ..tracked });
         }
         published
     }
@@ -178,7 +178,7 @@ impl Log {
     pub(super) fn open(&mut self, at: usize, end: usize) -> io::Result<Arc<Segment>> {
         if let Content::Closed { path, .. } = &self.tracked[at].content {
             let segment =
-                insist(|| Segment::open(&self.directory, path.clone(), self.address(at)))?;
+                retry_read(|| Segment::open(&self.directory, path.clone(), self.address(at)))?;
             // The file may have changed since recovery counted it.
             self.shared.count_removed(self.tracked[at].file_bytes());
             self.shared.count_created(segment.bytes_len());
@@ -194,11 +194,11 @@ impl Log {
         let Content::Closed { path, file_bytes, .. } = &self.tracked[at].content else {
             return Ok(None);
         };
-        let source = match insist(|| Scan::of_file(&self.directory, path, self.address(at))) {
+        let source = match retry_read(|| Scan::of_file(&self.directory, path, self.address(at))) {
             Ok(scan) => return Ok(Some(scan)),
             Err(source) => source,
         };
-        let is_transient = is_shortage(&source);
+        let is_transient = is_transient_error(&source);
         self.error = Some(SpoolError::io("open", path)(source));
         if is_transient {
             return Err(Unavailable);
@@ -236,7 +236,7 @@ impl Log {
         self.scan(at, range, Trust::Nothing)
     }
 
-    /// Like [`Log::scan`], for bytes that are already indexed. Returns `None` if they are lost for
+    /// Like [`SegmentLog::scan`], for bytes that are already indexed. Returns `None` if they are lost for
     /// good.
     pub(super) fn rescan(
         &mut self,
@@ -249,21 +249,22 @@ impl Log {
         match scan {
             Ok(scan) => {
                 *failed_reads = 0;
-                self.keep_corrupt(&scan.bytes, scan.corrupt.clone());
+                self.quarantine_ranges(&scan.bytes, scan.corrupt.clone());
                 Ok(Some(scan))
             }
             Err(source) => {
-                *failed_reads = failed_reads.saturating_add(u32::from(!is_shortage(&source)));
+                *failed_reads =
+                    failed_reads.saturating_add(u32::from(!is_transient_error(&source)));
                 let is_lost = matches!(source.kind(), NotFound | UnexpectedEof)
-                    || *failed_reads >= READS_MAX && !is_shortage(&source);
-                self.note("read a segment in", Err(source));
+                    || *failed_reads >= READS_MAX && !is_transient_error(&source);
+                self.record_error("read a segment in", Err(source));
                 if is_lost { Ok(None) } else { Err(Unavailable) }
             }
         }
     }
 
     /// Reports corrupt bytes, and copies them to the quarantine.
-    pub(super) fn keep_corrupt(
+    pub(super) fn quarantine_ranges(
         &mut self,
         bytes: &SegmentBytes,
         ranges: impl IntoIterator<Item = Range<usize>>,
@@ -271,20 +272,20 @@ impl Log {
         let number = bytes.segment.address.segment;
         for range in ranges {
             let kept = self.quarantine.keep(number, range.start, bytes.bytes(range.clone()));
-            self.note("keep damaged bytes of", kept);
+            self.record_error("keep damaged bytes of", kept);
             self.report(number, range, 0..0);
         }
     }
 
     /// Returns bytes that include `range`, from a cached copy if possible.
     fn read(&mut self, segment: &Arc<Segment>, range: &Range<usize>) -> io::Result<SegmentBytes> {
-        let shows = |it: &&SegmentBytes| Arc::ptr_eq(&it.segment, segment) && it.shows(range);
-        if let Some(bytes) = self.loaded.as_ref().filter(shows) {
+        let contains = |it: &&SegmentBytes| Arc::ptr_eq(&it.segment, segment) && it.contains(range);
+        if let Some(bytes) = self.loaded.as_ref().filter(contains) {
             return Ok(bytes.clone());
         }
         let bytes = match self.shared.take_newest(segment.address.segment, range) {
             Some(newest) => SegmentBytes::copied(Arc::clone(segment), newest),
-            None => insist(|| segment.load(range.clone()))?,
+            None => retry_read(|| segment.load(range.clone()))?,
         };
         self.loaded = bytes.is_copy().then(|| bytes.clone());
         Ok(bytes)
@@ -292,12 +293,12 @@ impl Log {
 }
 
 /// The send log.
-impl Log {
+impl SegmentLog {
     /// Returns the saved batches. Without them, their records are sent again under new numbers.
     pub(super) fn read_send_log(&mut self, next_record: u64) -> Vec<(EntryId, SavedBatch)> {
         let Some(file) = self.ledger_file.as_ref().map(LedgerFile::file) else { return Vec::new() };
         let mut saved = Vec::new();
-        let read = insist(|| SendLog::read(file)).and_then(|read| {
+        let read = retry_read(|| SendLog::read(file)).and_then(|read| {
             (self.send_log, saved) = read;
             // After a power loss, the numbers of missing records are given to other ones, which
             // must not inherit an outcome.
@@ -306,21 +307,21 @@ impl Log {
             stale.iter().try_for_each(|(id, _)| self.send_log.remove(Some(file), *id, false))?;
             if stale.is_empty() { Ok(()) } else { file.sync() }
         });
-        self.note("recover the send log in", read);
+        self.record_error("recover the send log in", read);
         saved
     }
 
     pub(super) fn set_created_ms(&mut self, created_ms: i64) {
         self.send_log.created_ms = Some(created_ms);
         let stored = self.ledger_file.as_ref().map(|it| self.send_log.write_all(it.file()));
-        self.note("store the ledger in", stored.unwrap_or(Ok(())));
+        self.record_error("store the ledger in", stored.unwrap_or(Ok(())));
     }
 
     pub(super) fn save_batch(&mut self, id: Option<EntryId>, batch: &SavedBatch) -> EntryId {
         let id = id.unwrap_or_else(|| self.send_log.allocate(batch));
         let file = self.ledger_file.as_ref().filter(|_| !is_broken(Canary::BindBeforeSend));
         let stored = self.send_log.store(file.map(LedgerFile::file), id, batch);
-        self.note("save a batch's sequence number in", stored);
+        self.record_error("save a batch's sequence number in", stored);
         crash_point(Point::Bound);
         id
     }
@@ -328,17 +329,17 @@ impl Log {
     pub(super) fn remove_batch(&mut self, id: EntryId, is_delivered: bool) {
         let file = self.ledger_file.as_ref().map(LedgerFile::file);
         let stored = self.send_log.remove(file, id, is_delivered);
-        self.note("save a batch's outcome in", stored);
+        self.record_error("save a batch's outcome in", stored);
     }
 }
 
 /// Releasing segments.
-impl Log {
+impl SegmentLog {
     /// Accounts for all segments as released, for a spool that is drained and will be removed.
-    pub(super) fn release_all(&mut self, end: Mark) -> Result<(), SpoolError> {
+    pub(super) fn release_all(&mut self, end: LogPosition) -> Result<(), SpoolError> {
         // Nothing could be delivered again, so a full disk need not accept a ledger first.
         let has_no_file =
-            |it: &Tracked| it.is_memory_alone() || matches!(it.content, Content::Gone);
+            |it: &SegmentState| it.is_memory_only() || matches!(it.content, Content::Gone);
         let has_no_files = self.ledger_file.is_none() && self.tracked.iter().all(has_no_file);
         if self.tracked.is_empty() || has_no_files {
             return Ok(());
@@ -356,13 +357,13 @@ impl Log {
     pub(super) fn would_release(&mut self, segment: u64) -> bool {
         self.release();
         let is_memory =
-            self.tracked.get(self.locate(segment)).is_some_and(Tracked::is_memory_alone);
-        is_memory || !self.tracked.front().is_some_and(Tracked::is_releasable)
+            self.tracked.get(self.locate(segment)).is_some_and(SegmentState::is_memory_only);
+        is_memory || !self.tracked.front().is_some_and(SegmentState::is_releasable)
     }
 
     /// Releases resolved segments, oldest first.
     pub(super) fn release(&mut self) {
-        let is_done = |it: &Tracked| it.end.is_some() && it.unresolved.batches == 0;
+        let is_done = |it: &SegmentState| it.end.is_some() && it.unresolved.batches == 0;
         let loaded = self.loaded.as_ref().map(|it| self.locate(it.segment.address.segment));
         if loaded.is_some_and(|at| self.tracked.get(at).is_none_or(is_done)) {
             self.loaded = None;
@@ -374,15 +375,16 @@ impl Log {
         {
             let ledger = self.ledger_after(1, end);
             if let Err(source) = self.store_ledger(&ledger) {
-                return self.note("store the ledger in", Err(source));
+                return self.record_error("store the ledger in", Err(source));
             }
             crash_point(Point::LedgerStored);
             self.ledger = ledger;
-            while let Some((segment, records)) = self.doubt.next_lost(self.ledger.released_through)
+            while let Some((segment, records)) =
+                self.unreadable.next_lost(self.ledger.released_through)
             {
                 self.report(segment, 0..0, records);
             }
-            if let Some(Tracked { content, .. }) = self.tracked.pop_front() {
+            if let Some(SegmentState { content, .. }) = self.tracked.pop_front() {
                 self.recycle(content, true);
             }
         }
@@ -394,20 +396,20 @@ impl Log {
     /// segments must be released, and no other process will look for them.
     pub(super) fn store_ledger(&mut self, ledger: &Ledger) -> io::Result<()> {
         let Directory { disk, path, .. } = &self.directory;
-        let is_homeless = || matches!(disk.exists(path), Ok(false));
+        let is_dir_gone = || matches!(disk.exists(path), Ok(false));
         match &mut self.ledger_file {
-            Some(file) if self.directory.has(LEDGER_FILE) || is_homeless() => file.store(ledger),
+            Some(file) if self.directory.has(LEDGER_FILE) || is_dir_gone() => file.store(ledger),
             Some(_) | None => {
                 let file = self.ledger_file.insert(LedgerFile::create(&self.directory, ledger)?);
                 let stored = self.send_log.write_all(file.file());
-                self.note("save a batch's sequence number in", stored);
+                self.record_error("save a batch's sequence number in", stored);
                 Ok(())
             }
         }
     }
 
     /// The ledger once the first `segments` are released, the last of which ends at `end`.
-    fn ledger_after(&self, segments: usize, end: Mark) -> Ledger {
+    fn ledger_after(&self, segments: usize, end: LogPosition) -> Ledger {
         let mut ledger = Ledger {
             next_group: end.group,
             records: end.record,
@@ -419,7 +421,7 @@ impl Log {
             ledger.released_through = tracked.last;
             ledger.lost.extend(&tracked.lost);
             if !is_broken(Canary::Counter) {
-                ledger.tally.add(&tracked.tally);
+                ledger.counts.add(&tracked.counts);
             }
         }
         ledger
@@ -431,15 +433,16 @@ impl Log {
         let mut at = 0;
         while at < self.tracked.len() && self.tracked[at].end.is_some() {
             let tracked = &mut self.tracked[at];
-            if tracked.is_releasable() && tracked.is_memory_alone() {
+            if tracked.is_releasable() && tracked.is_memory_only() {
                 let content = std::mem::replace(&mut tracked.content, Content::Gone);
                 self.recycle(content, true);
             }
-            let is_gone = |it: &Tracked| matches!(it.content, Content::Gone) && it.is_releasable();
+            let is_gone =
+                |it: &SegmentState| matches!(it.content, Content::Gone) && it.is_releasable();
             let are_adjacent = at > 0 && self.tracked.range(at - 1..=at).all(is_gone);
             if are_adjacent && let Some(earlier) = self.tracked.remove(at - 1) {
                 let later = &mut self.tracked[at - 1];
-                later.tally.add(&earlier.tally);
+                later.counts.add(&earlier.counts);
                 later.lost.extend(&earlier.lost);
             } else {
                 at += 1;
@@ -472,11 +475,11 @@ impl Log {
                 self.recycle(old.content, false);
             }
         }
-        self.note("sync", synced);
+        self.record_error("sync", synced);
         let segment = Arc::clone(&scan.bytes.segment);
         self.shared.count_created(segment.bytes_len());
-        let tracked = Tracked::new(address.segment, Content::Open(segment));
-        self.tracked.insert(at, Tracked { last, ..tracked });
+        let tracked = SegmentState::new(address.segment, Content::Open(segment));
+        self.tracked.insert(at, SegmentState { last, ..tracked });
         Ok(scan)
     }
 
@@ -488,8 +491,8 @@ impl Log {
             Content::Closed { path, file_bytes, .. } => (disk.clear(&path), file_bytes),
             Content::Open(segment) => {
                 let (bytes, path) = (segment.bytes_len(), segment.path().cloned());
-                if segment.is_memory_alone() {
-                    self.shared.condition().count_memory_ended(bytes);
+                if segment.is_memory_only() {
+                    self.shared.disk_status().count_memory_ended(bytes);
                 }
                 let free = Arc::into_inner(segment).and_then(|segment| segment.into_free().ok());
                 let removed = match free {
@@ -507,58 +510,61 @@ impl Log {
         match removed {
             Ok(()) => self.shared.count_removed(bytes),
             // It stays counted, and recovery removes it.
-            Err(source) => self.note("remove a segment in", Err(source)),
+            Err(source) => self.record_error("remove a segment in", Err(source)),
         }
     }
 }
 
 /// Moving segments out of memory, or away from a disk that has failed.
-impl Log {
+impl SegmentLog {
     /// Whether every segment is in a working file.
     pub(super) fn is_settled(&self) -> bool {
-        let condition = self.shared.condition();
-        !condition.is_memory_mode() && condition.memory_entries() == self.troubles_settled
+        let status = self.shared.disk_status();
+        !status.is_memory_mode() && status.memory_entries() == self.handled_failures
     }
 
     /// Handles the removal of the spool's files by scheduling their segments for relocation.
     pub(super) fn find_lost_names(&mut self) {
         self.receive();
         let Directory { disk, path, .. } = &self.directory;
-        self.tracked.iter().filter_map(Tracked::segment).for_each(|s| s.find_lost_name(&**disk));
+        self.tracked
+            .iter()
+            .filter_map(SegmentState::segment)
+            .for_each(|s| s.check_file_exists(&**disk));
         let why = format!("{} was removed or moved away", path.display());
-        self.shared.condition().enter_memory_mode(&why);
+        self.shared.disk_status().enter_memory_mode(&why);
     }
 
     /// Continues in `dir` because the old directory is no longer accessible. Once its segments are
     /// copied, its ledger marks them as released.
     pub(super) fn move_to(&mut self, dir: &Path, why: &str) {
         self.receive();
-        self.tracked.iter().filter_map(Tracked::segment).for_each(|s| s.lose_file());
-        self.left_ledger = self.ledger_file.take().or(self.left_ledger.take());
+        self.tracked.iter().filter_map(SegmentState::segment).for_each(|s| s.mark_failed());
+        self.old_ledger = self.ledger_file.take().or(self.old_ledger.take());
         self.directory.path = dir.to_owned();
         self.quarantine.move_to(dir);
-        self.shared.set_home(dir);
-        self.shared.condition().enter_memory_mode(&why);
+        self.shared.set_new_dir(dir);
+        self.shared.disk_status().enter_memory_mode(&why);
     }
 
     /// Copies the oldest sealed segment that needs a new file, once the disk accepts files again.
-    pub(super) fn rehome(&mut self) {
-        let condition = Arc::clone(self.shared.condition());
-        let troubles = condition.memory_entries();
-        let is_settled = troubles == self.troubles_settled;
-        if is_settled || condition.is_memory_mode() || !self.directory.is_there() {
+    pub(super) fn relocate_next(&mut self) {
+        let status = Arc::clone(self.shared.disk_status());
+        let failures = status.memory_entries();
+        let is_settled = failures == self.handled_failures;
+        if is_settled || status.is_memory_mode() || !self.directory.exists() {
             return;
         }
         if !self.directory.has(LEDGER_FILE) {
             // The writer takes a missing ledger as a sign that the files were removed.
             let stored = self.store_ledger(&self.ledger.clone());
-            self.note("store the ledger in", stored);
+            self.record_error("store the ledger in", stored);
         }
-        if !self.tracked.iter().any(wants_home) && condition.memory_bytes() == 0 {
-            self.troubles_settled = troubles;
+        if !self.tracked.iter().any(needs_relocation) && status.memory_bytes() == 0 {
+            self.handled_failures = failures;
             let released_through =
                 self.tracked.back().map_or(self.ledger.released_through, |t| t.last);
-            if let Some(mut left) = self.left_ledger.take() {
+            if let Some(mut left) = self.old_ledger.take() {
                 // If this fails, the old segments are sent again.
                 let _ = left.store(&Ledger { released_through, ..self.ledger.clone() });
             }
@@ -566,7 +572,7 @@ impl Log {
         }
         // The newest one may still be written to.
         let sealed = self.tracked.len().saturating_sub(1);
-        if let Some(at) = self.tracked.iter().take(sealed).position(wants_home) {
+        if let Some(at) = self.tracked.iter().take(sealed).position(needs_relocation) {
             self.relocate(at);
         }
     }
@@ -576,7 +582,7 @@ impl Log {
         self.receive();
         self.release();
         for at in 0..self.tracked.len() {
-            if wants_home(&self.tracked[at]) {
+            if needs_relocation(&self.tracked[at]) {
                 self.relocate(at);
             }
         }
@@ -587,26 +593,26 @@ impl Log {
     fn relocate(&mut self, at: usize) {
         self.loaded = None;
         let Content::Open(segment) = &mut self.tracked[at].content else { return };
-        let (was_memory, bytes) = (segment.is_memory_alone(), segment.bytes_len());
+        let (was_memory, bytes) = (segment.is_memory_only(), segment.bytes_len());
         let moved = if Arc::strong_count(segment) == 1 {
-            move_home(segment, &self.directory).map(|moved| *segment = Arc::new(moved))
+            copy_to_new_file(segment, &self.directory).map(|moved| *segment = Arc::new(moved))
         } else {
             let unmapped = Directory { store: StoreKind::File, ..self.directory.clone() };
-            move_home(segment, &unmapped).map(|copy| segment.set_copy(copy))
+            copy_to_new_file(segment, &unmapped).map(|copy| segment.set_copy(copy))
         };
-        let condition = self.shared.condition();
+        let status = self.shared.disk_status();
         match &moved {
             Ok(()) => {
-                condition.count_rehomed();
-                condition.count_memory_ended(if was_memory { bytes } else { 0 });
+                status.count_relocated();
+                status.count_memory_ended(if was_memory { bytes } else { 0 });
             }
             // The writer probes the disk, and leaves memory mode when another try is worthwhile.
-            Err(source) => condition.enter_memory_mode(source),
+            Err(source) => status.enter_memory_mode(source),
         }
-        self.note("copy a segment in", moved);
+        self.record_error("copy a segment in", moved);
     }
 }
 
-fn wants_home(tracked: &Tracked) -> bool {
-    tracked.segment().is_some_and(|segment| segment.wants_home()) && !tracked.is_releasable()
+fn needs_relocation(tracked: &SegmentState) -> bool {
+    tracked.segment().is_some_and(|segment| segment.needs_relocation()) && !tracked.is_releasable()
 }

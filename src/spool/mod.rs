@@ -47,7 +47,7 @@
 //! * The directory is private (0700), and its slot's lock is held.
 //! * Files are mapped only on file systems where allocated blocks stay allocated (`store`).
 //! * Truncation of a mapped file is caught and counted as damage (`sys::guard`).
-//! * If the disk refuses new files, the spool continues in memory (`writer`, `home`).
+//! * If the disk refuses new files, the spool continues in memory (`writer`, `relocate`).
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -62,24 +62,22 @@ use crate::spool::format::DATA_START;
 use crate::spool::ledger::LEDGER_FILE;
 use crate::spool::ledger::Ledger;
 use crate::spool::ledger::LedgerFile;
-use crate::spool::ledger::Tally;
-use crate::spool::log::Log;
+use crate::spool::ledger::OutcomeCounts;
+use crate::spool::log::SegmentLog;
 use crate::spool::lost::LostRanges;
 use crate::spool::quarantine::Quarantine;
-use crate::spool::recovery::Unrecovered;
-use crate::spool::shared::Shared;
-use crate::spool::track::Mark;
+use crate::spool::recovery::OrphanedFiles;
+use crate::spool::segment_state::LogPosition;
+use crate::spool::shared::SharedState;
 use crate::spool::writer::Next;
 
 mod active;
 mod compact;
-mod condition;
 mod contents;
 mod disk;
-mod doubt;
+mod disk_status;
 pub(crate) mod format;
 mod frame;
-mod home;
 mod index;
 pub(crate) mod ledger;
 mod log;
@@ -89,18 +87,19 @@ pub(crate) mod outcomes;
 mod quarantine;
 mod reader;
 mod recovery;
+mod relocate;
 pub(crate) mod scan;
 mod segment;
+mod segment_state;
 pub(crate) mod send_log;
 mod shared;
 mod store;
-mod track;
 mod types;
+mod unreadable;
 mod writer;
 
 pub(crate) use crate::spool::compact::ThinnedFrame;
-pub(crate) use crate::spool::condition::Condition;
-pub(crate) use crate::spool::doubt::Ended;
+pub(crate) use crate::spool::disk_status::Condition;
 pub(crate) use crate::spool::format::MIXED_KEYS;
 pub(crate) use crate::spool::frame::Frame;
 pub(crate) use crate::spool::index::{Entry, QueueClass, QueueInfo, QueueKey, Queueing};
@@ -115,6 +114,7 @@ pub(crate) use crate::spool::segment::SEGMENT_EXTENSION;
 pub(crate) use crate::spool::segment::occupied_bytes;
 pub use crate::spool::store::StoreKind;
 pub use crate::spool::types::*;
+pub(crate) use crate::spool::unreadable::Ended;
 pub use crate::spool::writer::Writer;
 
 impl Default for Options {
@@ -197,19 +197,19 @@ fn create_on(
     options.check()?;
     let directory = Directory::new(disk, dir, options);
     let ledger = empty_ledger(instance, false);
-    let shared = Shared::new(0, 0, 0);
+    let shared = SharedState::new(0, 0, 0);
     let ledger_file = match create_files(&directory, &ledger) {
         Ok(file) => Some(file),
         Err(error) if options.memory_bytes_max > 0 => {
-            shared.condition().enter_memory_mode(&error);
+            shared.disk_status().enter_memory_mode(&error);
             None
         }
         Err(error) => return Err(error),
     };
     let quarantine = Quarantine::of(&directory, options.bytes_max);
     let ledger = (ledger_file, ledger);
-    let log = Log::new(directory, options, shared, ledger, quarantine, VecDeque::new());
-    Ok(start(log, options, 1, Mark::default()))
+    let log = SegmentLog::new(directory, options, shared, ledger, quarantine, VecDeque::new());
+    Ok(start(log, options, 1, LogPosition::default()))
 }
 
 fn create_files(directory: &Directory, ledger: &Ledger) -> Result<LedgerFile, SpoolError> {
@@ -240,7 +240,7 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
     disk.make_directory(dir).map_err(SpoolError::io("use the directory", dir))?;
     let directory = Directory::new(disk, dir, options);
     let mut quarantine = Quarantine::of(&directory, options.bytes_max);
-    let unrecovered = Unrecovered::read(&directory)?;
+    let unrecovered = OrphanedFiles::read(&directory)?;
     let found = LedgerFile::open(&directory).map_err(SpoolError::io("open the ledger in", dir))?;
     let ledger = found.as_ref().map(|(_, ledger)| ledger);
     let instance = ledger
@@ -265,16 +265,16 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
             Err(error) => return Err(error),
         },
     };
-    let end = Mark {
+    let end = LogPosition {
         group: ordered.survey.next_group.max(ledger.next_group),
         record: ordered.survey.next_record.max(ledger.records),
         batches: ordered.survey.batches.max(ledger.batches),
     };
     ordered.report.tail_unknown =
         ordered.survey.tail_unknown || ledger.account_unknown && ordered.survey.items == 0;
-    let shared = Shared::new(end.record, end.batches, ordered.segment_bytes);
+    let shared = SharedState::new(end.record, end.batches, ordered.segment_bytes);
     let ledger = (ledger_file, ledger);
-    let log = Log::new(directory, options, shared, ledger, quarantine, ordered.tracked);
+    let log = SegmentLog::new(directory, options, shared, ledger, quarantine, ordered.tracked);
     let (writer, reader) = start(log, options, ordered.next_segment, end);
     Ok(Recovered {
         writer,
@@ -305,7 +305,7 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
         return Ok(false);
     }
     let directory = writer.directory();
-    if !directory.is_there() {
+    if !directory.exists() {
         // The directory was never created, or has been removed.
         return Ok(true);
     }
@@ -315,7 +315,7 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
 }
 
 /// Returns the writer and reader of a spool whose next group goes at `end`, in a new `segment`.
-fn start(log: Log, options: &Options, segment: u64, end: Mark) -> (Writer, Reader) {
+fn start(log: SegmentLog, options: &Options, segment: u64, end: LogPosition) -> (Writer, Reader) {
     let next = Next { segment, group: end.group, record: end.record, batches: end.batches };
     let (directory, shared) = (log.directory.clone(), Arc::clone(&log.shared));
     let writer = Writer::new(directory, log.ledger.instance, options.clone(), shared, next);
@@ -352,7 +352,7 @@ fn empty_ledger(instance: InstanceId, account_unknown: bool) -> Ledger {
         next_group: 0,
         records: 0,
         batches: 0,
-        tally: Tally::default(),
+        counts: OutcomeCounts::default(),
         lost: LostRanges::default(),
         account_unknown,
     }

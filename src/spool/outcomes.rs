@@ -9,7 +9,7 @@ use crate::spool::format::{
     OUTCOMES_PER_WORD, STATE_DELIVERED, STATE_DROPPED, STATE_STORED, STATE_UNCONFIRMED,
     outcome_states, outcome_word,
 };
-use crate::spool::ledger::Tally;
+use crate::spool::ledger::OutcomeCounts;
 use crate::spool::{DropReason, Part};
 
 /// A flag in [`Part::rewrite`]. If set, the records after the part are delivered, and
@@ -139,13 +139,13 @@ impl Outcomes {
     }
 
     /// Counts the resolved records.
-    pub(super) fn tally(&self) -> Tally {
-        let mut tally = Tally::default();
+    pub(super) fn counts(&self) -> OutcomeCounts {
+        let mut counts = OutcomeCounts::default();
         for (records, state) in self.runs(&self.records()).filter(|it| it.1 != STATE_STORED) {
             let state = if state == REJECTED_UNNAMED { STATE_DROPPED } else { state };
-            tally.count(state, records.end - records.start);
+            counts.count(state, records.end - records.start);
         }
-        tally
+        counts
     }
 
     /// The dropped records whose numbers are known.

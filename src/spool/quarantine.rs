@@ -18,7 +18,7 @@ pub(crate) const QUARANTINE_DIR: &str = "quarantine";
 const BYTES_MAX: u64 = 64 << 20;
 
 /// The most files with the same base name.
-const NAMESAKES_MAX: u32 = 1000;
+const SAME_NAME_MAX: u32 = 1000;
 
 /// The quarantine of one spool; the directory is created when it is first needed.
 #[derive(Debug)]
@@ -65,10 +65,10 @@ impl Quarantine {
 
     fn free_path(&self, name: &str) -> io::Result<PathBuf> {
         self.disk.make_directory(&self.dir)?;
-        (0..NAMESAKES_MAX)
+        (0..SAME_NAME_MAX)
             .map(|n| self.dir.join(if n == 0 { name.to_owned() } else { format!("{name}.{n}") }))
             .find(|path| !self.disk.exists(path).unwrap_or(true))
-            .ok_or_else(|| io::Error::other(format!("{NAMESAKES_MAX} files named {name}")))
+            .ok_or_else(|| io::Error::other(format!("{SAME_NAME_MAX} files named {name}")))
     }
 }
 

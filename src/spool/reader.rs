@@ -14,20 +14,20 @@ use std::sync::Arc;
 use crate::common::loss::{Cause, Loss};
 use crate::spool::compact::{self, CompactedFile, ThinnedFrame};
 use crate::spool::contents::Scan;
-use crate::spool::disk::{insist, is_shortage};
-use crate::spool::doubt::Ended;
+use crate::spool::disk::{is_transient_error, retry_read};
 use crate::spool::format::{self, DATA_START, MIXED_KEYS, STATE_STORED};
 use crate::spool::frame::Frame;
-use crate::spool::home::COPY_FILE;
 use crate::spool::index::{Entry, Index, QueueInfo, QueueKey, Queueing, Run};
 use crate::spool::ledger::Ledger;
-use crate::spool::log::{Log, Unavailable};
+use crate::spool::log::{SegmentLog, Unavailable};
 use crate::spool::lost::LostRanges;
 use crate::spool::outcomes::Outcomes;
+use crate::spool::relocate::COPY_FILE;
 use crate::spool::scan::{Item, Trust};
 use crate::spool::segment::Segment;
+use crate::spool::segment_state::{Content, FrameTotals, LogPosition, SegmentState};
 use crate::spool::send_log::{EntryId, SavedBatch};
-use crate::spool::track::{Amount, Content, Mark, Tracked};
+use crate::spool::unreadable::Ended;
 use crate::spool::{Binding, Damage, Resolution, SpoolError, Totals};
 use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
@@ -37,10 +37,10 @@ const CACHED_OUTCOMES_MAX: u64 = 1 << 20;
 /// The reading half of a spool. `Send`, used by one thread at a time.
 #[derive(Debug)]
 pub struct Reader {
-    log: Log,
+    log: SegmentLog,
     /// Where indexing continues: the offset in the first unfinished segment, and the log position.
     offset: usize,
-    mark: Mark,
+    position: LogPosition,
     /// How much of the stream of committed bytes is indexed.
     indexed: u64,
     /// The number of the newest batch that was indexed.
@@ -56,13 +56,13 @@ pub struct Reader {
     /// Batches that an earlier process may have sent, until they are taken.
     saved: Vec<(EntryId, SavedBatch)>,
     /// The send states that hold such batches in a spool from a release without a send log.
-    bound_frames: Vec<(Range<u64>, Binding)>,
+    legacy_send_states: Vec<(Range<u64>, Binding)>,
     /// If enabled, batches that were indexed (true) or resolved (false) since the last call.
     batch_changes: Option<Vec<(u64, bool)>>,
     /// The ledger was unreadable, so the first valid item shows how many records were released.
     account_unknown: bool,
     /// The end of the recovered log, until its last segment is indexed.
-    recovered_end: Option<Mark>,
+    recovered_end: Option<LogPosition>,
     /// The records that were resolved when the previous owner died, according to its arena.
     ended_before: Ended,
     /// Losses that the dead owner may not have reported.
@@ -73,12 +73,12 @@ pub struct Reader {
 
 impl Reader {
     /// `end` is the end of the recovered log.
-    pub(super) fn new(mut log: Log, end: Mark) -> Self {
+    pub(super) fn new(mut log: SegmentLog, end: LogPosition) -> Self {
         let Ledger { next_group: group, records: record, batches, .. } = log.ledger;
         Self {
             recovered_end: (!log.tracked.is_empty()).then_some(end),
             offset: DATA_START,
-            mark: Mark { group, record, batches },
+            position: LogPosition { group, record, batches },
             indexed: 0,
             last_batch: None,
             queueing: Queueing::default(),
@@ -87,7 +87,7 @@ impl Reader {
             cached_outcomes: 0,
             next_record: 0,
             saved: log.read_send_log(end.record),
-            bound_frames: Vec::new(),
+            legacy_send_states: Vec::new(),
             batch_changes: None,
             account_unknown: log.ledger.account_unknown,
             ended_before: Ended::default(),
@@ -106,14 +106,14 @@ impl Reader {
 
     /// Returns the current record counts.
     pub fn totals(&self) -> Totals {
-        let mut tally = self.log.ledger.tally;
-        let mut unresolved = Amount::default();
+        let mut counts = self.log.ledger.counts;
+        let mut unresolved = FrameTotals::default();
         for tracked in &self.log.tracked {
-            tally.add(&tracked.tally);
+            counts.add(&tracked.counts);
             unresolved.add(&tracked.unresolved);
             // Corrupt outcomes can overstate the partial counts.
             if tracked.partial.records() < tracked.unresolved.records {
-                tally.add(&tracked.partial);
+                counts.add(&tracked.partial);
                 unresolved.records -= tracked.partial.records();
             }
         }
@@ -122,21 +122,21 @@ impl Reader {
         let (records, batches) = self.log.shared.counts();
         Totals {
             // A dead process may have numbered more than it published.
-            records: records.max(self.mark.record),
+            records: records.max(self.position.record),
             batches,
-            delivered: tally.delivered,
-            unconfirmed: tally.unconfirmed,
-            dropped: tally.dropped,
-            damaged: tally.damaged,
-            stored_records: unresolved.records + records.saturating_sub(self.mark.record),
-            stored_batches: unresolved.batches + batches.saturating_sub(self.mark.batches),
+            delivered: counts.delivered,
+            unconfirmed: counts.unconfirmed,
+            dropped: counts.dropped,
+            damaged: counts.damaged,
+            stored_records: unresolved.records + records.saturating_sub(self.position.record),
+            stored_batches: unresolved.batches + batches.saturating_sub(self.position.batches),
             stored_bytes: unresolved.bytes + unindexed_bytes,
         }
     }
 
     /// Whether everything published is resolved and was readable. A writer may publish more.
     pub fn is_drained(&self) -> bool {
-        self.is_indexed() && self.index.queues().next().is_none() && self.log.doubt.is_none()
+        self.is_indexed() && self.index.queues().next().is_none() && self.log.unreadable.is_none()
     }
 
     /// True while bytes that this process wrote cannot be read back.
@@ -144,15 +144,15 @@ impl Reader {
     /// Their records count as damaged. The next process may still be able to read them, so they are
     /// reported as lost only when their segment is released.
     pub fn is_doubtful(&self) -> bool {
-        !self.log.doubt.is_none()
+        !self.log.unreadable.is_none()
     }
 
     /// Returns the resolved records, which recovery must not report as lost if their segments were
     /// only in memory.
     pub fn ended_records(&self) -> Ended {
         let unresolved = self.index.queues().map(|(_, queue)| queue.oldest.first_record);
-        let before = unresolved.chain(self.log.first_lost).fold(self.mark.record, u64::min);
-        Ended { before, doubtful: self.log.doubt.envelope.clone() }
+        let before = unresolved.chain(self.log.first_lost).fold(self.position.record, u64::min);
+        Ended { before, doubtful: self.log.unreadable.envelope.clone() }
     }
 
     /// Returns the batch numbers up to which all batches are resolved, and up to which all are
@@ -192,7 +192,7 @@ impl Reader {
     /// as damaged, and nothing more may then be committed. The ledger stores the loss for the next
     /// process.
     pub fn expect_records_through(&mut self, record: u64) {
-        let end = self.recovered_end.unwrap_or(self.mark);
+        let end = self.recovered_end.unwrap_or(self.position);
         if record <= end.record {
             return;
         }
@@ -205,14 +205,14 @@ impl Reader {
             ledger.lost.add(lost);
         }
         let stored = self.log.store_ledger(&ledger);
-        self.log.note("store the ledger in", stored);
+        self.log.record_error("store the ledger in", stored);
         self.log.ledger = ledger;
-        self.recovered_end = Some(Mark { record, ..end });
+        self.recovered_end = Some(LogPosition { record, ..end });
         if self.log.sealed() == self.log.tracked.len() {
             // The gap is found at the end of a segment.
             let last = self.log.tracked.back().map(|tracked| tracked.last);
             let number = last.unwrap_or(self.log.ledger.released_through) + 1;
-            self.log.tracked.push_back(Tracked::new(number, Content::Gone));
+            self.log.tracked.push_back(SegmentState::new(number, Content::Gone));
         }
     }
 
@@ -225,9 +225,9 @@ impl Reader {
     /// Checks the invariants in debug builds.
     fn check(&self) {
         if cfg!(debug_assertions) {
-            let all = self.log.tracked.iter().map(|it| it.tally.records() + it.unresolved.records);
+            let all = self.log.tracked.iter().map(|it| it.counts.records() + it.unresolved.records);
             let records = self.log.ledger.records + all.sum::<u64>();
-            assert_eq!(records, self.mark.record, "the account does not add up");
+            assert_eq!(records, self.position.record, "the account does not add up");
             assert!(self.log.tracked.iter().is_sorted_by(|one, next| one.last < next.number));
             assert!(self.log.tracked.iter().is_sorted_by_key(|tracked| tracked.end.is_none()));
         }
@@ -262,7 +262,7 @@ impl Reader {
             }
         }
         self.release();
-        self.log.rehome();
+        self.log.relocate_next();
         self.check();
         has_more
     }
@@ -288,93 +288,96 @@ impl Reader {
         let range = self.offset..DATA_START + end.saturating_sub(start) as usize;
         if !range.is_empty() {
             match self.log.scan(at, &range, Trust::Own) {
-                Ok(scan) => self.mark = self.account(at, scan, self.mark),
+                Ok(scan) => self.position = self.account(at, scan, self.position),
                 Err(source) => {
-                    let is_transient = is_shortage(&source);
-                    self.log.note("read a segment in", Err(source));
+                    let is_transient = is_transient_error(&source);
+                    self.log.record_error("read a segment in", Err(source));
                     if is_transient {
                         return false;
                     }
-                    self.log.doubt.note_unread(self.log.tracked[at].number);
+                    self.log.unreadable.record_failed_read(self.log.tracked[at].number);
                     self.log.report(self.log.tracked[at].number, range.clone(), 0..0);
                 }
             }
             (self.offset, self.indexed) = (range.end, end);
         }
         // An unreadable last segment is kept for the next process.
-        next_start.map_or(is_closed && self.log.doubt.is_none(), |start| start <= published)
+        next_start.map_or(is_closed && self.log.unreadable.is_none(), |start| start <= published)
     }
 
     /// Verifies and indexes a recovered file. Returns false if that must be tried again.
     fn index_recovered(&mut self, at: usize) -> bool {
         let Ok(scan) = self.log.scan_file(at) else { return false };
         if let Some(scan) = scan {
-            self.mark = self.account(at, scan, self.mark);
+            self.position = self.account(at, scan, self.position);
         }
         true
     }
 
     /// Finishes indexing a segment, and moves on to the next one.
     fn seal(&mut self, at: usize) {
-        let mut mark = self.mark;
+        let mut position = self.position;
         let is_last_recovered = self.log.tracked.get(at + 1).is_none_or(|next| next.is_own);
         // No later group reveals what is missing at the end of a closed spool.
         let (record, batches) = self.log.shared.counts();
         let is_last = self.log.tracked[at].is_own && at + 1 == self.log.tracked.len();
-        let closed_end = is_last.then_some(Mark { record, batches, ..mark });
+        let closed_end = is_last.then_some(LogPosition { record, batches, ..position });
         if let Some(end) = self.recovered_end.take_if(|_| is_last_recovered).or(closed_end) {
             // If nothing at all was found, `expect_ended` says what was released.
             self.account_unknown = false;
-            self.account_gap(at, &mut mark, end.record);
-            mark.group = mark.group.max(end.group);
-            mark.batches = mark.batches.max(end.batches);
+            self.account_gap(at, &mut position, end.record);
+            position.group = position.group.max(end.group);
+            position.batches = position.batches.max(end.batches);
         }
-        self.log.tracked[at].end = Some(mark);
-        (self.offset, self.mark) = (DATA_START, mark);
+        self.log.tracked[at].end = Some(position);
+        (self.offset, self.position) = (DATA_START, position);
     }
 
-    /// Indexes and counts the items of a scan, starting at `mark`. Returns the position after them.
-    fn account(&mut self, at: usize, scan: Scan, mut mark: Mark) -> Mark {
+    /// Indexes and counts the items of a scan, starting at `position`. Returns the position after them.
+    fn account(&mut self, at: usize, scan: Scan, mut position: LogPosition) -> LogPosition {
         let Scan { bytes, items, corrupt, summary } = scan;
-        self.log.keep_corrupt(&bytes, corrupt);
-        let summary = summary.filter(|summary| summary.first_record >= mark.record);
+        self.log.quarantine_ranges(&bytes, corrupt);
+        let summary = summary.filter(|summary| summary.first_record >= position.record);
         if let Some(summary) = &summary {
-            self.account_gap(at, &mut mark, summary.first_record);
+            self.account_gap(at, &mut position, summary.first_record);
         }
         let kept = summary.as_ref().map(|summary| &summary.kept[..]);
         for found in items {
             match found.item {
                 Item::Group(header) if kept.is_none() => {
-                    self.account_gap(at, &mut mark, header.first_record);
-                    (mark.group, mark.batches) = (header.number + 1, header.batches_before);
+                    self.account_gap(at, &mut position, header.first_record);
+                    (position.group, position.batches) = (header.number + 1, header.batches_before);
                 }
-                Item::Group(_) => self.log.keep_corrupt(&bytes, Some(found.offset..found.end())),
+                Item::Group(_) => {
+                    self.log.quarantine_ranges(&bytes, Some(found.offset..found.end()))
+                }
                 Item::Frame(header) => {
                     let frame = Frame::new(bytes.clone(), found.offset, header);
                     let is_listed = |kept: &[Range<u64>]| {
                         let index = kept.partition_point(|it| it.start < header.first_record);
                         kept.get(index) == Some(&frame.records())
                     };
-                    if header.first_record < mark.record || !kept.is_none_or(is_listed) {
-                        self.log.keep_corrupt(&bytes, Some(found.offset..found.end()));
+                    if header.first_record < position.record || !kept.is_none_or(is_listed) {
+                        self.log.quarantine_ranges(&bytes, Some(found.offset..found.end()));
                         continue;
                     }
-                    self.skip_to(at, &mut mark, header.first_record, kept);
-                    (mark.record, mark.batches) = (frame.records().end, mark.batches + 1);
+                    self.skip_to(at, &mut position, header.first_record, kept);
+                    (position.record, position.batches) =
+                        (frame.records().end, position.batches + 1);
                     self.account_frame(at, &bytes.segment, &frame);
                 }
             }
         }
         if let Some(summary) = &summary {
-            self.skip_to(at, &mut mark, summary.end.record, kept);
-            mark = summary.end;
+            self.skip_to(at, &mut position, summary.end.record, kept);
+            position = summary.end;
             let tracked = &mut self.log.tracked[at];
-            tracked.tally.add(&summary.tally);
+            tracked.counts.add(&summary.counts);
             tracked.lost.extend(&summary.lost);
             tracked.partial_at_compaction = tracked.partial.records();
             self.adopted_losses.extend(&summary.lost);
         }
-        mark
+        position
     }
 
     fn account_frame(&mut self, at: usize, segment: &Segment, frame: &Frame) {
@@ -396,46 +399,52 @@ impl Reader {
             }
             if outcomes.unresolved_count() == 0 {
                 self.index.skip(&key, &entry);
-                return tracked.tally.add(&outcomes.tally());
+                return tracked.counts.add(&outcomes.counts());
             }
-            tracked.partial.add(&outcomes.tally());
+            tracked.partial.add(&outcomes.counts());
             entry.is_partial = outcomes.unresolved_count() < u64::from(entry.record_count);
             if entry.is_partial && !entry.has_table {
                 self.outcomes.insert(entry.first_record, (outcomes, false));
             }
             if self.queueing == Queueing::ByKey && self.log.send_log.created_ms.is_none() {
-                self.bound_frames.extend(progress.binding().map(|it| (entry.records(), it)));
+                self.legacy_send_states.extend(progress.binding().map(|it| (entry.records(), it)));
             }
         }
-        tracked.unresolved.add(&entry.amount());
+        tracked.unresolved.add(&entry.totals());
         self.batch_changes.iter_mut().for_each(|it| it.push((entry.batch_number, true)));
         self.index.insert(key, entry);
     }
 
     /// Accounts for the records up to `next`, which are in no frame. In a compacted segment, only
     /// those in `kept` count as missing.
-    fn skip_to(&mut self, at: usize, mark: &mut Mark, next: u64, kept: Option<&[Range<u64>]>) {
-        let Some(kept) = kept else { return self.account_gap(at, mark, next) };
-        let first = kept.partition_point(|records| records.start < mark.record);
+    fn skip_to(
+        &mut self,
+        at: usize,
+        position: &mut LogPosition,
+        next: u64,
+        kept: Option<&[Range<u64>]>,
+    ) {
+        let Some(kept) = kept else { return self.account_gap(at, position, next) };
+        let first = kept.partition_point(|records| records.start < position.record);
         for records in kept[first..].iter().take_while(|records| records.start < next) {
             self.account_missing(at, records.clone());
         }
-        mark.record = next;
+        position.record = next;
     }
 
-    /// Accounts for the records from `mark` up to `next`, if there are any. Earlier releases
+    /// Accounts for the records from `position` up to `next`, if there are any. Earlier releases
     /// removed evicted segments out of order, and listed their records in the ledger.
-    fn account_gap(&mut self, at: usize, mark: &mut Mark, next: u64) {
-        while mark.record < next
+    fn account_gap(&mut self, at: usize, position: &mut LogPosition, next: u64) {
+        while position.record < next
             && let Some((dropped, reason)) =
-                self.log.ledger.lost.first_dropped_in(mark.record..next)
+                self.log.ledger.lost.first_dropped_in(position.record..next)
         {
-            self.account_missing(at, mark.record..dropped.start);
-            self.log.tracked[at].tally.dropped[reason as usize] += dropped.end - dropped.start;
-            mark.record = dropped.end;
+            self.account_missing(at, position.record..dropped.start);
+            self.log.tracked[at].counts.dropped[reason as usize] += dropped.end - dropped.start;
+            position.record = dropped.end;
         }
-        self.account_missing(at, mark.record..next.max(mark.record));
-        mark.record = mark.record.max(next);
+        self.account_missing(at, position.record..next.max(position.record));
+        position.record = position.record.max(next);
     }
 
     fn account_missing(&mut self, at: usize, records: Range<u64>) {
@@ -443,13 +452,13 @@ impl Reader {
         let tracked = &mut self.log.tracked[at];
         if std::mem::take(&mut self.account_unknown) {
             // They were released, so they were resolved. Only the ledger knew how.
-            tracked.tally.unconfirmed += count;
+            tracked.counts.unconfirmed += count;
         } else if count > 0 {
             let (resolved, lost) = self.ended_before.split(records.clone());
-            tracked.tally.unconfirmed += resolved;
-            tracked.tally.damaged += count - resolved;
-            let is_deferred = self.log.doubt.take(&records);
-            lost.into_iter().for_each(|records| self.log.lose(at, records, is_deferred));
+            tracked.counts.unconfirmed += resolved;
+            tracked.counts.damaged += count - resolved;
+            let is_deferred = self.log.unreadable.take(&records);
+            lost.into_iter().for_each(|records| self.log.record_damage(at, records, is_deferred));
         }
     }
 }
@@ -483,10 +492,10 @@ impl Reader {
                     // Without its outcome table, a frame's resolved records would be sent again.
                     let opened =
                         if entry.is_partial { self.open(&entry).map(drop) } else { Ok(()) };
-                    if !opened.as_ref().is_err_and(is_shortage) {
+                    if !opened.as_ref().is_err_and(is_transient_error) {
                         return Ok(Some(entry));
                     }
-                    self.log.note("open a segment in", opened);
+                    self.log.record_error("open a segment in", opened);
                     return Err(Unavailable);
                 }
                 Err(run) => self.load_run(key, &run)?,
@@ -521,10 +530,10 @@ impl Reader {
         if frame.is_none() {
             let outcomes = self.outcomes_of(entry).clone();
             let tracked = &mut self.log.tracked[at];
-            tracked.partial.subtract(&outcomes.tally());
-            tracked.tally.add(&outcomes.tally());
-            tracked.tally.damaged += outcomes.unresolved_count();
-            self.log.lose_all(at, outcomes.unresolved(&entry.records()), scan.is_none());
+            tracked.partial.subtract(&outcomes.counts());
+            tracked.counts.add(&outcomes.counts());
+            tracked.counts.damaged += outcomes.unresolved_count();
+            self.log.record_all_damage(at, outcomes.unresolved(&entry.records()), scan.is_none());
             self.remove(key, entry);
         }
         Ok(frame)
@@ -566,7 +575,7 @@ impl Reader {
         let extent = run.first.extent().start..run.last.extent().end;
         // Checksums are verified, so that a corrupt header is not mistaken for a frame of the run.
         let scan = self.log.rescan(at, &extent, Trust::Nothing)?;
-        let (mut entries, mut gaps, mut missing) = (Vec::new(), Vec::new(), run.amount);
+        let (mut entries, mut gaps, mut missing) = (Vec::new(), Vec::new(), run.totals);
         let mut rest = run.first.first_record..run.last.records().end;
         for frame in scan.iter().flat_map(Scan::frames) {
             let records = frame.records();
@@ -580,16 +589,16 @@ impl Reader {
             let entry = Entry::of(&frame, run.first.segment, is_partial);
             if self.queueing.key_of(&frame) == *key
                 && !run.resolved.contains(&records.start)
-                && missing.covers(&entry.amount())
+                && missing.covers(&entry.totals())
             {
-                missing.subtract(&entry.amount());
+                missing.subtract(&entry.totals());
                 entries.push(entry);
             }
         }
-        if missing != Amount::default() {
+        if missing != FrameTotals::default() {
             // The gaps may include resolved records, and those of other queues.
-            self.log.lose_all(at, gaps.into_iter().chain([rest]), scan.is_none());
-            self.log.tracked[at].tally.damaged += missing.records;
+            self.log.record_all_damage(at, gaps.into_iter().chain([rest]), scan.is_none());
+            self.log.tracked[at].counts.damaged += missing.records;
             self.log.tracked[at].remove(&missing);
         }
         self.index.load(key, run, entries);
@@ -602,14 +611,14 @@ impl Reader {
     /// Stores the sequence under which a whole frame is about to be sent to logdrive receivers
     /// (I4). It survives a crash when this returns, unless the disk refuses it or the frame is in
     /// memory. Fails if the frame is already resolved.
-    pub(crate) fn bind(&mut self, frame: &Frame, binding: &Binding) -> io::Result<()> {
+    pub(crate) fn bind(&mut self, frame: &Frame, send_state: &Binding) -> io::Result<()> {
         let entry = self.find(&self.queueing.key_of(frame), frame.first_record()).ok().flatten();
         let entry = entry.filter(|entry| entry.records() == frame.records());
         let entry = entry.ok_or(io::ErrorKind::NotFound)?;
         if !is_broken(Canary::BindBeforeSend) {
             let segment = self.open(&entry);
-            let stored = segment.and_then(|it| it.set_binding(entry.extent().start, binding));
-            self.log.note("save a batch's sequence number in", stored);
+            let stored = segment.and_then(|it| it.set_send_state(entry.extent().start, send_state));
+            self.log.record_error("save a batch's sequence number in", stored);
         }
         crash_point(Point::Bound);
         Ok(())
@@ -637,15 +646,15 @@ impl Reader {
             let (at, state) = (self.log.locate(entry.segment), resolution.state());
             let first = resolved.len();
             let segment = self.open(&entry);
-            if segment.as_ref().is_err_and(is_shortage) {
-                self.log.note("save a batch's outcome in", segment.map(drop));
+            if segment.as_ref().is_err_and(is_transient_error) {
+                self.log.record_error("save a batch's outcome in", segment.map(drop));
             } else {
                 resolved.extend(self.resolve_in(key, &entry, segment, &records, state));
             }
             if let Resolution::Dropped(reason) = resolution {
                 for records in resolved[first..].iter().cloned() {
-                    if self.log.tracked[at].is_memory_alone() {
-                        self.log.note_lost(records.start);
+                    if self.log.tracked[at].is_memory_only() {
+                        self.log.record_lost(records.start);
                     }
                     let (instance, cause) = (self.log.ledger.instance, Cause::Dropped(reason));
                     self.log.tracked[at].lost.add(Loss { instance, records, cause });
@@ -670,14 +679,14 @@ impl Reader {
         let is_whole = records.start <= entry.first_record && records.end >= entry.records().end;
         if is_whole && !entry.is_partial {
             let stored = segment.and_then(|segment| segment.set_state(offset, state));
-            self.log.note("save a batch's outcome in", stored);
-            self.log.tracked[at].tally.count(state, entry.record_count.into());
+            self.log.record_error("save a batch's outcome in", stored);
+            self.log.tracked[at].counts.count(state, entry.record_count.into());
             self.remove(key, entry);
             return vec![entry.records()];
         }
         let outcomes = self.outcomes_of(entry);
         let resolved = outcomes.resolve(records, state);
-        let total = (outcomes.unresolved_count() == 0).then(|| outcomes.tally());
+        let total = (outcomes.unresolved_count() == 0).then(|| outcomes.counts());
         let stored = segment.and_then(|segment| {
             if outcomes.are_all(state) {
                 segment.set_state(offset, state)
@@ -687,17 +696,18 @@ impl Reader {
                 segment.store_words(table_offset(entry) + 8 * first, &words)
             } else {
                 let (part, state) = outcomes.to_part();
-                let unbound = Binding { producer_id: -1, base_sequence: -1, ..Binding::default() };
-                segment.set_binding(offset, &Binding { part, ..unbound })?;
+                let unnumbered =
+                    Binding { producer_id: -1, base_sequence: -1, ..Binding::default() };
+                segment.set_send_state(offset, &Binding { part, ..unnumbered })?;
                 segment.set_state(offset, state)
             }
         });
-        self.log.note("save a batch's outcome in", stored);
+        self.log.record_error("save a batch's outcome in", stored);
         let tracked = &mut self.log.tracked[at];
         tracked.partial.count(state, resolved.iter().map(|it| it.end - it.start).sum());
         if let Some(total) = total {
             tracked.partial.subtract(&total);
-            tracked.tally.add(&total);
+            tracked.counts.add(&total);
             self.remove(key, entry);
         } else if let Ok(Some(entry)) = self.index.find(key, entry.first_record) {
             entry.is_partial = true;
@@ -709,7 +719,7 @@ impl Reader {
     /// records.
     fn remove(&mut self, key: &QueueKey, entry: &Entry) {
         let at = self.log.locate(entry.segment);
-        self.log.tracked[at].remove(&entry.amount());
+        self.log.tracked[at].remove(&entry.totals());
         self.index.remove(key, entry);
         if self.outcomes.remove(&entry.first_record).is_some_and(|(_, has_table)| has_table) {
             self.cached_outcomes -= u64::from(entry.record_count);
@@ -784,20 +794,20 @@ impl Reader {
     /// indexed and available. Batches without an outcome never share a record.
     pub(crate) fn take_saved_batches(&mut self) -> Option<Vec<(QueueKey, EntryId, SavedBatch)>> {
         let mut records = self.saved.iter().flat_map(|(_, batch)| &batch.records);
-        let may_have_bindings = self.queueing == Queueing::ByKey && self.created_ms().is_none();
+        let may_have_send_states = self.queueing == Queueing::ByKey && self.created_ms().is_none();
         if self.recovered_end.is_some()
-            && (may_have_bindings || records.any(|it| it.end > self.mark.record))
+            && (may_have_send_states || records.any(|it| it.end > self.position.record))
         {
             return None;
         }
         // A crash during a split can leave both the batch and its parts. The larger one wins.
         self.saved.sort_by_key(|(_, batch)| (batch.outcome.is_none(), !batch.record_count()));
         let saved = self.saved.iter().map(|(id, batch)| (Some(*id), batch.clone()));
-        let converted = SavedBatch::from_bindings(&self.bound_frames).into_iter();
+        let converted = SavedBatch::from_send_states(&self.legacy_send_states).into_iter();
         let all: Vec<_> = saved.chain(converted.map(|batch| (None, batch))).collect();
         let keys = all.iter().map(|(_, batch)| self.queue_of(&batch.records).ok());
         let keys: Vec<Option<QueueKey>> = keys.collect::<Option<_>>()?;
-        (self.saved, self.bound_frames) = (Vec::new(), Vec::new());
+        (self.saved, self.legacy_send_states) = (Vec::new(), Vec::new());
         let (mut taken, mut batches) = (BTreeMap::new(), Vec::new());
         for ((id, batch), key) in all.into_iter().zip(keys) {
             let is_taken = |it: &Range<u64>| {
@@ -870,14 +880,15 @@ impl Reader {
         };
         let copy = self.log.directory.path.join(COPY_FILE);
         let (at, records) = (segments.start, self.log.records_of(segments.clone()));
-        let old_bytes = self.log.tracked.range(segments.clone()).map(Tracked::file_bytes).sum();
+        let old_bytes =
+            self.log.tracked.range(segments.clone()).map(SegmentState::file_bytes).sum();
         let written = self.write_copy(&segments, &copy, thin);
         let scan = match written.and_then(|()| self.log.replace(segments, &copy)) {
             Ok(scan) => scan,
             Err(source) => {
                 // Best effort: the next attempt or recovery removes it.
                 let _ = self.log.directory.disk.clear(&copy);
-                self.log.note("compact segments in", Err(source));
+                self.log.record_error("compact segments in", Err(source));
                 return false;
             }
         };
@@ -885,11 +896,12 @@ impl Reader {
         self.forget_tables();
         // The copy has no new losses or batches, so those that indexing finds are discarded.
         let (losses, changes) = (self.adopted_losses.clone(), self.batch_changes.take());
-        let bound_frames = self.bound_frames.len();
-        let end = self.account(at, scan, Mark { record: records.start, ..Mark::default() });
+        let legacy_send_states = self.legacy_send_states.len();
+        let end =
+            self.account(at, scan, LogPosition { record: records.start, ..LogPosition::default() });
         self.log.tracked[at].end = Some(end);
         (self.adopted_losses, self.batch_changes) = (losses, changes);
-        self.bound_frames.truncate(bound_frames);
+        self.legacy_send_states.truncate(legacy_send_states);
         self.check();
         self.log.tracked[at].file_bytes() < old_bytes
     }
@@ -934,7 +946,7 @@ impl Reader {
     }
 }
 
-/// Segment management, which [`Log`] documents.
+/// Segment management, which [`SegmentLog`] documents.
 impl Reader {
     /// Releases resolved segments, oldest first.
     pub fn release(&mut self) {
@@ -948,12 +960,12 @@ impl Reader {
 
     /// Accounts for all segments as released, for a spool that is drained and will be removed.
     pub(crate) fn release_all(&mut self) -> Result<(), SpoolError> {
-        self.log.release_all(self.mark)
+        self.log.release_all(self.position)
     }
 
     /// Whether new segments are in memory, because the disk refuses them.
     pub fn is_memory_mode(&self) -> bool {
-        self.log.shared.condition().is_memory_mode()
+        self.log.shared.disk_status().is_memory_mode()
     }
 
     /// Whether every segment is in a working file. If not, call [`Reader::index`] periodically.
@@ -975,11 +987,11 @@ impl Reader {
     /// records that remain only in memory. Call it last, after dropping the writer.
     pub fn take_home(&mut self) {
         self.log.relocate_all();
-        if self.log.shared.condition().memory_bytes() > 0 {
+        if self.log.shared.disk_status().memory_bytes() > 0 {
             while self.index() {}
-            let lost = self.log.tracked.iter().filter(|tracked| tracked.is_memory_alone());
+            let lost = self.log.tracked.iter().filter(|tracked| tracked.is_memory_only());
             let lost = lost.map(|it| it.unresolved.records.saturating_sub(it.partial.records()));
-            self.log.shared.condition().set_lost_at_close(lost.sum());
+            self.log.shared.disk_status().set_lost_at_close(lost.sum());
         }
     }
 }
@@ -991,11 +1003,11 @@ fn table_offset(entry: &Entry) -> usize {
 /// The stored outcomes of a frame's records, apart from its state word.
 fn read_outcomes(segment: &Segment, entry: &Entry) -> Outcomes {
     if !entry.has_table {
-        let binding = segment.progress(entry.extent().start).binding();
-        return Outcomes::from_part(entry.records(), binding.unwrap_or_default().part);
+        let send_state = segment.progress(entry.extent().start).binding();
+        return Outcomes::from_part(entry.records(), send_state.unwrap_or_default().part);
     }
     let mut table = vec![0; entry.extent().end - table_offset(entry)];
     // What cannot be read stays zero, which means unresolved.
-    let _ = insist(|| segment.view.read_into(table_offset(entry), &mut table));
+    let _ = retry_read(|| segment.view.read_into(table_offset(entry), &mut table));
     Outcomes::from_table(entry.records(), &table)
 }

@@ -25,8 +25,8 @@ use crate::common::ids::InstanceId;
 use crate::spool::compact::Summary;
 use crate::spool::disk::Directory;
 use crate::spool::disk::Disk;
-use crate::spool::disk::insist;
-use crate::spool::disk::is_shortage;
+use crate::spool::disk::is_transient_error;
+use crate::spool::disk::retry_read;
 use crate::spool::format::Address;
 use crate::spool::format::COMMITTED;
 use crate::spool::format::COUNT_MAX;
@@ -37,18 +37,18 @@ use crate::spool::format::SegmentHeaderFault;
 use crate::spool::format::array_at;
 use crate::spool::format::committed_bytes;
 use crate::spool::format::u64_at;
-use crate::spool::home::COPY_FILE;
 use crate::spool::ledger::LEDGER_FILE;
 use crate::spool::ledger::Ledger;
 use crate::spool::quarantine::Quarantine;
+use crate::spool::relocate::COPY_FILE;
 use crate::spool::scan::Sections;
 use crate::spool::scan::Survey;
 use crate::spool::segment::NEW_SEGMENT_FILE;
 use crate::spool::segment::SEGMENT_EXTENSION;
 use crate::spool::segment::Segment;
 use crate::spool::segment::segment_name;
-use crate::spool::track::Tracked;
-use crate::spool::track::{Content, Mark};
+use crate::spool::segment_state::SegmentState;
+use crate::spool::segment_state::{Content, LogPosition};
 use crate::spool::types::Report;
 use crate::spool::types::SetAside;
 use crate::spool::types::SetAsideReason;
@@ -61,18 +61,18 @@ pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
 /// The files in an orphaned spool's directory, before recovery has changed anything.
 #[derive(Debug)]
-pub(crate) struct Unrecovered {
+pub(crate) struct OrphanedFiles {
     directory: Directory,
-    files: Vec<(PathBuf, FileFacts)>,
+    files: Vec<(PathBuf, FileInfo)>,
     /// Paths with a segment's name that cannot be read.
     unreadable: Vec<PathBuf>,
 }
 
 /// The segments that remain after recovery has cleaned up the directory.
 #[derive(Debug)]
-pub(crate) struct Ordered {
+pub(crate) struct RecoveredSegments {
     /// Segments that may hold unresolved frames.
-    pub tracked: VecDeque<Tracked>,
+    pub tracked: VecDeque<SegmentState>,
     /// The end of the log and its source positions.
     pub survey: Survey,
     /// Number of the next segment.
@@ -84,7 +84,7 @@ pub(crate) struct Ordered {
     newest_bytes: Option<u64>,
 }
 
-impl Ordered {
+impl RecoveredSegments {
     /// Truncates the newest segment after its last group. A failure only costs space.
     pub(crate) fn trim(&mut self, directory: &Directory) {
         let newest = self.tracked.back_mut().map(|tracked| &mut tracked.content);
@@ -98,15 +98,15 @@ impl Ordered {
     }
 }
 
-impl Unrecovered {
+impl OrphanedFiles {
     /// Reads the name, length and header of each segment file.
-    pub(crate) fn read(directory: &Directory) -> Result<Unrecovered, SpoolError> {
+    pub(crate) fn read(directory: &Directory) -> Result<OrphanedFiles, SpoolError> {
         let mut files = Vec::new();
         let mut unreadable = Vec::new();
         for path in segments(directory)? {
-            match insist(|| read_facts(&*directory.disk, &path)) {
-                Ok(facts) => files.push((path, facts)),
-                Err(error) if is_shortage(&error) => {
+            match retry_read(|| read_info(&*directory.disk, &path)) {
+                Ok(info) => files.push((path, info)),
+                Err(error) if is_transient_error(&error) => {
                     return Err(SpoolError::io("read", path)(error));
                 }
                 Err(_) => unreadable.push(path),
@@ -114,12 +114,12 @@ impl Unrecovered {
         }
         files.sort_by(|left, right| left.0.cmp(&right.0));
         crash_point(Point::RecoveryRead);
-        Ok(Unrecovered { directory: directory.clone(), files, unreadable })
+        Ok(OrphanedFiles { directory: directory.clone(), files, unreadable })
     }
 
     /// Infers the instance without a ledger, from the newest valid header or the directory's name.
     pub(crate) fn instance(&self) -> Option<InstanceId> {
-        let headers = self.files.iter().filter_map(|(_, facts)| facts.header.as_ref().ok());
+        let headers = self.files.iter().filter_map(|(_, info)| info.header.as_ref().ok());
         let newest = headers.max_by_key(|header| header.address.segment);
         let name = || InstanceId::parse(self.directory.path.file_name()?.to_str()?);
         newest.map(|header| header.address.instance).or_else(name)
@@ -132,11 +132,11 @@ impl Unrecovered {
         instance: InstanceId,
         ledger: Option<&Ledger>,
         quarantine: &mut Quarantine,
-    ) -> Result<Ordered, SpoolError> {
+    ) -> Result<RecoveredSegments, SpoolError> {
         let released_through = ledger.map_or(0, |ledger| ledger.released_through);
-        self.doubt_headers(instance)?;
-        let facts: Vec<FileFacts> = self.files.iter().map(|(_, facts)| facts.clone()).collect();
-        let plan = plan(&facts, instance, released_through);
+        self.reject_misplaced_headers(instance)?;
+        let info: Vec<FileInfo> = self.files.iter().map(|(_, info)| info.clone()).collect();
+        let plan = plan(&info, instance, released_through);
         let mut report = Report { ledger_lost: ledger.is_none(), ..Report::default() };
         for path in &self.unreadable {
             set_aside(path, SetAsideReason::Unreadable, quarantine, &mut report)?;
@@ -153,20 +153,20 @@ impl Unrecovered {
         crash_point(Point::RecoveryCleaned);
         let mut tracked = VecDeque::new();
         let mut segment_bytes = 0;
-        for (number, path, facts) in self.rename_kept(&plan)? {
+        for (number, path, info) in self.rename_kept(&plan)? {
             let address = Address { instance, segment: number };
-            if facts.header.is_err() {
+            if info.header.is_err() {
                 report.segments_scanned += 1;
                 if survey(&self.directory, &path, &address)?.1.items == 0 {
                     set_aside(&path, SetAsideReason::Unreadable, quarantine, &mut report)?;
                     continue;
                 }
             }
-            segment_bytes += facts.bytes;
-            let committed_bytes = facts.committed.map_or(facts.bytes, |bytes| bytes as u64);
-            let content = Content::Closed { path, file_bytes: facts.bytes, committed_bytes };
-            let last = facts.last_segment().unwrap_or(number);
-            tracked.push_back(Tracked { last, ..Tracked::new(number, content) });
+            segment_bytes += info.bytes;
+            let committed_bytes = info.committed.map_or(info.bytes, |bytes| bytes as u64);
+            let content = Content::Closed { path, file_bytes: info.bytes, committed_bytes };
+            let last = info.last_segment().unwrap_or(number);
+            tracked.push_back(SegmentState { last, ..SegmentState::new(number, content) });
         }
         let (survey, newest_bytes) = survey_newest(
             &self.directory,
@@ -177,36 +177,36 @@ impl Unrecovered {
         )?;
         report.segments = tracked.len();
         let next_segment = plan.next_segment;
-        Ok(Ordered { tracked, survey, next_segment, segment_bytes, report, newest_bytes })
+        Ok(RecoveredSegments { tracked, survey, next_segment, segment_bytes, report, newest_bytes })
     }
 
     /// Treats a valid header as damaged if the file's groups and frames match only its name,
     /// because the header then belongs to another file.
     ///
     /// A segment that is being reused has no groups yet, so its header is trusted.
-    fn doubt_headers(&mut self, instance: InstanceId) -> Result<(), SpoolError> {
-        for (path, facts) in &mut self.files {
-            let (Ok(header), Some(segment)) = (&facts.header, facts.number) else { continue };
+    fn reject_misplaced_headers(&mut self, instance: InstanceId) -> Result<(), SpoolError> {
+        for (path, info) in &mut self.files {
+            let (Ok(header), Some(segment)) = (&info.header, info.number) else { continue };
             let named = Address { instance, segment };
             let is_doubtful = header.address != named
-                && facts.committed != Some(0)
-                && is_segment_length(facts.bytes);
+                && info.committed != Some(0)
+                && is_segment_length(info.bytes);
             if is_doubtful
                 && survey(&self.directory, path, &header.address)?.1.items == 0
                 && survey(&self.directory, path, &named)?.1.items > 0
             {
-                facts.header = Err(SegmentHeaderFault::Damaged);
+                info.header = Err(SegmentHeaderFault::Damaged);
             }
         }
         Ok(())
     }
 
     /// Renames each kept file after its segment number, in two steps in case names were swapped.
-    fn rename_kept(&self, plan: &Plan) -> Result<Vec<(u64, PathBuf, FileFacts)>, SpoolError> {
+    fn rename_kept(&self, plan: &Plan) -> Result<Vec<(u64, PathBuf, FileInfo)>, SpoolError> {
         let mut kept = Vec::new();
         let mut misnamed = Vec::new();
         for (number, index) in &plan.keep {
-            let (path, facts) = &self.files[*index];
+            let (path, info) = &self.files[*index];
             let right = self.directory.path.join(segment_name(*number));
             if *path != right {
                 // The temporary name ends in .seg, so recovery finds the file after a crash.
@@ -215,7 +215,7 @@ impl Unrecovered {
                 rename(&self.directory, path, &between)?;
                 misnamed.push((between, right.clone()));
             }
-            kept.push((*number, right, facts.clone()));
+            kept.push((*number, right, info.clone()));
         }
         for (between, right) in misnamed {
             rename(&self.directory, &between, &right)?;
@@ -225,11 +225,11 @@ impl Unrecovered {
 }
 
 /// Scans from the newest segment backwards until one has content, and removes those that never had
-/// any. Also returns [`Ordered::newest_bytes`].
+/// any. Also returns [`RecoveredSegments::newest_bytes`].
 fn survey_newest(
     directory: &Directory,
     instance: InstanceId,
-    tracked: &mut VecDeque<Tracked>,
+    tracked: &mut VecDeque<SegmentState>,
     segment_bytes: &mut u64,
     report: &mut Report,
 ) -> Result<(Survey, Option<u64>), SpoolError> {
@@ -264,16 +264,16 @@ fn survey(
     path: &Path,
     address: &Address,
 ) -> Result<(Sections, Survey, bool), SpoolError> {
-    let opened = insist(|| Segment::open(directory, path.to_owned(), *address));
+    let opened = retry_read(|| Segment::open(directory, path.to_owned(), *address));
     let segment = Arc::new(opened.map_err(SpoolError::io("open", path))?);
-    let bytes = insist(|| segment.load(0..segment.view.len()));
+    let bytes = retry_read(|| segment.load(0..segment.view.len()));
     let bytes = bytes.map_err(SpoolError::io("read", path))?;
     let sections = Sections::of(&bytes, address, segment.committed());
     let mut survey = Survey::of(&bytes, address, &sections);
     let summary = Summary::read(&bytes);
     let is_trimmable = summary.is_none() && !segment.is_dead();
     if let Some(Summary { end, .. }) = summary {
-        let Mark { group: next_group, record: next_record, batches } = end;
+        let LogPosition { group: next_group, record: next_record, batches } = end;
         survey = Survey { items: 1, next_group, next_record, batches, ..Survey::default() };
     } else {
         // Only the summary knew how many records were omitted after the last frame.
@@ -324,7 +324,7 @@ fn is_segment(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == SEGMENT_EXTENSION)
 }
 
-fn read_facts(disk: &dyn Disk, path: &Path) -> io::Result<FileFacts> {
+fn read_info(disk: &dyn Disk, path: &Path) -> io::Result<FileInfo> {
     let mut start = [0; HEAD_BYTES];
     let file = disk.open(path)?;
     let bytes = file.bytes_len()?;
@@ -332,7 +332,7 @@ fn read_facts(disk: &dyn Disk, path: &Path) -> io::Result<FileFacts> {
     file.read_exact_at(&mut start[..length], 0)?;
     let stem = path.file_stem().and_then(|stem| stem.to_str());
     let digits = stem.filter(|stem| stem.len() == 20 && stem.bytes().all(|b| b.is_ascii_digit()));
-    Ok(FileFacts {
+    Ok(FileInfo {
         number: digits.and_then(|digits| digits.parse().ok()),
         bytes,
         header: SegmentHeader::decode(&array_at(&start, 0)),
@@ -354,7 +354,7 @@ const _: () = assert!(SEGMENT_HEADER_BYTES <= COMMITTED);
 
 /// The name, length and header of a `.seg` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct FileFacts {
+struct FileInfo {
     /// The segment number in its name, if the name is well-formed.
     number: Option<u64>,
     bytes: u64,
@@ -363,7 +363,7 @@ struct FileFacts {
     committed: Option<usize>,
 }
 
-impl FileFacts {
+impl FileInfo {
     /// The last segment that the file replaces, if it is compacted.
     fn last_segment(&self) -> Option<u64> {
         Some(self.header.ok()?.compacted?.last_segment)
@@ -384,7 +384,7 @@ struct Plan {
 }
 
 /// Classifies the files, without any I/O.
-fn plan(files: &[FileFacts], instance: InstanceId, released_through: u64) -> Plan {
+fn plan(files: &[FileInfo], instance: InstanceId, released_through: u64) -> Plan {
     let mut plan = Plan { next_segment: released_through + 1, ..Plan::default() };
     for (index, file) in files.iter().enumerate() {
         let number = match identify(file, instance, released_through) {
@@ -431,7 +431,7 @@ fn plan(files: &[FileFacts], instance: InstanceId, released_through: u64) -> Pla
 
 /// Returns the file's segment number, or the reason to quarantine it.
 fn identify(
-    file: &FileFacts,
+    file: &FileInfo,
     instance: InstanceId,
     released_through: u64,
 ) -> Result<u64, SetAsideReason> {

@@ -28,7 +28,7 @@ use crate::sys::faults::Canary;
 use crate::sys::faults::is_broken;
 
 /// The bytes of a segment file. A scan never requests the mutable words of a valid frame.
-pub trait Source {
+pub trait ScanSource {
     /// Length of the file.
     fn bytes_len(&self) -> usize;
 
@@ -36,7 +36,7 @@ pub trait Source {
     fn bytes(&self, range: Range<usize>) -> &[u8];
 }
 
-impl Source for [u8] {
+impl ScanSource for [u8] {
     fn bytes_len(&self) -> usize {
         self.len()
     }
@@ -84,7 +84,7 @@ impl Found {
 }
 
 /// Returns the first valid group header or frame in `range`. Any bytes before it are corrupt.
-pub fn next_item<S: Source + ?Sized>(
+pub fn next_item<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,
     range: Range<usize>,
@@ -116,7 +116,7 @@ pub struct Sections {
 impl Sections {
     /// Searches for complete groups above `committed`, which must be a multiple of [`ALIGNMENT`].
     /// That area normally holds at most one group, and otherwise stale bytes.
-    pub fn of<S: Source + ?Sized>(
+    pub fn of<S: ScanSource + ?Sized>(
         source: &S,
         address: &Address,
         committed: Option<usize>,
@@ -166,7 +166,11 @@ pub struct Survey {
 
 impl Survey {
     /// Reads the whole segment.
-    pub fn of<S: Source + ?Sized>(source: &S, address: &Address, sections: &Sections) -> Survey {
+    pub fn of<S: ScanSource + ?Sized>(
+        source: &S,
+        address: &Address,
+        sections: &Sections,
+    ) -> Survey {
         let mut survey = Survey { tail_unknown: !sections.committed_fits, ..Survey::default() };
         let mut positions = BTreeMap::<PartId, u64>::new();
         for section in &sections.ranges {
@@ -177,14 +181,14 @@ impl Survey {
                 survey.items += 1;
                 match found.item {
                     Item::Group(header) => {
-                        survey.note_group(&header);
+                        survey.add_group(&header);
                         let bytes = source.bytes(found.offset..found.end());
                         for SourcePosition { part, place } in header.positions(bytes) {
                             let highest = positions.entry(part).or_default();
                             *highest = place.max(*highest);
                         }
                     }
-                    Item::Frame(header) => survey.note_frame(&header),
+                    Item::Frame(header) => survey.add_frame(&header),
                 }
             }
             survey.tail_unknown |= offset < section.end;
@@ -194,14 +198,14 @@ impl Survey {
         survey
     }
 
-    fn note_group(&mut self, header: &GroupHeader) {
+    fn add_group(&mut self, header: &GroupHeader) {
         self.next_group = self.next_group.max(header.number + 1);
         self.next_record = self.next_record.max(header.first_record + header.record_count);
         let batches = header.batches_before + u64::from(header.batch_count);
         self.batches = self.batches.max(batches);
     }
 
-    fn note_frame(&mut self, header: &FrameHeader) {
+    fn add_frame(&mut self, header: &FrameHeader) {
         let next_record = header.first_record + u64::from(header.record_count);
         if next_record > self.next_record {
             // Its group's header is unreadable.
@@ -219,8 +223,8 @@ pub(crate) fn newest_binding(
     words: &[[u64; BINDING_WORDS]; 2],
 ) -> Option<(usize, u32, Binding)> {
     let slots = [0, 1].map(|slot| {
-        let decoded = format::decode_binding(address, offset, &words[slot]);
-        decoded.map(|(generation, binding)| (slot, generation, binding))
+        let decoded = format::decode_send_state(address, offset, &words[slot]);
+        decoded.map(|(generation, send_state)| (slot, generation, send_state))
     });
     match slots {
         // Serial-number comparison: the generation may wrap.
@@ -233,11 +237,11 @@ pub(crate) fn newest_binding(
 }
 
 /// Whether checksums are skipped.
-fn is_believed(trust: Trust) -> bool {
+fn skips_checksums(trust: Trust) -> bool {
     trust == Trust::Own || is_broken(Canary::Checksum)
 }
 
-fn group_at<S: Source + ?Sized>(
+fn group_at<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,
     offset: usize,
@@ -248,11 +252,11 @@ fn group_at<S: Source + ?Sized>(
         array_at::<GROUP_HEADER_BYTES>(source.bytes(offset..offset + GROUP_HEADER_BYTES), 0);
     let header = GroupHeader::decode(&start, end - offset)?;
     let bytes = source.bytes(offset..offset + header.header_bytes());
-    let good = is_believed(trust) || GroupHeader::is_intact(address, offset, bytes);
+    let good = skips_checksums(trust) || GroupHeader::is_intact(address, offset, bytes);
     good.then_some(header)
 }
 
-fn frame_at<S: Source + ?Sized>(
+fn frame_at<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,
     offset: usize,
@@ -264,13 +268,13 @@ fn frame_at<S: Source + ?Sized>(
     let header = FrameHeader::decode(&start, end - offset)?;
     let rest = source.bytes(offset + FRAME_TOPIC..offset + header.body_end());
     let topic = &rest[..usize::from(header.topic_bytes)];
-    let good = is_believed(trust) || FrameHeader::is_intact(address, offset, &start, rest);
+    let good = skips_checksums(trust) || FrameHeader::is_intact(address, offset, &start, rest);
     (good && std::str::from_utf8(topic).is_ok()).then_some(header)
 }
 
 /// Returns the end of a complete group that straddles `committed_end`. In that case the `committed`
 /// word is stale, from an earlier use of the file.
-fn cut_group_end<S: Source + ?Sized>(
+fn cut_group_end<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,
     committed_end: usize,
@@ -289,7 +293,7 @@ fn cut_group_end<S: Source + ?Sized>(
 }
 
 /// Where the group at `offset` ends, if it and all its frames are good.
-fn whole_group_at<S: Source + ?Sized>(
+fn whole_group_at<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,
     offset: usize,

@@ -29,8 +29,8 @@ use crate::spool::format::FRAME_STATE;
 use crate::spool::format::FRAME_WORDS_BYTES;
 use crate::spool::format::SegmentHeader;
 use crate::spool::scan;
-use crate::spool::scan::Source;
-use crate::spool::store::Copied;
+use crate::spool::scan::ScanSource;
+use crate::spool::store::CopiedRange;
 use crate::spool::store::Store;
 use crate::spool::store::StoreReader;
 use crate::spool::store::StoreWriter;
@@ -62,7 +62,7 @@ pub(crate) struct Segment {
     /// `None` for a segment in memory.
     path: Option<PathBuf>,
     /// Set after an I/O error. Shared with the writer.
-    is_suspect: Arc<AtomicBool>,
+    has_failed: Arc<AtomicBool>,
     /// The segment's replacement file, if it was relocated while frames were being sent from it.
     /// The replacement can be relocated in turn.
     copy: OnceLock<Box<Segment>>,
@@ -72,25 +72,25 @@ pub(crate) struct Segment {
 #[derive(Clone, Debug)]
 pub(crate) struct SegmentBytes {
     pub segment: Arc<Segment>,
-    copy: Option<Arc<Copied>>,
+    copy: Option<Arc<CopiedRange>>,
 }
 
 /// The mutable state of a frame.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct FrameState {
     /// One of the `STATE_*` values.
     pub state: u8,
     /// The slot index, generation and contents of its newest valid send state.
     newest: Option<(usize, u32, Binding)>,
 }
 
-impl Progress {
+impl FrameState {
     pub(crate) fn binding(&self) -> Option<Binding> {
-        self.newest.map(|(_, _, binding)| binding)
+        self.newest.map(|(_, _, send_state)| send_state)
     }
 }
 
-impl Source for SegmentBytes {
+impl ScanSource for SegmentBytes {
     fn bytes_len(&self) -> usize {
         self.segment.view.len()
     }
@@ -105,7 +105,7 @@ impl Source for SegmentBytes {
 
 impl SegmentBytes {
     /// Wraps a byte range of `segment` that is already in memory.
-    pub(crate) fn copied(segment: Arc<Segment>, copy: Copied) -> Self {
+    pub(crate) fn copied(segment: Arc<Segment>, copy: CopiedRange) -> Self {
         Self { segment, copy: Some(Arc::new(copy)) }
     }
 
@@ -120,8 +120,8 @@ impl SegmentBytes {
     }
 
     /// Whether it includes all of `range`.
-    pub(crate) fn shows(&self, range: &Range<usize>) -> bool {
-        self.copy.as_ref().is_none_or(|copy| copy.shows(range))
+    pub(crate) fn contains(&self, range: &Range<usize>) -> bool {
+        self.copy.as_ref().is_none_or(|copy| copy.contains(range))
     }
 }
 
@@ -139,8 +139,8 @@ impl Segment {
         let store = Store::open(directory, &path)?;
         let bytes = store.len();
         let (_, view) = store.split(bytes);
-        let (path, is_suspect) = (Some(path), Arc::default());
-        Ok(Segment { address, start: 0, view, path, is_suspect, copy: OnceLock::new() })
+        let (path, has_failed) = (Some(path), Arc::default());
+        Ok(Segment { address, start: 0, view, path, has_failed, copy: OnceLock::new() })
     }
 
     /// Sets the segment's position in the stream of committed bytes.
@@ -167,7 +167,7 @@ impl Segment {
         // A relocated segment is read from its replacement, because the kernel may have discarded
         // the pages that it failed to write.
         self.newest_copy().view.read_into(range.start, &mut bytes)?;
-        Ok(SegmentBytes::copied(segment, Copied { start: range.start, bytes }))
+        Ok(SegmentBytes::copied(segment, CopiedRange { start: range.start, bytes }))
     }
 
     /// Returns the length of its groups according to the `committed` word, if that is valid.
@@ -198,10 +198,10 @@ impl Segment {
     }
 
     /// Whether it needs a new file, because it exists only in memory or its file has failed.
-    pub(crate) fn wants_home(&self) -> bool {
+    pub(crate) fn needs_relocation(&self) -> bool {
         let newest = self.newest_copy();
-        // Acquire: pairs with the store in `Active::give_up`.
-        newest.is_memory() || newest.is_suspect.load(Ordering::Acquire)
+        // Acquire: pairs with the store in `ActiveSegment::mark_failed`.
+        newest.is_memory() || newest.has_failed.load(Ordering::Acquire)
     }
 
     fn newest_copy(&self) -> &Segment {
@@ -209,17 +209,17 @@ impl Segment {
     }
 
     /// Marks the segment for relocation if its file was removed, since recovery could not find it.
-    pub(crate) fn find_lost_name(&self, disk: &dyn Disk) {
+    pub(crate) fn check_file_exists(&self, disk: &dyn Disk) {
         let newest = self.newest_copy();
         if newest.path.as_ref().is_some_and(|path| matches!(disk.exists(path), Ok(false))) {
-            newest.lose_file();
+            newest.mark_failed();
         }
     }
 
     /// Marks the segment for relocation. Its mapping stays readable.
-    pub(crate) fn lose_file(&self) {
-        // Release: pairs with the load in `wants_home`.
-        self.newest_copy().is_suspect.store(true, Ordering::Release);
+    pub(crate) fn mark_failed(&self) {
+        // Release: pairs with the load in `needs_relocation`.
+        self.newest_copy().has_failed.store(true, Ordering::Release);
     }
 
     /// Mirrors all later state changes to `copy`, where recovery will find them.
@@ -229,12 +229,12 @@ impl Segment {
     }
 
     /// Whether it has no file, so that a crash would lose it.
-    pub(crate) fn is_memory_alone(&self) -> bool {
+    pub(crate) fn is_memory_only(&self) -> bool {
         self.is_memory() && self.copy.get().is_none()
     }
 
     /// Reads the state and send state of the frame at `offset`.
-    pub(crate) fn progress(&self, offset: usize) -> Progress {
+    pub(crate) fn progress(&self, offset: usize) -> FrameState {
         // All words are read together, because an unmapped file needs a system call per read.
         let words: [u64; FRAME_WORDS_BYTES / 8] = self.view.words(offset + FRAME_STATE);
         let slots = FRAME_BINDINGS.map(|slot| {
@@ -242,7 +242,7 @@ impl Segment {
             std::array::from_fn(|index| words[first + index])
         });
         let newest = scan::newest_binding(&self.address, offset, &slots);
-        Progress { state: format::state_number(words[0]), newest }
+        FrameState { state: format::state_number(words[0]), newest }
     }
 
     /// Stores the state of the frame at `offset`.
@@ -259,12 +259,12 @@ impl Segment {
     /// # Errors
     ///
     /// As for [`StoreReader::store_words`]. This process still sees the new value.
-    pub(crate) fn set_binding(&self, offset: usize, binding: &Binding) -> io::Result<()> {
+    pub(crate) fn set_send_state(&self, offset: usize, send_state: &Binding) -> io::Result<()> {
         let (slot, generation) = match self.progress(offset).newest {
             Some((slot, generation, _)) => (1 - slot, generation.wrapping_add(1)),
             None => (0, 1),
         };
-        let words = format::encode_binding(&self.address, offset, generation, binding);
+        let words = format::encode_send_state(&self.address, offset, generation, send_state);
         let at = offset + FRAME_BINDINGS[slot];
         // The first word, with the checksum, is stored last, so a torn slot is invalid.
         if cfg!(feature = "crash_points") {
@@ -281,15 +281,15 @@ impl Segment {
 
     /// Frees the segment for reuse. Returns it as the error if the writer still appends to it.
     pub(crate) fn into_free(self) -> Result<FreeSegment, Segment> {
-        let Segment { address, start, view, path, is_suspect, copy } = self;
+        let Segment { address, start, view, path, has_failed, copy } = self;
         match view.into_store() {
             Ok(store) => {
-                // Acquire: as in `wants_home`.
-                let is_suspect = is_suspect.load(Ordering::Acquire);
+                // Acquire: as in `needs_relocation`.
+                let has_failed = has_failed.load(Ordering::Acquire);
                 let path = copy.into_inner().map_or(path, |copy| copy.into_newest_path());
-                Ok(FreeSegment { store, path, is_suspect })
+                Ok(FreeSegment { store, path, has_failed })
             }
-            Err(view) => Err(Segment { address, start, view, path, is_suspect, copy }),
+            Err(view) => Err(Segment { address, start, view, path, has_failed, copy }),
         }
     }
 
@@ -314,7 +314,7 @@ pub(crate) fn occupied_bytes(dir: &Path) -> u64 {
 pub(crate) struct FreeSegment {
     store: Store,
     path: Option<PathBuf>,
-    is_suspect: bool,
+    has_failed: bool,
 }
 
 /// A segment that has just been activated.
@@ -324,7 +324,7 @@ pub(crate) struct Activated {
     /// The reading half.
     pub segment: Segment,
     /// The flag that the writer sets after an I/O error.
-    pub is_suspect: Arc<AtomicBool>,
+    pub has_failed: Arc<AtomicBool>,
 }
 
 impl FreeSegment {
@@ -340,12 +340,12 @@ impl FreeSegment {
             created => created?,
         };
         crash_point(Point::SegmentAllocated);
-        Ok(FreeSegment { store, path: Some(path), is_suspect: false })
+        Ok(FreeSegment { store, path: Some(path), has_failed: false })
     }
 
     /// Creates a segment in anonymous memory.
     pub(crate) fn in_memory(segment_bytes: u64) -> io::Result<FreeSegment> {
-        Ok(FreeSegment { store: Store::in_memory(segment_bytes)?, path: None, is_suspect: false })
+        Ok(FreeSegment { store: Store::in_memory(segment_bytes)?, path: None, has_failed: false })
     }
 
     pub(crate) fn segment_bytes(&self) -> u64 {
@@ -357,13 +357,13 @@ impl FreeSegment {
     }
 
     /// Whether its file still exists. Always true for a segment in memory.
-    pub(crate) fn has_its_name(&self, disk: &dyn Disk) -> bool {
+    pub(crate) fn file_exists(&self, disk: &dyn Disk) -> bool {
         self.path.as_ref().is_none_or(|path| disk.exists(path).unwrap_or(false))
     }
 
     /// Whether it is an intact file that can be reused.
     pub(crate) fn is_usable(&self) -> bool {
-        !(self.is_memory() || self.is_suspect || self.store.is_dead())
+        !(self.is_memory() || self.has_failed || self.store.is_dead())
     }
 
     /// Removes the file. After an error, the next recovery removes it.
@@ -404,11 +404,11 @@ impl FreeSegment {
             Err(error) => return Err((self, error)),
         };
         let (writer, view) = self.store.split(DATA_START);
-        let is_suspect = Arc::<AtomicBool>::default();
-        let shared = Arc::clone(&is_suspect);
+        let has_failed = Arc::<AtomicBool>::default();
+        let shared = Arc::clone(&has_failed);
         let copy = OnceLock::new();
-        let segment = Segment { address, start, view, path, is_suspect: shared, copy };
-        Ok(Activated { writer, segment, is_suspect })
+        let segment = Segment { address, start, view, path, has_failed: shared, copy };
+        Ok(Activated { writer, segment, has_failed })
     }
 
     fn make_ready(

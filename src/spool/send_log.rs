@@ -125,17 +125,17 @@ impl SavedBatch {
     /// The send states of a merged batch were written from its last frame to its first (the head),
     /// so an incomplete batch was never sent. Its outcome was stored in the head before any frame
     /// was resolved.
-    pub(super) fn from_bindings(frames: &[(Range<u64>, Binding)]) -> Vec<Self> {
+    pub(super) fn from_send_states(frames: &[(Range<u64>, Binding)]) -> Vec<Self> {
         let mut batches: BTreeMap<u64, (Self, u32)> = BTreeMap::new();
-        for (records, binding) in frames {
-            let Binding { producer_id, epoch, base_sequence, partition, part, .. } = *binding;
+        for (records, send_state) in frames {
+            let Binding { producer_id, epoch, base_sequence, partition, part, .. } = *send_state;
             let mut batch = Self {
                 records: vec![records.clone()],
                 partition,
                 producer_id,
                 epoch,
                 base_sequence,
-                origin: binding.origin,
+                origin: send_state.origin,
                 rewrite: part.rewrite & !PASSED,
                 time_ms: part.time_ms,
                 evidence: if part.rewrite & PASSED != 0 {

@@ -13,10 +13,10 @@ use std::sync::atomic::Ordering;
 use crossbeam_queue::ArrayQueue;
 use crossbeam_queue::SegQueue;
 
-use crate::spool::condition::Condition;
+use crate::spool::disk_status::Condition;
 use crate::spool::segment::FreeSegment;
 use crate::spool::segment::Segment;
-use crate::spool::store::Copied;
+use crate::spool::store::CopiedRange;
 use crate::sys::mutex::Mutex;
 
 /// The most released segments that are kept for reuse. The rest are removed, so that a spool
@@ -25,7 +25,7 @@ const FREE_SEGMENTS_MAX: usize = 4;
 
 /// The channel between [`Writer`](super::Writer) and [`Reader`](super::Reader).
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct SharedState {
     /// How much of the stream of committed bytes is published.
     published: AtomicU64,
     /// The number of published records.
@@ -33,7 +33,7 @@ pub(crate) struct Shared {
     /// The number of published batches.
     batches: AtomicU64,
     /// Half the quota, minus the size of the other spools with the same name.
-    ample_bytes: AtomicU64,
+    crowded_above_bytes: AtomicU64,
     /// Set when the writer will commit nothing more.
     is_closed: AtomicBool,
     /// The total size of all segments that were created or recovered.
@@ -41,62 +41,63 @@ pub(crate) struct Shared {
     /// The total size of all segments that were removed.
     removed_bytes: AtomicU64,
     /// New segments for the reader, in order. Each is allocated, so the quota bounds this queue.
-    arrivals: SegQueue<Arc<Segment>>,
+    new_segments: SegQueue<Arc<Segment>>,
     /// Released segments for the writer to reuse.
     free: ArrayQueue<FreeSegment>,
-    condition: Arc<Condition>,
+    disk_status: Arc<Condition>,
     /// A new directory for the writer, after the reader has moved the spool.
-    home: Mutex<Option<PathBuf>>,
+    new_dir: Mutex<Option<PathBuf>>,
     /// A copy of the newest group and its segment number, if segments are not mapped.
-    newest: Mutex<Option<(u64, Copied)>>,
+    newest: Mutex<Option<(u64, CopiedRange)>>,
 }
 
-impl Shared {
+impl SharedState {
     /// The arguments are the record count, batch count and file size of a recovered spool.
     pub(crate) fn new(records: u64, batches: u64, segment_bytes: u64) -> Self {
         Self {
             published: AtomicU64::new(0),
             records: AtomicU64::new(records),
             batches: AtomicU64::new(batches),
-            ample_bytes: AtomicU64::new(u64::MAX),
+            crowded_above_bytes: AtomicU64::new(u64::MAX),
             is_closed: AtomicBool::new(false),
             created_bytes: AtomicU64::new(segment_bytes),
             removed_bytes: AtomicU64::new(0),
-            arrivals: SegQueue::new(),
+            new_segments: SegQueue::new(),
             free: ArrayQueue::new(FREE_SEGMENTS_MAX),
-            condition: Arc::default(),
-            home: Mutex::default(),
+            disk_status: Arc::default(),
+            new_dir: Mutex::default(),
             newest: Mutex::default(),
         }
     }
 
     /// Reader: tells the writer to create its next segments in `dir`.
-    pub(crate) fn set_home(&self, dir: &Path) {
-        *self.home.lock() = Some(dir.to_owned());
+    pub(crate) fn set_new_dir(&self, dir: &Path) {
+        *self.new_dir.lock() = Some(dir.to_owned());
     }
 
     /// Writer: returns the new directory, if the spool has moved.
-    pub(crate) fn take_home(&self) -> Option<PathBuf> {
-        self.home.lock().take()
+    pub(crate) fn take_new_dir(&self) -> Option<PathBuf> {
+        self.new_dir.lock().take()
     }
 
     /// Writer: caches the group that it has just written, which saves the reader a `pread`.
-    pub(crate) fn set_newest(&self, segment: u64, copied: Option<Copied>) {
+    pub(crate) fn set_newest(&self, segment: u64, copied: Option<CopiedRange>) {
         if let Some(copied) = copied {
             *self.newest.lock() = Some((segment, copied));
         }
     }
 
     /// Reader: takes the cached group if it includes `range` of `segment`.
-    pub(crate) fn take_newest(&self, segment: u64, range: &Range<usize>) -> Option<Copied> {
+    pub(crate) fn take_newest(&self, segment: u64, range: &Range<usize>) -> Option<CopiedRange> {
         let mut newest = self.newest.lock();
-        let is_wanted =
-            |(number, copied): &mut (u64, Copied)| *number == segment && copied.shows(range);
+        let is_wanted = |(number, copied): &mut (u64, CopiedRange)| {
+            *number == segment && copied.contains(range)
+        };
         newest.take_if(is_wanted).map(|(_, copied)| copied)
     }
 
-    pub(crate) fn condition(&self) -> &Arc<Condition> {
-        &self.condition
+    pub(crate) fn disk_status(&self) -> &Arc<Condition> {
+        &self.disk_status
     }
 
     /// Writer: makes everything up to `position` visible to the reader.
@@ -114,19 +115,19 @@ impl Shared {
         self.published.load(Ordering::Acquire)
     }
 
-    /// Returns the published records and batches, at least as of the last [`Shared::published`].
+    /// Returns the published records and batches, at least as of the last [`SharedState::published`].
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.records.load(Ordering::Relaxed), self.batches.load(Ordering::Relaxed))
     }
 
     /// Writer: passes a new segment to the reader.
-    pub(crate) fn arrive(&self, segment: Arc<Segment>) {
-        self.arrivals.push(segment);
+    pub(crate) fn push_new_segment(&self, segment: Arc<Segment>) {
+        self.new_segments.push(segment);
     }
 
     /// Reader: takes the next new segment.
-    pub(crate) fn next_arrival(&self) -> Option<Arc<Segment>> {
-        self.arrivals.pop()
+    pub(crate) fn pop_new_segment(&self) -> Option<Arc<Segment>> {
+        self.new_segments.pop()
     }
 
     /// Reader: offers a released segment for reuse. Returns it as the error if enough are free.
@@ -153,15 +154,15 @@ impl Shared {
     }
 
     /// Writer: the spool counts as crowded if it uses more than `bytes`.
-    pub(crate) fn set_ample_bytes(&self, bytes: u64) {
+    pub(crate) fn set_crowded_above(&self, bytes: u64) {
         // Relaxed: a hint for when to compact.
-        self.ample_bytes.store(bytes, Ordering::Relaxed);
+        self.crowded_above_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Whether the spools of this name use more than half of their quota.
     pub(crate) fn is_crowded(&self) -> bool {
-        // Relaxed: as in `set_ample_bytes`.
-        self.used_bytes() > self.ample_bytes.load(Ordering::Relaxed)
+        // Relaxed: as in `set_crowded_above`.
+        self.used_bytes() > self.crowded_above_bytes.load(Ordering::Relaxed)
     }
 
     /// Writer: the published position is final.
@@ -170,7 +171,7 @@ impl Shared {
         self.is_closed.store(true, Ordering::Release);
     }
 
-    /// Reader: whether the writer has closed. Call it before [`Shared::published`].
+    /// Reader: whether the writer has closed. Call it before [`SharedState::published`].
     pub(crate) fn is_closed(&self) -> bool {
         // Acquire: pairs with `close`.
         self.is_closed.load(Ordering::Acquire)

@@ -90,15 +90,15 @@ pub(crate) enum StoreReader {
 
 /// An in-memory copy of a byte range of a segment. Its mutable words may be outdated.
 #[derive(Debug)]
-pub(crate) struct Copied {
+pub(crate) struct CopiedRange {
     /// Its offset in the segment.
     pub start: usize,
     pub bytes: Vec<u8>,
 }
 
-impl Copied {
+impl CopiedRange {
     /// Whether it includes all of `range`.
-    pub(crate) fn shows(&self, range: &Range<usize>) -> bool {
+    pub(crate) fn contains(&self, range: &Range<usize>) -> bool {
         self.start <= range.start && range.end <= self.start + self.bytes.len()
     }
 
@@ -227,7 +227,11 @@ impl StoreWriter {
     /// # Errors
     ///
     /// Fails if `pwrite` fails or the mapping has lost pages.
-    pub(crate) fn write(&mut self, offset: usize, parts: &[&[u8]]) -> io::Result<Option<Copied>> {
+    pub(crate) fn write(
+        &mut self,
+        offset: usize,
+        parts: &[&[u8]],
+    ) -> io::Result<Option<CopiedRange>> {
         match self {
             StoreWriter::Mapped(writer) => {
                 writer.write(offset, parts);
@@ -236,7 +240,7 @@ impl StoreWriter {
             StoreWriter::File(file) => {
                 let bytes = parts.concat();
                 file.file.write_all_at(&bytes, offset as u64)?;
-                Ok(Some(Copied { start: offset, bytes }))
+                Ok(Some(CopiedRange { start: offset, bytes }))
             }
         }
     }

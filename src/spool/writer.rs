@@ -7,6 +7,7 @@
 //! * The newest group has every source position that is committed but not yet published, so
 //!   recovery needs only that group.
 
+use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,20 +15,21 @@ use std::time::Duration;
 use crate::common::ids::InstanceId;
 use crate::common::ids::Moment;
 use crate::common::ids::SourcePosition;
-use crate::spool::active::Active;
+use crate::spool::active::ActiveSegment;
 use crate::spool::active::Plan;
-use crate::spool::condition::Condition;
 use crate::spool::disk::Directory;
+use crate::spool::disk_status::Condition;
 use crate::spool::format::Address;
 use crate::spool::format::DATA_START;
 use crate::spool::ledger::LEDGER_FILE;
 use crate::spool::segment::Activated;
 use crate::spool::segment::FreeSegment;
-use crate::spool::shared::Shared;
+use crate::spool::shared::SharedState;
 use crate::spool::store::StoreKind;
 use crate::spool::types::CommitError;
 use crate::spool::types::Committed;
 use crate::spool::types::Group;
+use crate::spool::types::Headroom;
 use crate::spool::types::Options;
 use crate::spool::types::SpoolError;
 use crate::spool::types::Sync;
@@ -37,11 +39,14 @@ use crate::sys::faults::crash_point;
 use crate::sys::faults::is_broken;
 
 mod demand;
-mod room;
 
 use demand::Demand;
 use demand::FIRST_SEGMENT_BYTES;
-use room::RETRY_PAUSE_MIN;
+
+/// The backoff for retrying the disk, short enough to leave memory mode within ten seconds of its
+/// recovery.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// With more segments than this, the reader is far behind, so the pages of a full segment are
 /// released. A default spool on tmpfs has this many, where releasing would only cause page faults.
@@ -63,8 +68,8 @@ pub struct Writer {
     directory: Directory,
     instance: InstanceId,
     options: Options,
-    shared: Arc<Shared>,
-    active: Option<Active>,
+    shared: Arc<SharedState>,
+    active: Option<ActiveSegment>,
     spare: Option<FreeSegment>,
     demand: Demand,
     next: Next,
@@ -73,7 +78,7 @@ pub struct Writer {
     other_bytes: u64,
     last_sync: Option<Moment>,
     /// Whether the directory's ancestors are synced, so that it survives a power loss.
-    has_durable_way: bool,
+    are_parents_synced: bool,
     /// When the disk is tried again, in memory mode.
     retry_at: Option<Moment>,
     retry_pause: Duration,
@@ -84,10 +89,10 @@ impl Writer {
         directory: Directory,
         instance: InstanceId,
         options: Options,
-        shared: Arc<Shared>,
+        shared: Arc<SharedState>,
         next: Next,
     ) -> Self {
-        shared.set_ample_bytes(options.bytes_max / 2);
+        shared.set_crowded_above(options.bytes_max / 2);
         Self {
             directory,
             instance,
@@ -100,15 +105,15 @@ impl Writer {
             unpublished: Vec::new(),
             other_bytes: 0,
             last_sync: None,
-            has_durable_way: false,
+            are_parents_synced: false,
             retry_at: None,
             retry_pause: RETRY_PAUSE_MIN,
         }
     }
 
-    /// The state of the disk, for the statistics.
+    /// Returns the status of the disk, which other threads may read.
     pub fn condition(&self) -> Arc<Condition> {
-        Arc::clone(self.shared.condition())
+        Arc::clone(self.shared.disk_status())
     }
 
     /// How segment files are written.
@@ -133,7 +138,7 @@ impl Writer {
     }
 
     fn wants_spare(&self) -> bool {
-        let is_half_full = self.active.as_ref().is_none_or(Active::is_half_full);
+        let is_half_full = self.active.as_ref().is_none_or(ActiveSegment::is_half_full);
         is_half_full && self.spare.is_none() && !self.demand.is_idle()
     }
 
@@ -152,7 +157,7 @@ impl Writer {
     /// segments, the active one and the next, because it cannot release anything with fewer.
     pub fn set_other_bytes(&mut self, bytes: u64) {
         self.other_bytes = bytes;
-        self.shared.set_ample_bytes((self.options.bytes_max / 2).saturating_sub(bytes));
+        self.shared.set_crowded_above((self.options.bytes_max / 2).saturating_sub(bytes));
     }
 
     /// Returns this spool's share of the quota: what the others leave, but at least two segments.
@@ -175,7 +180,7 @@ impl Writer {
     /// Whether its files were removed or moved, so that recovery would not find them.
     pub fn has_lost_its_files(&self) -> bool {
         let ledger = self.directory.path.join(LEDGER_FILE);
-        let is_memory_mode = self.shared.condition().is_memory_mode();
+        let is_memory_mode = self.shared.disk_status().is_memory_mode();
         !is_memory_mode && matches!(self.directory.disk.exists(&ledger), Ok(false))
     }
 
@@ -251,11 +256,11 @@ impl Writer {
     /// disk.
     pub fn prepare(&mut self, now: Moment) {
         self.demand.advance(now);
-        if self.shared.condition().is_memory_mode() {
+        if self.shared.disk_status().is_memory_mode() {
             self.try_disk(now);
             return;
         }
-        let bytes = self.usual_bytes();
+        let bytes = self.next_segment_bytes();
         let is_oversized = self.unused_bytes() > bytes && bytes < self.options.segment_bytes;
         if self.demand.is_idle() || is_oversized {
             // A file that cannot be removed stays counted, and recovery removes it.
@@ -324,10 +329,10 @@ impl Writer {
 
     fn activate(&mut self, free: FreeSegment) -> Result<(), CommitError> {
         let number = self.next.segment;
-        let start = self.active.as_ref().map_or(0, Active::position);
+        let start = self.active.as_ref().map_or(0, ActiveSegment::position);
         let address = Address { instance: self.instance, segment: number };
         let is_memory = free.is_memory();
-        let Activated { writer: store, segment, is_suspect } =
+        let Activated { writer: store, segment, has_failed } =
             match free.activate(&self.directory, address, start) {
                 Ok(activated) => activated,
                 Err((free, source)) => {
@@ -338,7 +343,8 @@ impl Writer {
             };
         self.next.segment += 1;
         let synced = DATA_START;
-        let active = Active { store, number, start, end: synced, synced, is_memory, is_suspect };
+        let active =
+            ActiveSegment { store, number, start, end: synced, synced, is_memory, has_failed };
         if let Some(full) = &self.active
             && self.shared.used_bytes() > BACKLOG_SEGMENTS * self.options.segment_bytes
         {
@@ -347,7 +353,7 @@ impl Writer {
         // The old segment's writer is dropped before the reader learns of the new one, so that the
         // reader can release the old one.
         self.active = Some(active);
-        self.shared.arrive(Arc::new(segment));
+        self.shared.push_new_segment(Arc::new(segment));
         if self.options.sync != Sync::None && !is_memory {
             self.sync_names().map_err(|source| CommitError::Io {
                 action: "make the new segment's name durable",
@@ -364,15 +370,229 @@ impl Writer {
         }
         let Directory { disk, path, .. } = &self.directory;
         let mut synced = disk.sync_directory(path);
-        if synced.is_ok() && !self.has_durable_way {
+        if synced.is_ok() && !self.are_parents_synced {
             synced = disk.sync_parents(path);
-            self.has_durable_way = synced.is_ok();
+            self.are_parents_synced = synced.is_ok();
         }
         match (&synced, &self.active) {
-            (Err(_), Some(active)) => active.give_up(),
+            (Err(_), Some(active)) => active.mark_failed(),
             (Ok(()), _) | (Err(_), None) => crash_point(Point::DirectorySynced),
         }
         synced
+    }
+}
+
+/// Allocating segments: released ones first, then new files within the quota, or memory while the
+/// disk is failing.
+impl Writer {
+    /// Length of the next segment, unless a group needs more.
+    fn next_segment_bytes(&self) -> u64 {
+        let backlog_bytes = self.shared.used_bytes().saturating_sub(self.unused_bytes());
+        self.demand.segment_bytes(backlog_bytes).min(self.options.segment_bytes)
+    }
+
+    /// Bytes of the segments that are ready for use. Only full-sized ones are recycled.
+    fn unused_bytes(&self) -> u64 {
+        let spare_bytes = self.spare.as_ref().map_or(0, FreeSegment::segment_bytes);
+        spare_bytes + self.shared.free_count() as u64 * self.options.segment_bytes
+    }
+
+    /// Allocates a full-sized spare segment. Blocks on the disk.
+    ///
+    /// # Errors
+    ///
+    /// As [`Writer::commit`].
+    pub fn reserve(&mut self) -> Result<(), CommitError> {
+        self.spare = Some(self.next_segment(self.options.segment_bytes as usize - DATA_START)?);
+        Ok(())
+    }
+
+    /// Returns a free segment with room for `group_bytes`.
+    fn next_segment(&mut self, group_bytes: usize) -> Result<FreeSegment, CommitError> {
+        let needed = (DATA_START + group_bytes).next_multiple_of(DATA_START) as u64;
+        if let Some(spare) = self.spare.take_if(|spare| spare.segment_bytes() >= needed) {
+            return Ok(spare);
+        }
+        // Segments that are too small still count towards the quota. A file that cannot be removed
+        // stays counted, and recovery removes it.
+        if needed > self.options.segment_bytes {
+            let _kept = self.discard_free();
+        } else if let Some(spare) = self.spare.take() {
+            let _kept = self.discard(spare);
+        }
+        let usual = self.next_segment_bytes().max(needed.next_power_of_two());
+        let usual = if self.options.is_trimmed { 0 } else { usual.min(self.options.segment_bytes) };
+        self.free_segment(self.within_quota(usual.max(needed), needed))
+    }
+
+    /// Shortens a segment to what the quota leaves, which is rarely a multiple of the full size,
+    /// provided that it still has `needed_bytes`.
+    fn within_quota(&self, bytes: u64, needed_bytes: u64) -> u64 {
+        let rest = self.allowed_bytes(bytes).saturating_sub(self.shared.used_bytes());
+        let rest = rest / FIRST_SEGMENT_BYTES * FIRST_SEGMENT_BYTES;
+        if rest >= needed_bytes.max(FIRST_SEGMENT_BYTES) { bytes.min(rest) } else { bytes }
+    }
+
+    /// Removes the files of all free segments. After an error, recovery removes the rest.
+    pub fn discard_free(&mut self) -> io::Result<()> {
+        while let Some(free) = self.spare.take().or_else(|| self.shared.take_free()) {
+            self.discard(free)?;
+        }
+        Ok(())
+    }
+
+    fn discard(&self, free: FreeSegment) -> io::Result<()> {
+        let (is_memory, bytes) = (free.is_memory(), free.segment_bytes());
+        free.remove(&*self.directory.disk)?;
+        self.shared.count_removed(bytes);
+        if is_memory {
+            self.shared.disk_status().count_memory_ended(bytes);
+        }
+        Ok(())
+    }
+
+    /// Returns the limit on this spool's files, if the next segment has `bytes`.
+    fn allowed_bytes(&self, bytes: u64) -> u64 {
+        let rest = self.options.bytes_max.saturating_sub(self.other_bytes);
+        rest.max(self.guaranteed_bytes(bytes))
+    }
+
+    /// Returns the size of the active segment and the next one, which are always allowed, because a
+    /// segment can be released only once it has a successor.
+    fn guaranteed_bytes(&self, bytes: u64) -> u64 {
+        let active = self.active.as_ref().map_or(0, |active| active.store.len() as u64);
+        active.max(self.options.segment_bytes) + bytes.max(self.options.segment_bytes)
+    }
+
+    /// Returns a released segment, whose pages are still cached, or else a new one within the
+    /// quota. In memory mode, the new one is anonymous memory.
+    fn free_segment(&mut self, bytes: u64) -> Result<FreeSegment, CommitError> {
+        if !self.shared.disk_status().is_memory_mode() {
+            match self.free_file(bytes) {
+                Err(error @ CommitError::Io { .. }) if self.options.memory_bytes_max > 0 => {
+                    self.enter_memory_mode(&error);
+                }
+                free_or_full => return free_or_full,
+            }
+        }
+        let is_larger = bytes > self.options.segment_bytes;
+        // Memory takes no pages until it is written to, so it need not start small.
+        let full_bytes = self.within_quota(bytes.max(self.options.segment_bytes), bytes);
+        match self.free_memory(full_bytes) {
+            // Records were evicted to free a file, so try to use it even though the disk is
+            // failing.
+            Err(full @ CommitError::Full { .. }) if is_larger || self.shared.free_count() > 0 => {
+                self.free_file(bytes).or(Err(full))
+            }
+            free_or_error => free_or_error,
+        }
+    }
+
+    fn free_memory(&mut self, bytes: u64) -> Result<FreeSegment, CommitError> {
+        self.check_quota(bytes)?;
+        let bytes_max = self.options.memory_bytes_max.max(self.guaranteed_bytes(bytes));
+        let used_bytes = self.shared.disk_status().memory_bytes();
+        if used_bytes + bytes > bytes_max {
+            return Err(CommitError::Full { used_bytes, bytes_max });
+        }
+        let free = FreeSegment::in_memory(bytes)
+            .map_err(|source| CommitError::Io { action: "allocate memory", source })?;
+        self.shared.count_created(bytes);
+        self.shared.disk_status().count_memory_created(bytes);
+        Ok(free)
+    }
+
+    fn free_file(&mut self, bytes: u64) -> Result<FreeSegment, CommitError> {
+        while bytes <= self.options.segment_bytes
+            && let Some(free) = self.shared.take_free()
+        {
+            if free.file_exists(&*self.directory.disk) {
+                return Ok(free);
+            }
+            let _gone = self.discard(free);
+        }
+        self.check_quota(bytes)?;
+        self.check_headroom(bytes)?;
+        let free = FreeSegment::create(&self.directory, bytes)
+            .map_err(|source| CommitError::Io { action: "allocate a segment", source })?;
+        self.shared.count_created(bytes);
+        Ok(free)
+    }
+
+    fn check_quota(&self, bytes: u64) -> Result<(), CommitError> {
+        let bytes_max = self.allowed_bytes(bytes);
+        let used_bytes = self.shared.used_bytes();
+        if used_bytes.saturating_add(bytes) > bytes_max {
+            return Err(CommitError::Full { used_bytes, bytes_max });
+        }
+        Ok(())
+    }
+
+    /// Fails if a new file would leave too little free space. For one of the two essential segments
+    /// that is an I/O error, which causes memory mode; otherwise the spool counts as full.
+    fn check_headroom(&self, bytes: u64) -> Result<(), CommitError> {
+        let Headroom { free_bytes_min, is_strict } = self.options.headroom;
+        let used_bytes = self.shared.used_bytes();
+        let in_files = used_bytes.saturating_sub(self.shared.disk_status().memory_bytes());
+        let is_needed = in_files + bytes <= self.guaranteed_bytes(bytes);
+        if free_bytes_min == 0 || is_needed && !is_strict {
+            return Ok(());
+        }
+        // If the free space is unknown, let the allocation decide.
+        let Directory { disk, path, .. } = &self.directory;
+        let free_bytes = disk.free_bytes(path).unwrap_or(u64::MAX);
+        if free_bytes >= free_bytes_min.saturating_add(bytes) {
+            Ok(())
+        } else if is_needed {
+            let source = io::ErrorKind::StorageFull.into();
+            Err(CommitError::Io { action: "allocate a segment", source })
+        } else {
+            Err(CommitError::Full { used_bytes, bytes_max: used_bytes })
+        }
+    }
+
+    fn enter_memory_mode(&mut self, why: &dyn Display) {
+        if self.options.memory_bytes_max > 0 {
+            self.shared.disk_status().enter_memory_mode(why);
+            // The directory may have been removed, and must be synced again once it is recreated.
+            self.are_parents_synced = false;
+        }
+    }
+
+    /// Leaves memory mode if a file can be allocated, and otherwise backs off.
+    fn try_disk(&mut self, now: Moment) {
+        let retry_at = *self.retry_at.get_or_insert_with(|| now.after(self.retry_pause));
+        if now < retry_at {
+            return;
+        }
+        // An existing spare segment is reused, because the reader can re-enter memory mode when it
+        // fails to relocate a segment.
+        if let Some(dir) = self.shared.take_new_dir() {
+            self.directory.path = dir;
+        }
+        let mut spare = self.spare.take();
+        let disk = &*self.directory.disk;
+        if let Some(lost) = spare.take_if(|spare| !spare.file_exists(disk)) {
+            let _gone = self.discard(lost);
+        }
+        match spare.map_or_else(|| self.free_file(self.options.segment_bytes), Ok) {
+            Ok(free) => {
+                self.spare = Some(free);
+                self.retry_at = None;
+                self.retry_pause = RETRY_PAUSE_MIN;
+                self.are_parents_synced = false;
+                self.shared.disk_status().leave_memory_mode();
+                if self.active.as_ref().is_some_and(|a| a.is_memory || a.has_failed()) {
+                    // Sealing the segment lets the reader relocate it. A failure re-enters memory
+                    // mode.
+                    let _ = self.roll(0);
+                }
+            }
+            Err(_) => {
+                self.retry_at = Some(now.after(self.retry_pause));
+                self.retry_pause = (self.retry_pause * 2).min(RETRY_PAUSE_MAX);
+            }
+        }
     }
 }
 

@@ -193,7 +193,7 @@ fn golden_frame() {
 
 #[test]
 fn golden_binding() {
-    let binding = Binding {
+    let send_state = Binding {
         producer_id: 0x11,
         epoch: -2,
         base_sequence: 0x22,
@@ -202,7 +202,7 @@ fn golden_binding() {
         origin: Origin::from_word(0x8044_0099),
         part: Part { first: 0x55, count: 0x66, rejected: 0x77, rewrite: 0x88, time_ms: -9 },
     };
-    let words = encode_binding(&ADDRESS, 4224, 6, &binding);
+    let words = encode_send_state(&ADDRESS, 4224, 6, &send_state);
     let expected = [
         0x11,
         0x0000_0022_0088_fffe,
@@ -214,9 +214,9 @@ fn golden_binding() {
     assert_eq!(words[1..], expected);
     assert_eq!(words[0] & 0xffff_ffff, 6);
     assert_eq!(words[0] >> 32, 0x04f7_9fe9);
-    assert_eq!(decode_binding(&ADDRESS, 4224, &words), Some((6, binding)));
-    assert_eq!(decode_binding(&ADDRESS, 4288, &words), None, "the address is covered");
-    assert_eq!(decode_binding(&ADDRESS, 4224, &[0; 7]), None, "an empty slot");
+    assert_eq!(decode_send_state(&ADDRESS, 4224, &words), Some((6, send_state)));
+    assert_eq!(decode_send_state(&ADDRESS, 4288, &words), None, "the address is covered");
+    assert_eq!(decode_send_state(&ADDRESS, 4224, &[0; 7]), None, "an empty slot");
 }
 
 #[test]

@@ -220,7 +220,7 @@ fn bindings_survive_and_the_newest_holds() {
     writer.publish();
     let frames = drain(&mut reader);
     assert_eq!(frames[0].binding(), None);
-    let binding = |sequence| Binding {
+    let send_state = |sequence| Binding {
         producer_id: 77,
         epoch: 3,
         base_sequence: sequence,
@@ -230,11 +230,11 @@ fn bindings_survive_and_the_newest_holds() {
         part: Part::default(),
     };
     for sequence in 0..5 {
-        reader.bind(&frames[0], &binding(sequence)).unwrap();
-        assert_eq!(frames[0].binding(), Some(binding(sequence)));
+        reader.bind(&frames[0], &send_state(sequence)).unwrap();
+        assert_eq!(frames[0].binding(), Some(send_state(sequence)));
         let crashed = copy_dir(dir.path());
         let mut recovered = recover(crashed.path(), &options(4)).unwrap();
-        assert_eq!(recovered.reader.next().unwrap().binding(), Some(binding(sequence)));
+        assert_eq!(recovered.reader.next().unwrap().binding(), Some(send_state(sequence)));
         assert_eq!(recovered.reader.next().unwrap().binding(), None);
     }
     // Killed while the newest one, in slot 0, was written: the one before holds.
@@ -245,10 +245,10 @@ fn bindings_survive_and_the_newest_holds() {
     bytes[slot..slot + 8].fill(0);
     fs::write(&path, bytes).unwrap();
     let mut recovered = recover(torn.path(), &options(4)).unwrap();
-    assert_eq!(recovered.reader.next().unwrap().binding(), Some(binding(3)));
+    assert_eq!(recovered.reader.next().unwrap().binding(), Some(send_state(3)));
 
     reader.resolve(&frames[0], Resolution::Delivered);
-    reader.bind(&frames[0], &binding(6)).unwrap_err();
+    reader.bind(&frames[0], &send_state(6)).unwrap_err();
 }
 
 #[test]

@@ -109,7 +109,7 @@ fn a_frame_that_became_corrupt_is_not_copied_under_a_new_checksum() {
 #[test]
 fn a_copy_that_cannot_be_written_changes_nothing() {
     let (dir, _writer, mut reader) = sparse();
-    fs::create_dir(dir.path().join(home::COPY_FILE)).unwrap();
+    fs::create_dir(dir.path().join(relocate::COPY_FILE)).unwrap();
     assert!(!reader.compact(true, None, thin));
     assert!(reader.take_error().is_some());
     assert_eq!(segment_files(dir.path()).len(), 4);

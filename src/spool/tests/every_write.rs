@@ -148,7 +148,7 @@ impl Run {
 
     fn bind(&mut self, reader: &mut Reader, frame: &Frame) {
         for base_sequence in 0..3 {
-            let binding = Binding {
+            let send_state = Binding {
                 producer_id: 1 << 40,
                 epoch: 7,
                 base_sequence,
@@ -157,9 +157,9 @@ impl Run {
                 origin: Origin::default(),
                 part: Part::default(),
             };
-            let (span, bound) = self.spanned(|| reader.bind(frame, &binding));
+            let (span, bound) = self.spanned(|| reader.bind(frame, &send_state));
             bound.unwrap();
-            self.entry(frame).bindings.push((span, binding));
+            self.entry(frame).bindings.push((span, send_state));
         }
     }
 
@@ -257,12 +257,9 @@ impl Run {
             let was_committed = had_happened(&entry.committed, writes);
             let end = entry.ended.as_ref();
             let had_ended = end.map_or(Some(false), |(span, _)| had_happened(span, writes));
-            let is_there = found.remove(&entry.first_record);
-            assert!(!is_there || was_committed != Some(false), "{entry:?}");
-            assert!(
-                is_there || was_committed != Some(true) || had_ended != Some(false),
-                "{entry:?}"
-            );
+            let exists = found.remove(&entry.first_record);
+            assert!(!exists || was_committed != Some(false), "{entry:?}");
+            assert!(exists || was_committed != Some(true) || had_ended != Some(false), "{entry:?}");
             let is_free = heir.next_record <= entry.first_record && !heir.report.tail_unknown;
             assert!(!is_free || was_committed != Some(true), "a number would be used again");
         }
@@ -278,12 +275,15 @@ impl Run {
 }
 
 /// Of two bindings one is whole at every moment.
-fn judge_binding(writes: usize, entry: &Entry, binding: Option<Binding>) {
+fn judge_binding(writes: usize, entry: &Entry, send_state: Option<Binding>) {
     let had = |wanted| {
         let had = move |(span, _): &&(Span, Binding)| had_happened(span, writes) == wanted;
-        entry.bindings.iter().rev().find(had).map(|(_, binding)| *binding)
+        entry.bindings.iter().rev().find(had).map(|(_, send_state)| *send_state)
     };
-    assert!(binding == had(Some(true)) || binding == had(None), "{binding:?} of {entry:?}");
+    assert!(
+        send_state == had(Some(true)) || send_state == had(None),
+        "{send_state:?} of {entry:?}"
+    );
 }
 
 /// Processes after each other, that commit so many groups each; the last one removes the spool.

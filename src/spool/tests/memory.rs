@@ -43,7 +43,7 @@ fn a_directory_that_cannot_be_made_is_found_when_it_can() {
         assert!(!condition.is_memory_mode());
         reader.index();
         reader.index();
-        let binding = Binding {
+        let send_state = Binding {
             producer_id: 1,
             epoch: 2,
             base_sequence: 3,
@@ -52,7 +52,7 @@ fn a_directory_that_cannot_be_made_is_found_when_it_can() {
             origin: Origin::default(),
             part: Default::default(),
         };
-        reader.bind(&second, &binding).unwrap();
+        reader.bind(&second, &send_state).unwrap();
         drop(second);
         assert_eq!((condition.memory_bytes(), condition.segments_rehomed()), (0, 2));
         fill(&mut writer);
@@ -62,7 +62,7 @@ fn a_directory_that_cannot_be_made_is_found_when_it_can() {
         let mut recovered = recover(&dir, &options).unwrap();
         let frames = drain(&mut recovered.reader);
         assert_eq!(frames.iter().map(check).collect::<Vec<_>>(), [(1, 1), (2, 1), (3, 1)]);
-        assert_eq!(frames[0].binding(), Some(binding), "stored in the copy while on its way");
+        assert_eq!(frames[0].binding(), Some(send_state), "stored in the copy while on its way");
         assert_eq!(recovered.reader.totals().damaged, 0);
     }
 }
@@ -212,7 +212,7 @@ fn a_disk_that_takes_files_but_no_copies_costs_no_room() {
     (0..2).for_each(|_| fill(&mut writer));
     fs::remove_file(&dir).unwrap();
     file::create_private_directory(&dir).unwrap();
-    let copy = dir.join(home::COPY_FILE);
+    let copy = dir.join(relocate::COPY_FILE);
     fs::create_dir(&copy).unwrap();
     for round in 1..=20 {
         // The first call only sets the time of the next try.

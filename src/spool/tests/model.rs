@@ -165,9 +165,9 @@ impl Model {
         let Some(frame) = self.pick(0, index).map(|record| self.load(record)) else { return };
         if self.records[frame.first_record() as usize].resolution.is_none() {
             let base_sequence = self.records.len() as i32;
-            let binding = Binding { producer_id: 1 << 40, base_sequence, ..Binding::default() };
-            self.reader.bind(&frame, &binding).unwrap();
-            self.bound = Some((frame.first_record(), binding));
+            let send_state = Binding { producer_id: 1 << 40, base_sequence, ..Binding::default() };
+            self.reader.bind(&frame, &send_state).unwrap();
+            self.bound = Some((frame.first_record(), send_state));
         }
     }
 
@@ -205,8 +205,8 @@ impl Model {
         for (index, (topic, _)) in QUEUES.into_iter().enumerate() {
             assert_eq!(unresolved(&mut self.reader, &queue(topic)), self.unresolved(index));
         }
-        if let Some((record, binding)) = self.bound {
-            assert_eq!(self.load(record).binding(), Some(binding));
+        if let Some((record, send_state)) = self.bound {
+            assert_eq!(self.load(record).binding(), Some(send_state));
         }
         if let Some(held) = &self.held {
             assert_eq!(held.body(), body(held.first_record(), held.body().len()));

@@ -44,9 +44,9 @@ fn a_table_that_is_updated_in_place_holds_every_outcome() {
             let all = read.records();
             let unresolved = read.unresolved(&all).flatten();
             assert!(unresolved.eq(stored.map(|it| it.0)), "seed {seed}");
-            let mut tally = Tally::default();
-            model.iter().filter(|it| **it != STATE_STORED).for_each(|it| tally.count(*it, 1));
-            assert_eq!(read.tally(), tally, "seed {seed}");
+            let mut counts = OutcomeCounts::default();
+            model.iter().filter(|it| **it != STATE_STORED).for_each(|it| counts.count(*it, 1));
+            assert_eq!(read.counts(), counts, "seed {seed}");
         });
     }
 }
@@ -66,7 +66,7 @@ fn a_binding_hides_no_unresolved_record_and_invents_no_delivery() {
             if state != STATE_STORED {
                 read.resolve(&all, state);
             }
-            assert!(read.tally().delivered <= outcomes.tally().delivered, "seed {seed}");
+            assert!(read.counts().delivered <= outcomes.counts().delivered, "seed {seed}");
         });
     }
 }

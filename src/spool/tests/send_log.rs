@@ -177,8 +177,8 @@ fn bound(base_sequence: i32, part: Part) -> Binding {
 fn bound_spool(bindings: &[Option<Binding>]) -> tempfile::TempDir {
     let dir = private_dir().unwrap();
     let (_writer, mut reader) = spool(dir.path(), bindings.len());
-    for (frame, binding) in drain(&mut reader).iter().zip(bindings) {
-        binding.iter().for_each(|binding| reader.bind(frame, binding).unwrap());
+    for (frame, send_state) in drain(&mut reader).iter().zip(bindings) {
+        send_state.iter().for_each(|send_state| reader.bind(frame, send_state).unwrap());
     }
     dir
 }

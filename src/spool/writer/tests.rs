@@ -40,7 +40,7 @@ fn a_group_that_could_not_be_made_durable_is_taken_back_and_committed_elsewhere(
         let active = writer.active.as_mut().unwrap();
         active.append(instance, group, &plan).unwrap();
         active.store_committed(active.end + plan.header.group_bytes as usize).unwrap();
-        active.withdraw();
+        active.roll_back();
     });
     let again = with_batch(1, b"second try", |group| writer.commit(group)).unwrap();
     assert_eq!(again.segment, 2, "not into the segment whose pages nobody can vouch for");
@@ -64,12 +64,12 @@ fn a_batch_that_waited_is_read_from_the_copy_of_a_segment_whose_disk_failed() {
     reader.index();
     let first = fs::File::options().write(true).open(dir.path().join(segment_name(1))).unwrap();
     // A sync failed.
-    writer.active.as_ref().unwrap().give_up();
+    writer.active.as_ref().unwrap().mark_failed();
     writer.enter_memory_mode(&"on purpose");
     writer.roll(0).unwrap();
     with_batch(1, b"second", |group| writer.commit(group)).unwrap();
     writer.publish();
-    writer.shared.condition().leave_memory_mode();
+    writer.shared.disk_status().leave_memory_mode();
     reader.index();
     // The kernel drops the pages that it could not write.
     first.write_all_at(&[0; 4096], 4096).unwrap();

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::spool::ledger::Tally;
+use crate::spool::ledger::OutcomeCounts;
 use crate::spool::lost::LostRanges;
 use crate::spool::segment::Segment;
 
 /// A segment that is not released yet.
 #[derive(Debug)]
-pub(crate) struct Tracked {
+pub(crate) struct SegmentState {
     pub number: u64,
     /// The last segment that it replaces if it is compacted, else its own number.
     pub last: u64,
@@ -17,16 +17,16 @@ pub(crate) struct Tracked {
     /// Whether this process appended its frames, so that their checksums need not be verified.
     pub is_own: bool,
     /// Frames in the index.
-    pub unresolved: Amount,
+    pub unresolved: FrameTotals,
     /// The outcomes of all other records.
-    pub tally: Tally,
+    pub counts: OutcomeCounts,
     /// The outcomes of the resolved records of unresolved frames.
-    pub partial: Tally,
+    pub partial: OutcomeCounts,
     /// How many records `partial` counted when the segment was compacted.
     pub partial_at_compaction: u64,
     pub lost: LostRanges,
     /// The position after its last frame, once it is sealed and indexed.
-    pub end: Option<Mark>,
+    pub end: Option<LogPosition>,
     /// Whether a record was resolved since the last search for segments to compact.
     pub is_changing: bool,
     /// Reads that have failed in a row.
@@ -53,25 +53,25 @@ pub(crate) enum Content {
 
 /// The total size of a set of frames.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Amount {
+pub(crate) struct FrameTotals {
     pub batches: u64,
     pub records: u64,
     /// Bytes in the spool.
     pub bytes: u64,
 }
 
-impl Amount {
-    pub(crate) fn add(&mut self, other: &Amount) {
+impl FrameTotals {
+    pub(crate) fn add(&mut self, other: &FrameTotals) {
         self.batches += other.batches;
         self.records += other.records;
         self.bytes += other.bytes;
     }
 
-    pub(crate) fn covers(&self, other: &Amount) -> bool {
+    pub(crate) fn covers(&self, other: &FrameTotals) -> bool {
         self.batches >= other.batches && self.records >= other.records && self.bytes >= other.bytes
     }
 
-    pub(crate) fn subtract(&mut self, other: &Amount) {
+    pub(crate) fn subtract(&mut self, other: &FrameTotals) {
         self.batches -= other.batches;
         self.records -= other.records;
         self.bytes -= other.bytes;
@@ -80,13 +80,13 @@ impl Amount {
 
 /// A position in the log of an instance: the numbers of the next group, record and batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct LogPosition {
     pub group: u64,
     pub record: u64,
     pub batches: u64,
 }
 
-impl Tracked {
+impl SegmentState {
     /// A segment that is not indexed yet.
     pub(crate) fn new(number: u64, content: Content) -> Self {
         Self {
@@ -94,9 +94,9 @@ impl Tracked {
             last: number,
             content,
             is_own: false,
-            unresolved: Amount::default(),
-            tally: Tally::default(),
-            partial: Tally::default(),
+            unresolved: FrameTotals::default(),
+            counts: OutcomeCounts::default(),
+            partial: OutcomeCounts::default(),
             partial_at_compaction: 0,
             lost: LostRanges::default(),
             end: None,
@@ -113,8 +113,8 @@ impl Tracked {
         }
     }
 
-    pub(crate) fn is_memory_alone(&self) -> bool {
-        self.segment().is_some_and(|segment| segment.is_memory_alone())
+    pub(crate) fn is_memory_only(&self) -> bool {
+        self.segment().is_some_and(|segment| segment.is_memory_only())
     }
 
     /// Whether it is sealed and resolved, and no frame handle refers to it.
@@ -125,10 +125,10 @@ impl Tracked {
     }
 
     /// Takes frames out of the unresolved ones.
-    pub(crate) fn remove(&mut self, frames: &Amount) {
+    pub(crate) fn remove(&mut self, frames: &FrameTotals) {
         self.unresolved.subtract(frames);
         if self.unresolved.batches == 0 {
-            self.partial = Tally::default();
+            self.partial = OutcomeCounts::default();
         }
     }
 
@@ -143,7 +143,7 @@ impl Tracked {
 
     /// An estimate of the bytes that a compaction would copy.
     pub(crate) fn live_bytes(&self) -> u64 {
-        let Amount { records, bytes, .. } = self.unresolved;
+        let FrameTotals { records, bytes, .. } = self.unresolved;
         let stored = records.saturating_sub(self.partial_at_compaction).max(1);
         let live = records.saturating_sub(self.partial.records()).min(stored);
         (u128::from(bytes) * u128::from(live) / u128::from(stored)) as u64

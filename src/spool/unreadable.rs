@@ -33,41 +33,41 @@ impl Ended {
 
 /// The records that could not be read back and are not yet reported as lost.
 #[derive(Debug, Default)]
-pub(crate) struct Doubt {
+pub(crate) struct UnreadableRanges {
     /// The segment of the last failed read, until the next valid item shows which records it
     /// affected.
-    unread_in: Option<u64>,
+    failed_segment: Option<u64>,
     /// The unreported records and their segment, with at most one entry per segment.
-    unnamed: VecDeque<(u64, Range<u64>)>,
+    unreported: VecDeque<(u64, Range<u64>)>,
     /// Spans all records that were ever unreadable. It never shrinks.
     pub envelope: Range<u64>,
 }
 
-impl Doubt {
+impl UnreadableRanges {
     /// Records a failed read of `segment`.
-    pub(crate) fn note_unread(&mut self, segment: u64) {
-        self.unread_in = Some(segment);
+    pub(crate) fn record_failed_read(&mut self, segment: u64) {
+        self.failed_segment = Some(segment);
     }
 
     /// Attributes missing `records` to the last failed read. Returns false if there is none.
     pub(crate) fn take(&mut self, records: &Range<u64>) -> bool {
-        let Some(segment) = self.unread_in.take() else { return false };
+        let Some(segment) = self.failed_segment.take() else { return false };
         let known = std::mem::replace(&mut self.envelope, records.clone());
         if !known.is_empty() {
             self.envelope = known.start.min(records.start)..known.end.max(records.end);
         }
-        self.unnamed.push_back((segment, records.clone()));
+        self.unreported.push_back((segment, records.clone()));
         true
     }
 
     /// Removes and returns the next records whose segment is released, which are now lost for good.
     pub(crate) fn next_lost(&mut self, released_through: u64) -> Option<(u64, Range<u64>)> {
-        self.unnamed.pop_front_if(|(segment, _)| *segment <= released_through)
+        self.unreported.pop_front_if(|(segment, _)| *segment <= released_through)
     }
 
     /// Whether no failed read is pending.
     pub(crate) fn is_none(&self) -> bool {
-        self.unread_in.is_none() && self.unnamed.is_empty()
+        self.failed_segment.is_none() && self.unreported.is_empty()
     }
 }
 
@@ -115,30 +115,30 @@ mod tests {
 
     #[test]
     fn missing_records_are_in_doubt_only_where_the_disk_gave_nothing_back() {
-        let mut doubt = Doubt::default();
-        assert!(!doubt.take(&(1..2)) && doubt.is_none(), "a gap that another cause has");
-        doubt.note_unread(7);
-        assert!(!doubt.is_none(), "which records these are is still to be told");
-        assert!(doubt.take(&(5..8)) && !doubt.take(&(8..9)), "the first gap behind them");
-        assert_eq!(doubt.envelope, 5..8);
-        doubt.note_unread(9);
-        assert!(doubt.take(&(20..21)));
-        assert_eq!(doubt.envelope, 5..21, "what an adopter must not take for ended");
+        let mut unreadable = UnreadableRanges::default();
+        assert!(!unreadable.take(&(1..2)) && unreadable.is_none(), "a gap that another cause has");
+        unreadable.record_failed_read(7);
+        assert!(!unreadable.is_none(), "which records these are is still to be told");
+        assert!(unreadable.take(&(5..8)) && !unreadable.take(&(8..9)), "the first gap behind them");
+        assert_eq!(unreadable.envelope, 5..8);
+        unreadable.record_failed_read(9);
+        assert!(unreadable.take(&(20..21)));
+        assert_eq!(unreadable.envelope, 5..21, "what an adopter must not take for ended");
     }
 
     #[test]
     fn records_in_doubt_are_lost_when_their_segment_is_released_and_not_before() {
-        let mut doubt = Doubt::default();
+        let mut unreadable = UnreadableRanges::default();
         for (segment, records) in [(7, 5..8), (9, 20..21)] {
-            doubt.note_unread(segment);
-            assert!(doubt.take(&records));
+            unreadable.record_failed_read(segment);
+            assert!(unreadable.take(&records));
         }
-        assert_eq!(doubt.next_lost(6), None);
-        assert_eq!(doubt.next_lost(8), Some((7, 5..8)));
-        assert_eq!(doubt.next_lost(8), None);
-        assert!(!doubt.is_none());
-        assert_eq!(doubt.next_lost(9), Some((9, 20..21)));
-        assert!(doubt.is_none());
-        assert_eq!(doubt.envelope, 5..21, "for ever");
+        assert_eq!(unreadable.next_lost(6), None);
+        assert_eq!(unreadable.next_lost(8), Some((7, 5..8)));
+        assert_eq!(unreadable.next_lost(8), None);
+        assert!(!unreadable.is_none());
+        assert_eq!(unreadable.next_lost(9), Some((9, 20..21)));
+        assert!(unreadable.is_none());
+        assert_eq!(unreadable.envelope, 5..21, "for ever");
     }
 }

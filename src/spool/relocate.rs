@@ -21,7 +21,7 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// Copies a segment to a new file in `directory`, and opens the copy. The writer must have finished
 /// with the segment. After an error, the original is still usable.
-pub(crate) fn move_home(segment: &Segment, directory: &Directory) -> io::Result<Segment> {
+pub(crate) fn copy_to_new_file(segment: &Segment, directory: &Directory) -> io::Result<Segment> {
     let copy = directory.path.join(COPY_FILE);
     if let Err(error) = write_copy(segment, directory, &copy) {
         // Best effort: recovery or the next attempt removes it.

@@ -93,7 +93,7 @@ impl Condition {
         self.memory_ended.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(super) fn count_rehomed(&self) {
+    pub(super) fn count_relocated(&self) {
         // Relaxed: a statistic.
         self.segments_rehomed.fetch_add(1, Ordering::Relaxed);
     }
