@@ -1,9 +1,9 @@
-//! Who owns a slot: a POSIX record lock that dies with its process.
+//! Ownership of a slot, as a POSIX record lock that ends with its process.
 //!
-//! Owns the process-wide list of locks held, because the kernel drops *all* record locks of a
-//! process on a file when *any* descriptor of that file is closed: so one process opens a lock file
-//! at most once at a time. A forked child does not inherit the lock, and its copy of the descriptor
-//! cannot release it (`flock` and OFD locks would stay held by the child).
+//! The kernel releases *all* of a process's record locks on a file when *any* descriptor of that
+//! file is closed. A process-wide list therefore ensures that each lock file is open at most once.
+//! A forked child does not inherit the lock, and cannot release it by closing its copy of the
+//! descriptor. With `flock` or OFD locks, the child would keep the lock alive.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,10 +20,9 @@ use crate::sys::descriptor::Descriptor;
 use crate::sys::file::check_own_file;
 use crate::sys::file::open_private;
 use crate::sys::file_id::FileId;
-use crate::sys::fork;
 use crate::sys::mutex::Mutex;
+use crate::sys::per_process::PerProcess;
 use crate::sys::reopen;
-use crate::sys::set_once::SetOnce;
 
 /// The name of the lock file in a slot's directory.
 pub(crate) const LOCK_FILE: &str = "lock";
@@ -38,16 +37,9 @@ struct Held {
     file: Descriptor<File>,
 }
 
-/// What one process holds; a forked child starts with an empty list of its own, since record locks
-/// are not inherited, and since the parent's list may have been locked by another thread at that
-/// moment.
-struct Process {
-    generation: u64,
-    held: Mutex<BTreeMap<DirectoryId, Held>>,
-    child: SetOnce<Process>,
-}
-
-static FIRST: SetOnce<Process> = SetOnce::new();
+/// A forked child starts with an empty list, because it inherits no record locks, and another
+/// thread may have held the parent's mutex during the fork.
+static HELD: PerProcess<Mutex<BTreeMap<DirectoryId, Held>>> = PerProcess::new();
 
 /// The ownership of one slot directory, held until dropped or until the process ends.
 #[derive(Debug)]
@@ -58,13 +50,12 @@ pub(crate) struct SlotLock {
 impl SlotLock {
     /// Takes the lock of the existing directory `dir`, creating the lock file where missing.
     ///
-    /// `None` when a living process holds it, this one included, or when the directory was removed
-    /// meanwhile by its last owner. Never waits for the lock.
+    /// Returns `None` if a live process, including this one, holds it, or if its last owner has
+    /// removed the directory meanwhile. Never waits for the lock.
     ///
     /// # Errors
     ///
-    /// What `stat`, `open` or `fcntl` say; `PermissionDenied` when the lock file is not a regular
-    /// file of ours.
+    /// `PermissionDenied` if the lock file is not a regular file of this user, or any I/O error.
     pub(crate) fn acquire(dir: &Path) -> io::Result<Option<SlotLock>> {
         let metadata = fs::metadata(dir)?;
         let directory = (metadata.dev(), metadata.ino());
@@ -77,14 +68,12 @@ impl SlotLock {
         Ok(Some(SlotLock { directory }))
     }
 
-    /// Whether a living process, this one included, holds the lock of `dir`; takes nothing.
-    ///
-    /// # Errors
-    ///
-    /// What `stat`, `open` or `fcntl` say; a missing lock file is `false`.
+    /// Returns whether a live process, including this one, holds the lock of `dir`, without taking
+    /// it. A missing lock file counts as unlocked.
     pub(crate) fn probe(dir: &Path) -> io::Result<bool> {
         let directory = directory_id(dir)?;
-        // Held over the open and close below: closing a second descriptor would drop our own lock.
+        // The mutex is held until the file is closed, or closing it could release a lock that
+        // another thread has just taken.
         let held = held();
         if held.contains_key(&directory) {
             return Ok(true);
@@ -105,7 +94,7 @@ impl Drop for SlotLock {
     }
 }
 
-/// Takes the locks again that the host has released by closing their descriptors.
+/// Reacquires the locks that the host has released by closing their descriptors.
 pub(crate) fn restore() {
     for lock in held().values_mut().filter(|lock| lock.file.is_lost()) {
         let dir = reopen::find(&lock.dir, lock.dir_id);
@@ -125,28 +114,9 @@ fn lock_file(dir: &Path, options: &mut OpenOptions) -> io::Result<Option<Descrip
     Ok((try_lock(file)? && is_still_at(file, &path)?).then_some(descriptor))
 }
 
-/// Directories whose lock this process holds; also serialises every opening of a lock file.
+/// Returns the locks that this process holds. The mutex also serialises opening lock files.
 fn held() -> MutexGuard<'static, BTreeMap<DirectoryId, Held>> {
-    let generation = fork::generation();
-    let mut place = &FIRST;
-    loop {
-        let process = match place.get() {
-            Some(process) => process,
-            None => {
-                let held = Mutex::default();
-                let fresh = Process { generation, held, child: SetOnce::new() };
-                // Where another thread was faster, its list is found in the next round.
-                match place.set(Box::new(fresh)) {
-                    Ok(process) => process,
-                    Err(_slower) => continue,
-                }
-            }
-        };
-        if process.generation == generation {
-            return process.held.lock();
-        }
-        place = &process.child;
-    }
+    HELD.get_or_init(Mutex::default).lock()
 }
 
 fn directory_id(dir: &Path) -> io::Result<DirectoryId> {
@@ -154,7 +124,7 @@ fn directory_id(dir: &Path) -> io::Result<DirectoryId> {
     Ok((metadata.dev(), metadata.ino()))
 }
 
-/// Whether `path` still names the locked file: its last owner may have removed the slot between our
+/// Whether `path` still names the locked file. Its last owner may have removed the slot between our
 /// `open` and our lock, and a lock on a removed file protects nothing.
 fn is_still_at(file: &File, path: &Path) -> io::Result<bool> {
     let ours = file.metadata()?;
