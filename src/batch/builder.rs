@@ -1,10 +1,10 @@
 //! Encodes records into one buffer and seals it as a batch.
 //!
-//! Owns the record format on its way out. [`Builder::push`] is on the path of every record and does
-//! no checks: who calls it has bounded the record (`record.bytes_max`) and seals in time.
+//! [`Builder::push`] runs for every record and checks nothing. Its caller must limit the record's
+//! size (`record.bytes_max`) and seal in time.
 //!
-//! Invariants: records lie back to back with offset deltas 0..n-1; the first one carries the
-//! identity header, whose bytes are reserved by `push` and filled in by `seal`.
+//! Records are contiguous, with offset deltas from 0 to n-1. The first one has the identity header,
+//! which `push` reserves and `seal` fills in.
 
 use thiserror::Error;
 
@@ -31,8 +31,7 @@ pub type RecordHeader<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// One record to be encoded.
 ///
-/// `headers` is walked twice, first for its size: pass a cheap iterator, such as
-/// `slice.iter().copied()` or one that parses as it goes.
+/// `headers` is iterated twice, first to compute its size, so it should be cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Record<'a, H> {
     /// Milliseconds since the Unix epoch.
@@ -50,9 +49,10 @@ pub struct Record<'a, H> {
 pub struct CommonHeaders {
     count: usize,
     bytes: Vec<u8>,
-    /// The end of a record that has no others: their count, then they, then zeros.
+    /// The encoded end of a record that has no other headers: the count, the headers and zero
+    /// padding.
     end: Vec<[u8; PIECE_BYTES]>,
-    /// Without the zeros.
+    /// The length of `end` without its padding.
     end_bytes: usize,
 }
 
@@ -73,7 +73,7 @@ impl CommonHeaders {
     }
 }
 
-/// What [`Builder::seal`] knows about the batch whose body it has written.
+/// The header and checksum of a batch whose body [`Builder::seal`] has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sealed {
     /// The header with producer id, epoch and sequence -1 and CRC 0, until [`crate::batch::bind`].
@@ -88,16 +88,16 @@ pub struct Sealed {
     pub max_timestamp: i64,
 }
 
-/// Why a batch was not sealed. The builder still holds its records, `out` is as it was.
+/// Why a batch was not sealed. The builder keeps its records, and `out` is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SealError {
-    /// There is no empty batch.
+    /// A batch must have at least one record.
     #[error("no record was pushed: a batch holds at least one")]
     Empty,
-    /// The caller sealed too late.
+    /// The records exceed [`RECORDS_BYTES_MAX_HARD`].
     #[error("{raw_bytes} bytes of records are above the limit of 16 MiB: seal earlier")]
     TooLarge {
-        /// [`Builder::raw_bytes`].
+        /// Their uncompressed size.
         raw_bytes: usize,
     },
     /// The codec failed, for lack of memory for example. [`Compressor::none`] cannot fail.
@@ -105,16 +105,16 @@ pub enum SealError {
     Compress(#[from] CompressError),
 }
 
-/// An open batch, reusable: after a seal it is empty and keeps its memory.
+/// A batch that is being built. Sealing empties it and keeps its memory for the next batch.
 #[derive(Debug, Default)]
 pub struct Builder {
     records: Vec<u8>,
-    /// Where the constants of plans are in `records`.
+    /// The offsets of the plans' constants in `records`, for the compressor.
     hints: Vec<Hint>,
     record_count: u32,
     base_timestamp: i64,
     max_timestamp: i64,
-    /// Where in `records` the identity's value is to be filled in.
+    /// The offset of the identity header's value in `records`.
     identity_at: usize,
 }
 
@@ -122,19 +122,19 @@ pub struct Builder {
 type EncodedHeaders<'a> = (usize, &'a [u8]);
 
 const NO_HEADERS: EncodedHeaders<'_> = (0, &[]);
-/// Null, as the length of a key or value: zig-zag of -1.
+/// The encoded length of a null key or value: -1 in zig-zag form.
 const NULL_LENGTH: u64 = 1;
-/// Two lengths, a varlong timestamp, an offset, two more lengths and the attributes; rounded up so
-/// that it is copied in a few wide stores.
+/// Room for a record's length, attributes, timestamp delta, offset delta, and key and value
+/// lengths. It is rounded up, so that a few wide stores copy it.
 const PREFIX_BYTES: usize = 64;
-/// The end of a plain record is copied in such pieces: a fixed size needs no call of memcpy.
+/// The end of a plain record is copied in pieces of this size, which avoids a `memcpy` call.
 const PIECE_BYTES: usize = 32;
 const IDENTITY_HEADER_BYTES: usize = 1 + IDENTITY_NAME.len() + 1 + IDENTITY_BYTES;
 
 const _: () = assert!(5 * varint::VARINT_BYTES_MAX < PREFIX_BYTES);
 
 impl Builder {
-    /// An empty builder with room for `raw_bytes` bytes of records; it grows beyond them.
+    /// Creates a builder with an initial capacity of `raw_bytes`.
     pub fn with_capacity(raw_bytes: usize) -> Self {
         Self { records: Vec::with_capacity(raw_bytes), ..Self::default() }
     }
@@ -154,18 +154,17 @@ impl Builder {
         self.record_count == 0
     }
 
-    /// Forgets all records, keeps the memory.
+    /// Removes all records and keeps the memory.
     pub fn clear(&mut self) {
         self.records.clear();
         self.hints.clear();
         self.record_count = 0;
     }
 
-    /// Appends a record. Never blocks; allocates only while the builder has not reached the size of
-    /// its largest batch.
+    /// Appends a record. Allocates only if the batch grows beyond all earlier ones.
     ///
-    /// It does no checks: the caller bounds records and seals before [`Builder::raw_bytes`] passes
-    /// [`RECORDS_BYTES_MAX_HARD`].
+    /// It checks nothing. The caller must limit the record's size, and seal before
+    /// [`Builder::raw_bytes`] exceeds [`RECORDS_BYTES_MAX_HARD`].
     #[inline]
     pub fn push<'a, H>(&mut self, record: &Record<'a, H>)
     where
@@ -174,7 +173,7 @@ impl Builder {
         self.push_with(record, None);
     }
 
-    /// As [`Builder::push`], with `common` behind the record's own headers.
+    /// Like [`Builder::push`], with the `common` headers after the record's own.
     #[inline]
     pub fn push_with<'a, H>(&mut self, record: &Record<'a, H>, common: Option<&CommonHeaders>)
     where
@@ -198,7 +197,7 @@ impl Builder {
         }
     }
 
-    /// As [`Builder::push_with`], of a record that has a value and the `common` headers only.
+    /// A faster [`Builder::push_with`] for a record that has only a value and the `common` headers.
     #[inline]
     pub fn push_plain(&mut self, timestamp_ms: i64, value: &[u8], common: &CommonHeaders) {
         if !self.begin_short(timestamp_ms, value.len(), value.len() + common.end_bytes) {
@@ -232,8 +231,8 @@ impl Builder {
         self.push_before(&record, (header_count, encoded));
     }
 
-    /// Starts a record without a key, of which `rest_bytes` of value and headers are to follow.
-    /// Returns false, having done nothing, for the first record and if an integer is long.
+    /// Writes the prefix of a record without a key, whose value and headers take `rest_bytes`. Does
+    /// nothing and returns false for a batch's first record, or if a varint is too long.
     ///
     /// The prefix is assembled in two registers and stored at once.
     #[inline(always)]
@@ -254,7 +253,7 @@ impl Builder {
         }
         let length = 1 + bits / 8 + rest_bytes;
         let (word, length_bits) = varint::word(varint::zigzag_length(length));
-        // The attributes, 0, lie between the two.
+        // The attributes byte, 0, is between the length and the other fields.
         let shift = length_bits + 8;
         let prefix = [word | fields << shift, fields >> (64 - shift)];
         self.records.reserve(length + PREFIX_BYTES + PIECE_BYTES);
@@ -289,7 +288,7 @@ impl Builder {
     where
         H: Iterator<Item = RecordHeader<'a>> + Clone,
     {
-        self.note_timestamp(record.timestamp_ms);
+        self.update_timestamps(record.timestamp_ms);
         self.append(record, NO_HEADERS, false);
     }
 
@@ -305,7 +304,7 @@ impl Builder {
             let attributes = *rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;
             let timestamp_ms = base_timestamp.wrapping_add(varint::read_i64(&mut rest)?);
             let _old_offset_delta = varint::read_i32(&mut rest)?;
-            self.note_timestamp(timestamp_ms);
+            self.update_timestamps(timestamp_ms);
             let time_delta = varint::zigzag(timestamp_ms.wrapping_sub(self.base_timestamp));
             let offset_delta = varint::zigzag(i64::from(self.record_count));
             let deltas = varint::encoded_bytes(time_delta) + varint::encoded_bytes(offset_delta);
@@ -323,7 +322,7 @@ impl Builder {
     }
 
     #[inline]
-    fn note_timestamp(&mut self, timestamp_ms: i64) {
+    fn update_timestamps(&mut self, timestamp_ms: i64) {
         if self.is_empty() {
             (self.base_timestamp, self.max_timestamp) = (timestamp_ms, timestamp_ms);
         }
@@ -446,7 +445,8 @@ impl Builder {
         self.records.extend_from_slice(common_bytes);
     }
 
-    /// Appends `bytes[..count]` by copying all of it: a fixed size needs no call of memcpy.
+    /// Appends `bytes[..count]`. Copying the whole fixed-size buffer and truncating avoids a
+    /// `memcpy` call.
     #[inline]
     fn append_start(&mut self, bytes: &[u8], count: usize) {
         let start = self.records.len();

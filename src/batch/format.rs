@@ -1,8 +1,6 @@
-//! The 61 bytes in front of every batch: where each field lies, what a valid one looks like, how a
-//! producer is bound to it.
+//! The 61-byte header of a record batch: its layout, its validation and its producer fields.
 //!
-//! Owns the layout; no other file knows an offset of it. Knows nothing of records or codecs' bytes.
-//! Invariant: what [`Header::decode`] returns has passed every check that needs only the header.
+//! A header that [`Header::decode`] returns has passed every check that does not need the body.
 
 use thiserror::Error;
 
@@ -10,7 +8,7 @@ use crate::batch::codec::Codec;
 use crate::common::checksum;
 use crate::common::ids::BATCH_HEADER_BYTES;
 
-// Big-endian, back to back; the CRC covers everything from ATTRIBUTES to the end of the body.
+// Field offsets. All fields are big-endian, and the CRC covers ATTRIBUTES to the end of the body.
 const BASE_OFFSET: usize = 0;
 const BATCH_LENGTH: usize = BASE_OFFSET + 8;
 const PARTITION_LEADER_EPOCH: usize = BATCH_LENGTH + 4;
@@ -29,7 +27,7 @@ const RECORD_COUNT: usize = BASE_SEQUENCE + 4;
 pub const HEADER_BYTES: usize = BATCH_HEADER_BYTES;
 /// The only batch format we write and read.
 pub const MAGIC_V2: u8 = 2;
-/// `batch_length` counts from behind itself, so a whole batch is longer by this.
+/// The bytes that `batch_length` does not count: the base offset and the length field itself.
 pub const LENGTH_OVERHEAD_BYTES: usize = PARTITION_LEADER_EPOCH;
 
 const _: () = assert!(HEADER_BYTES == RECORD_COUNT + 4);
@@ -44,21 +42,21 @@ const CONTROL: u16 = 1 << 5;
 pub struct Header {
     /// Offset of the first record in its partition; 0 from a producer.
     pub base_offset: i64,
-    /// Bytes of the batch behind this field: its length without the first 12 bytes.
+    /// The length of the batch without its first 12 bytes.
     pub batch_length: i32,
     /// Written by brokers; -1 from a producer. Not covered by the CRC.
     pub partition_leader_epoch: i32,
-    /// CRC-32C of everything from the attributes on; 0 in a batch that is not bound yet.
+    /// CRC-32C of everything from the attributes on; 0 until [`bind`] is called.
     pub crc: u32,
     /// How the body is compressed.
     pub codec: Codec,
-    /// The attribute bits as read; [`Header::encode`] takes its low three from `codec`.
+    /// The attribute bits as read. [`Header::encode`] takes the low three from `codec`.
     pub attributes: u16,
-    /// Offset of the last record less that of the first: `record_count` - 1.
+    /// The last record's offset minus the first's, which is `record_count - 1`.
     pub last_offset_delta: i32,
-    /// Milliseconds since the Unix epoch, of the first record.
+    /// The first record's timestamp, in milliseconds since the Unix epoch.
     pub base_timestamp: i64,
-    /// Milliseconds since the Unix epoch, the latest of all records.
+    /// The latest timestamp of any record, in milliseconds since the Unix epoch.
     pub max_timestamp: i64,
     /// -1 without idempotence.
     pub producer_id: i64,
@@ -70,13 +68,13 @@ pub struct Header {
     pub record_count: i32,
 }
 
-/// Why 61 bytes are not the header of a batch that we take.
+/// Why a batch header is invalid or unsupported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum HeaderError {
-    /// Fewer bytes than a header has.
+    /// The input is shorter than a header.
     #[error("a batch header has 61 bytes, only {bytes} are there")]
     Truncated {
-        /// The bytes there are.
+        /// The length of the input.
         bytes: usize,
     },
     /// A format older or newer than v2.
@@ -91,7 +89,7 @@ pub enum HeaderError {
         /// The length field.
         batch_length: i32,
     },
-    /// A codec number without meaning.
+    /// The codec number is unknown.
     #[error("codec {codec} does not exist: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd")]
     Codec {
         /// The three codec bits.
@@ -138,18 +136,18 @@ pub enum HeaderError {
     },
 }
 
-/// The CRC-32C in a batch's header is not that of its bytes.
+/// The CRC-32C in a batch's header does not match its contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the batch's CRC-32C is {computed:08x}, its header says {stored:08x}")]
 pub struct CrcMismatch {
-    /// What the header says.
+    /// The checksum in the header.
     pub stored: u32,
-    /// What the bytes give.
+    /// The checksum of the contents.
     pub computed: u32,
 }
 
 impl Header {
-    /// The bytes of the header.
+    /// Encodes the header.
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         put(&mut bytes, BASE_OFFSET, self.base_offset.to_be_bytes());
@@ -169,11 +167,12 @@ impl Header {
         bytes
     }
 
-    /// Reads and checks the first 61 bytes of `bytes`; what follows them is not looked at.
+    /// Decodes and validates the first 61 bytes of `bytes`.
     ///
     /// The CRC and everything that needs the body is checked by [`crate::batch::validate()`].
     pub fn decode(bytes: &[u8]) -> Result<Header, HeaderError> {
-        // An old format is shorter, and its sender deserves the clearer message.
+        // The magic is checked first, because an old format may be shorter and deserves the clearer
+        // error.
         if let Some(&magic) = bytes.get(MAGIC).filter(|&&magic| magic != MAGIC_V2) {
             return Err(HeaderError::Magic { magic });
         }
@@ -200,9 +199,7 @@ impl Header {
         header.check().map(|()| header)
     }
 
-    /// Bytes of the body as the length field states them.
-    ///
-    /// Never negative for a decoded header.
+    /// Returns the length of the body according to the length field.
     pub fn body_bytes(&self) -> usize {
         let total = usize::try_from(self.batch_length).unwrap_or(0) + LENGTH_OVERHEAD_BYTES;
         total.saturating_sub(HEADER_BYTES)
@@ -241,21 +238,21 @@ impl Header {
     }
 }
 
-/// Says where in its partition a batch begins. The CRC does not cover that.
+/// Sets the offset of the batch in its partition, which the CRC does not cover.
 pub fn set_base_offset(header: &mut [u8; HEADER_BYTES], offset: u64) {
     put(header, BASE_OFFSET, offset.to_be_bytes());
 }
 
-/// Says which leader took a batch. The CRC does not cover that.
+/// Sets the partition leader epoch, which the CRC does not cover.
 pub fn set_leader_epoch(header: &mut [u8; HEADER_BYTES], epoch: i32) {
     put(header, PARTITION_LEADER_EPOCH, epoch.to_be_bytes());
 }
 
-/// Binds a sealed batch to a producer: patches the three producer fields and the CRC, which it
-/// returns, without reading the body.
+/// Sets the producer ID, epoch and sequence of a sealed batch, and updates and returns its CRC
+/// without reading the body. It can be called again with other values.
 ///
-/// `body_crc` must be the checksum taken when the body was sealed: the new CRC then tells the
-/// receiver of any damage since. Rebinding is the same call.
+/// `body_crc` must be the checksum from when the body was sealed, so that the receiver detects any
+/// corruption since then.
 pub fn bind(
     header: &mut [u8; HEADER_BYTES],
     body_crc: u32,
@@ -272,7 +269,7 @@ pub fn bind(
     crc
 }
 
-/// Compares the CRC in the header with that of the bytes.
+/// Checks the CRC in the header against the batch's contents.
 pub fn verify_crc(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<(), CrcMismatch> {
     let stored = u32::from_be_bytes(take(header, CRC));
     let computed = checksum::extend(checksum::crc32c(&header[ATTRIBUTES..]), body);

@@ -1,7 +1,7 @@
-//! The record header that names a batch for ever (I11), on the first record of each that we build.
+//! The record header that holds a batch's permanent identity (I11).
 //!
-//! Owns its name and its 36 bytes. Invariant: it is the record's first header and has a fixed
-//! width, so that the builder can reserve it with the first record and fill it in at seal.
+//! It is the first header of the batch's first record. Its value has a fixed 36 bytes, so the
+//! builder can reserve it with that record and fill it in when sealing.
 //!
 //! ```text
 //!  0  16  instance         16  8  batch number
@@ -22,9 +22,9 @@ const BATCH: usize = INSTANCE + 16;
 const FIRST_RECORD: usize = BATCH + 8;
 const RECORD_COUNT: usize = FIRST_RECORD + 8;
 
-/// The identity that a record carries as its first header, if it does.
+/// Returns the identity in a record's first header, if it has one.
 ///
-/// A relay may have joined batches, so readers ask every record, not only a batch's first.
+/// A merged batch has several identities, so readers must check every record.
 pub fn identity(record: &RecordView<'_>) -> Option<BatchIdentity> {
     let (name, value) = record.headers().next()?;
     if name != IDENTITY_NAME {
@@ -33,7 +33,7 @@ pub fn identity(record: &RecordView<'_>) -> Option<BatchIdentity> {
     value?.try_into().ok().map(decode)
 }
 
-/// The 36 bytes of an identity.
+/// Encodes the header's value.
 pub(super) fn encode(identity: &BatchIdentity) -> [u8; IDENTITY_BYTES] {
     let mut bytes = [0; IDENTITY_BYTES];
     bytes[INSTANCE..BATCH].copy_from_slice(&identity.instance.0);

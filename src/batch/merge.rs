@@ -47,7 +47,7 @@ impl Merger {
     }
 
     /// Appends the records of a batch from the first of `kept` to the last, under one identity.
-    /// Those between the ranges keep their places but are empty.
+    /// Records between the ranges become empty placeholders, which preserves the numbering.
     pub(crate) fn push_sparse(&mut self, batch: &Unpacked, kept: &[Range<u32>]) -> bool {
         let Some((first, last)) = kept.first().zip(kept.last()) else { return false };
         let (timestamp_ms, headers) = (batch.header().base_timestamp, std::iter::empty());

@@ -71,14 +71,14 @@ pub use validate::BatchError;
 pub use validate::Validation;
 pub use validate::validate;
 
-/// The most bytes of a batch, header included, that we ever send: 1,000,000.
+/// The size limit of a batch that is sent, including its header.
 ///
-/// Below the brokers' default `message.max.bytes` of 1,048,588, which counts the same bytes.
-/// A sealed batch above it must be [`split()`].
+/// It is below the brokers' default `message.max.bytes` of 1,048,588, which counts the same bytes.
+/// A larger sealed batch must be [`split()`].
 pub const BATCH_BYTES_MAX_HARD: usize = 1_000_000;
 
-/// The most bytes of uncompressed records a batch may hold: 16 MiB.
+/// The limit on the uncompressed records of a batch.
 ///
-/// [`Builder::seal`] refuses more, so a receiver that decompresses under this cap accepts every
-/// batch we build, however well it compresses.
+/// [`Builder::seal`] enforces it, so a receiver with this decompression limit accepts every batch
+/// that we build, however well it compresses.
 pub const RECORDS_BYTES_MAX_HARD: usize = 16 << 20;

@@ -1,9 +1,8 @@
-//! Walks the uncompressed records of a batch.
+//! Iterates over the uncompressed records of a batch, without allocating.
 //!
-//! Owns the record format on its way in. Borrows, never allocates. Invariants: a [`RecordView`]
-//! was parsed to its last header before it is handed out, so its accessors cannot fail; after an
-//! error the iterator ends; exactly as many records come out as the header counts, and nothing may
-//! follow them.
+//! A [`RecordView`] is fully validated before it is returned, so its accessors cannot fail. The
+//! batch must have exactly as many records as its header says, with no bytes after them. The
+//! iterator ends after the first error.
 
 use thiserror::Error;
 
@@ -16,7 +15,7 @@ use crate::batch::varint::VarintError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("record {index}: {problem}")]
 pub struct RecordError {
-    /// Its place in the batch, from 0; the record count for bytes behind the last one.
+    /// The record's index in the batch, or the record count for trailing bytes.
     pub index: u32,
     /// The problem.
     pub problem: RecordProblem,
@@ -25,25 +24,25 @@ pub struct RecordError {
 /// The ways in which a record can be malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RecordProblem {
-    /// The bytes end before the last record that the header counts.
+    /// The batch has fewer records than its header says.
     #[error("the batch ends before it, its header counts more records")]
     Missing,
-    /// Bytes are left when all records that the header counts are read.
+    /// Bytes follow the last record.
     #[error("{bytes} bytes follow the last record")]
     TrailingBytes {
-        /// How many.
+        /// The number of extra bytes.
         bytes: usize,
     },
     /// An integer is malformed.
     #[error(transparent)]
     Varint(#[from] VarintError),
-    /// A length is negative where there is no null, or below -1.
+    /// A length is below -1, or is -1 for a field that cannot be null.
     #[error("the length {length} is negative")]
     NegativeLength {
         /// The length.
         length: i32,
     },
-    /// A length leads past the end of what contains it.
+    /// A length exceeds the enclosing record or batch.
     #[error("a length of {length} bytes, of which only {left} are left")]
     LengthExceeded {
         /// The length.
@@ -60,10 +59,10 @@ pub enum RecordProblem {
         /// The count.
         count: i32,
     },
-    /// The record's length says that there is more than its fields.
+    /// The record's length exceeds that of its fields.
     #[error("{bytes} bytes follow the record's last header")]
     TrailingFieldBytes {
-        /// How many.
+        /// The number of extra bytes.
         bytes: usize,
     },
 }
@@ -73,7 +72,7 @@ pub enum RecordProblem {
 pub struct RecordView<'a> {
     /// Milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
-    /// Offset less the batch's base offset, as stated: see [`crate::batch::validate()`].
+    /// The offset relative to the batch's base offset. Only [`crate::batch::validate()`] checks it.
     pub offset_delta: i32,
     /// The key; `None` is null.
     pub key: Option<&'a [u8]>,
@@ -107,7 +106,7 @@ pub struct RecordIter<'a> {
 }
 
 impl<'a> RecordIter<'a> {
-    /// Over `records`, the decompressed body that belongs to `header`.
+    /// Iterates over `records`, the decompressed body of the batch with this `header`.
     pub fn new(header: &Header, records: &'a [u8]) -> Self {
         Self {
             rest: records,
@@ -118,7 +117,7 @@ impl<'a> RecordIter<'a> {
         }
     }
 
-    /// The bytes of the records that are still to come.
+    /// Returns the bytes of the remaining records.
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -167,7 +166,7 @@ impl<'a> Iterator for Headers<'a> {
     #[inline(always)]
     fn next(&mut self) -> Option<RecordHeader<'a>> {
         self.count = self.count.checked_sub(1)?;
-        // The record was walked to its end when it was parsed.
+        // The headers were validated when the record was parsed.
         take_header(&mut self.rest).ok()
     }
 }
@@ -186,9 +185,9 @@ pub(super) fn parse_record<'a>(
     base_timestamp: i64,
 ) -> Result<RecordView<'a>, RecordProblem> {
     let mut rest = take_bytes(input)?;
-    // The attributes mean nothing yet; brokers ignore them.
+    // Record attributes are unused, and brokers ignore them.
     rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;
-    // Wraps as Java's readers do, the inverse of what the builder does.
+    // The addition wraps, as in Java's client and as the builder's subtraction does.
     let timestamp_ms = base_timestamp.wrapping_add(varint::read_i64(&mut rest)?);
     let offset_delta = varint::read_i32(&mut rest)?;
     let key = take_nullable(&mut rest)?;
@@ -198,7 +197,7 @@ pub(super) fn parse_record<'a>(
         return Err(RecordProblem::NegativeHeaderCount { count });
     };
     let headers = Headers { rest, count: header_count };
-    // A header takes at least two bytes, so a wrong count ends with the record, not with 2^31.
+    // Each header takes at least two bytes, so the record's length bounds this loop.
     for _ in 0..header_count {
         take_header(&mut rest)?;
     }
@@ -213,13 +212,13 @@ fn take_header<'a>(rest: &mut &'a [u8]) -> Result<RecordHeader<'a>, RecordProble
     Ok((take_bytes(rest)?, take_nullable(rest)?))
 }
 
-/// A length and as many bytes.
+/// Reads a length-prefixed byte string.
 #[inline(always)]
 pub(super) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], RecordProblem> {
     take_nullable(rest)?.ok_or(RecordProblem::NegativeLength { length: -1 })
 }
 
-/// A length and as many bytes; the length -1 is null.
+/// Reads a length-prefixed byte string, where the length -1 means null.
 #[inline(always)]
 fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordProblem> {
     // Most lengths take one byte and are not negative.

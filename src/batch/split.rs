@@ -1,10 +1,8 @@
-//! Cuts parts out of a sealed batch of ours: one that a broker calls too large, or one of whose
-//! records it calls poison.
+//! Splits a sealed batch that a broker has rejected as too large or for an invalid record.
 //!
-//! Owns the division of the identity: all parts keep instance and batch number, and share the
-//! range of records between them, so that readers still find gaps and duplicates (I11). Keys,
-//! values, order and all other headers stay as they are, and so do times unless a [`Rewrite`] says
-//! otherwise. The same batch, records and rewrite give the same part.
+//! All parts keep the instance and batch number and divide the record range, so readers can still
+//! detect gaps and duplicates (I11). Keys, values, order and other headers are unchanged, and so
+//! are timestamps unless a [`Rewrite`] changes them. The same inputs always give the same part.
 
 use std::ops::Range;
 use std::slice::from_ref;
@@ -18,29 +16,30 @@ use crate::batch::reader::RecordError;
 use crate::batch::unpacked::Unpacked;
 use crate::common::ids::BatchIdentity;
 
-/// Header of a record whose time was changed: its first time, milliseconds since 1970, decimal.
+/// The header that keeps a rewritten record's original timestamp, in decimal milliseconds since
+/// 1970.
 pub const TIME_BEFORE_NAME: &[u8] = b"logdrive.time_ms";
 
-/// A part of a batch: sealed, not bound to a producer.
+/// A sealed part of a batch, without producer fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SplitBatch {
     /// Header and checksums.
     pub sealed: Sealed,
     /// The body.
     pub body: Vec<u8>,
-    /// The part's share of the records.
+    /// The identity of the part's records.
     pub identity: BatchIdentity,
 }
 
-/// What becomes of the records' times; one that changes is kept in [`TIME_BEFORE_NAME`].
+/// How timestamps are rewritten. A changed record keeps its original one in [`TIME_BEFORE_NAME`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Times {
-    /// They stay.
+    /// They are unchanged.
     #[default]
     Kept,
-    /// Those after this one, in milliseconds since 1970, are set to it.
+    /// Later ones are set to this time, in milliseconds since 1970.
     AtMost(i64),
-    /// All are set to this one.
+    /// All are set to this time.
     All(i64),
 }
 
@@ -54,12 +53,12 @@ impl Times {
     }
 }
 
-/// How a part differs from the records that it is cut from.
+/// The changes to apply to copied records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rewrite<'a> {
-    /// Times.
+    /// How to rewrite their timestamps.
     pub times: Times,
-    /// A header that every record gets in addition.
+    /// A header to add to every record.
     pub note: Option<RecordHeader<'a>>,
 }
 
@@ -75,18 +74,18 @@ pub enum SplitError {
     /// A record is damaged.
     #[error(transparent)]
     Record(#[from] RecordError),
-    /// The first record carries no identity, or one of another number of records.
+    /// The batch's identity headers are missing or do not cover its records.
     #[error("the batch does not begin with the identity of its {record_count} records")]
     Identity {
         /// Records in the batch.
         record_count: u32,
     },
-    /// There are not so many records.
+    /// The requested range is empty or exceeds the batch.
     #[error("records {start} to {end} are no part of a batch of {record_count}")]
     Range {
-        /// The first one wanted.
+        /// The start of the range.
         start: u32,
-        /// Behind the last one wanted.
+        /// The exclusive end of the range.
         end: u32,
         /// Records in the batch.
         record_count: u32,
@@ -96,11 +95,11 @@ pub enum SplitError {
     Seal(#[from] SealError),
 }
 
-/// Splits a batch that `Builder::seal` made into two of half its records each; the first gets the
-/// odd one. `None` if it has only one record.
+/// Splits a sealed batch into two halves, of which the first gets any odd record. Returns `None` if
+/// it has only one record.
 ///
-/// The halves are compressed with `compressor`, whatever the codec of the batch. For rare cases:
-/// decompresses, encodes anew and allocates.
+/// The halves are compressed with `compressor`, whatever the batch's codec. This decompresses,
+/// re-encodes and allocates, so it is meant for rare cases.
 pub fn split(
     header: &[u8; HEADER_BYTES],
     body: &[u8],
@@ -117,10 +116,9 @@ pub fn split(
     Ok(Some([first, second]))
 }
 
-/// The part of a batch that `Builder::seal` made which holds these records, at least one; they
-/// are counted from 0.
+/// Builds a batch from a non-empty range of record indices of a sealed batch.
 ///
-/// Compressed with `compressor`, whatever the codec of the batch. For rare cases, as [`split`].
+/// The cost and the use of `compressor` are as for [`split`].
 pub fn cut(
     header: &[u8; HEADER_BYTES],
     body: &[u8],
@@ -131,7 +129,7 @@ pub fn cut(
     Unpacked::verified(header, body)?.cut(&[records], rewrite, compressor)
 }
 
-/// As [`cut`] for several parts, each of which becomes a batch of its own; the batch is read once.
+/// Like [`cut`], but builds one batch for each of `parts` and decompresses only once.
 pub fn cut_each(
     header: &[u8; HEADER_BYTES],
     body: &[u8],

@@ -79,12 +79,13 @@ impl Unpacked {
         RecordIter::new(&self.header, &self.raw)
     }
 
-    /// Whether readers can tell the number of each record, in whatever batch it arrives.
+    /// Whether identity headers cover all records, so that they keep their numbers in any other
+    /// batch.
     pub(crate) fn has_identity(&self) -> bool {
         !self.runs.is_empty()
     }
 
-    /// The memory that it takes.
+    /// Returns its heap size.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.raw.len() + 4 * self.offsets.len()
     }
@@ -108,8 +109,8 @@ impl Unpacked {
             .map_err(|problem| RecordError { index, problem })
     }
 
-    /// The identity of `part` up to the end of the run in which it starts, and whether it starts
-    /// that run.
+    /// Returns the identity of `part` up to the end of the run in which it starts, and whether
+    /// `part` starts that run.
     fn identity_of(&self, part: Range<u32>) -> Option<(BatchIdentity, bool)> {
         let run = self.runs.partition_point(|(first, _)| *first <= part.start).checked_sub(1)?;
         let (first, run) = self.runs[run];
@@ -149,7 +150,8 @@ impl Unpacked {
         Ok(())
     }
 
-    /// Appends one record. An `identity` replaces its own, if the flag says that it has one.
+    /// Appends one record with `identity` as its first header. The flag says whether the record
+    /// already has an identity header, which is then replaced.
     fn rewrite(
         &self,
         to: &mut Builder,

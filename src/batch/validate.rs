@@ -1,8 +1,8 @@
-//! What a receiver checks before it writes and acknowledges a batch that a stranger sent.
+//! Validates an untrusted batch before a receiver stores and acknowledges it.
 //!
-//! Owns the order of the checks, the cheap ones first. It refuses what a Kafka broker refuses
-//! (`ProduceRequest.validateRecords`, `UnifiedLog.analyzeAndValidateRecords`, `LogValidator`), and
-//! in addition offset deltas other than 0..n-1 without compression, which no client sends.
+//! The cheap checks come first. It rejects what a Kafka broker rejects
+//! (`ProduceRequest.validateRecords`, `UnifiedLog.analyzeAndValidateRecords`, `LogValidator`). It
+//! also rejects uncompressed batches whose offset deltas are not 0 to n-1, which no client sends.
 
 use thiserror::Error;
 
@@ -17,36 +17,36 @@ use crate::batch::format::verify_crc;
 use crate::batch::reader::RecordError;
 use crate::batch::reader::RecordIter;
 
-/// How deep a batch is checked.
+/// How thoroughly a batch is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Validation {
     /// Header, length and CRC.
     Header,
-    /// All of it: decompressed under the limit, every record walked.
+    /// Also decompresses the body and parses every record.
     Records,
 }
 
-/// Why a batch is refused.
+/// Why a batch is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BatchError {
-    /// The header is not valid in itself.
+    /// The header is invalid.
     #[error(transparent)]
     Header(#[from] HeaderError),
-    /// The length field does not fit the bytes that came.
+    /// The length field does not match the size of the body.
     #[error("the batch length states a body of {stated} bytes, {actual} came")]
     Length {
-        /// What the header says.
+        /// The size according to the header.
         stated: usize,
-        /// What is there.
+        /// The size of the body.
         actual: usize,
     },
-    /// Offsets are for the receiver to give.
+    /// The base offset is not 0. Only the receiver assigns offsets.
     #[error("the base offset is {base_offset}: a producer must send 0")]
     BaseOffset {
         /// The base offset field.
         base_offset: i64,
     },
-    /// The bytes were damaged on their way.
+    /// The checksum does not match.
     #[error(transparent)]
     Crc(#[from] CrcMismatch),
     /// The body cannot be decompressed within the limit.
@@ -58,18 +58,18 @@ pub enum BatchError {
     /// Offset deltas must be 0..n-1.
     #[error("record {index} has the offset delta {offset_delta}")]
     OffsetDelta {
-        /// The record's place in the batch.
+        /// The record's index in the batch.
         index: u32,
         /// Its offset delta.
         offset_delta: i32,
     },
 }
 
-/// Checks a whole batch as a producer must send it.
+/// Checks that a batch is valid as a producer's input.
 ///
-/// With [`Validation::Records`] a compressed body is decompressed into `scratch`, which is worth
-/// reusing, up to `decompressed_limit` bytes; a body that is not compressed is walked in place.
-/// Neither the maximum timestamp nor the attributes' unused bits are judged, as brokers do not.
+/// With [`Validation::Records`], a compressed body is decompressed into the reusable `scratch`, up
+/// to `decompressed_limit` bytes. Like a broker, it checks neither the maximum timestamp nor unused
+/// attribute bits.
 pub fn validate(
     header: &[u8; HEADER_BYTES],
     body: &[u8],

@@ -1,13 +1,12 @@
 //! Zig-zag LEB128, the integers inside a record (`varint` up to 32 bits, `varlong` up to 64).
 //!
-//! Owns the coding only. Values near zero are short whatever their sign: 0, -1, 1, -2 become
-//! 0, 1, 2, 3.
-//! A `varint` and a `varlong` of the same value are the same bytes, so there is one writer; the
-//! readers differ in what they accept.
+//! Zig-zag encoding maps 0, -1, 1, -2 to 0, 1, 2, 3, so values near zero are short. A `varint` and
+//! a `varlong` of the same value have the same bytes, so there is one writer, and the readers
+//! differ only in their range.
 
 use thiserror::Error;
 
-/// The most bytes a coded integer takes.
+/// The maximum length of an encoded integer.
 pub const VARINT_BYTES_MAX: usize = 10;
 
 /// Why an integer could not be read.
@@ -24,7 +23,7 @@ pub enum VarintError {
     },
 }
 
-/// Maps a signed integer to the unsigned one that is coded.
+/// Applies the zig-zag mapping.
 #[inline]
 pub const fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
@@ -44,7 +43,7 @@ pub const fn encoded_bytes(zigzagged: u64) -> usize {
     ((bits * 9 + 64) >> 6) as usize
 }
 
-/// Writes a zig-zagged integer to `out` from `at` on; returns the position behind it.
+/// Writes a zig-zagged integer at `out[at..]`, and returns the offset after it.
 ///
 /// `out` must have [`encoded_bytes`] of room at `at`.
 #[inline]
@@ -61,7 +60,8 @@ pub fn write(out: &mut [u8], at: usize, zigzagged: u64) -> usize {
     write_long(out, at, zigzagged)
 }
 
-/// The bytes of a zig-zagged integer below 2^21, the first one lowest, and how many bits they are.
+/// Encodes a zig-zagged integer below 2^21 as a little-endian word. Also returns its length in
+/// bits.
 #[inline]
 pub const fn word(zigzagged: u64) -> (u64, usize) {
     if zigzagged < 1 << 7 {
@@ -91,7 +91,7 @@ fn append_long(out: &mut Vec<u8>, zigzagged: u64) {
     out.extend_from_slice(&bytes[..end]);
 }
 
-/// Takes a `varint` off the front of `input`; on an error `input` is left as it was.
+/// Reads a `varint` from the front of `input`, which is unchanged after an error.
 #[inline]
 pub fn read_i32(input: &mut &[u8]) -> Result<i32, VarintError> {
     let zigzagged = read(input, i32::BITS)?;
@@ -99,7 +99,7 @@ pub fn read_i32(input: &mut &[u8]) -> Result<i32, VarintError> {
     Ok((half ^ (zigzagged as u32 & 1).wrapping_neg()).cast_signed())
 }
 
-/// Takes a `varlong` off the front of `input`; on an error `input` is left as it was.
+/// Reads a `varlong` from the front of `input`, which is unchanged after an error.
 #[inline]
 pub fn read_i64(input: &mut &[u8]) -> Result<i64, VarintError> {
     let zigzagged = read(input, i64::BITS)?;

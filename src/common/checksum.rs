@@ -1,15 +1,15 @@
 //! CRC-32C (Castagnoli): the checksum of Kafka's record batches and of our own frames.
 //!
-//! Owns the polynomial arithmetic of [`combine`], which joins the checksums of two neighbouring
-//! byte ranges without reading them again: the sender patches a 40-byte header in front of a body
-//! whose checksum was taken when it was sealed, so damage in between cannot be signed as good.
+//! [`combine`] joins the checksums of two adjacent byte ranges without reading them again. The
+//! sender uses it to put a new header before a body that was checksummed when it was sealed, so
+//! that corruption since then cannot get a valid checksum.
 
 /// CRC-32C of `bytes`.
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc32c::crc32c(bytes)
 }
 
-/// CRC-32C of the concatenation whose first part has checksum `crc` and whose next part is `bytes`.
+/// Extends the checksum `crc` of some data with the `bytes` that follow it.
 pub fn extend(crc: u32, bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc, bytes)
 }

@@ -44,38 +44,38 @@ codes! {
     RecordTooLarge = 2, "RECORD_TOO_LARGE", "the record is larger than record.bytes_max";
     /// The client was closed.
     Closed = 3, "CLOSED", "the client is closed";
-    /// A record was logged while the same thread was inside a log call (a signal handler, say).
+    /// A log call was made inside another on the same thread, for example from a signal handler.
     Reentrant = 4, "REENTRANT", "log call refused: this thread is already inside a log call";
     /// An argument was malformed; the message names it.
     InvalidArgument = 5, "INVALID_ARGUMENT", "an argument is malformed";
     /// A configuration name, value or combination is wrong; the message names it.
     Configuration = 6, "CONFIGURATION", "the configuration is invalid";
-    /// The deadline passed before everything accepted was acknowledged; nothing is lost by it.
+    /// The deadline passed before all accepted records were acknowledged. They remain stored.
     DeadlineExceeded = 7, "DEADLINE_EXCEEDED", "the deadline passed; the records are still stored";
-    /// The operating system refused something; the message has its error.
+    /// An operating system call failed; the message has its error.
     Io = 8, "IO", "an operating system call failed";
-    /// More than 64 streams.
+    /// The client already has 64 streams.
     TooManyStreams = 9, "TOO_MANY_STREAMS", "too many streams: the limit is 64 per client";
-    /// More threads than the arena's directory has rings for.
+    /// More threads are logging than the arena has rings for.
     TooManyThreads = 10, "TOO_MANY_THREADS", "too many threads log at once: raise ring.threads_max";
-    /// A defect of logdrive was caught; it was counted and the host goes on.
+    /// A bug in logdrive was caught and counted. The application can continue.
     Internal = 11, "INTERNAL", "an internal error was caught; please report it";
-    /// A file or mapping is of another version, foreign or damaged; it was set aside.
+    /// A file is corrupt, foreign or of an unsupported version, and was quarantined.
     Damaged = 12, "DAMAGED", "a file is corrupt or has an unsupported format version";
-    /// Our threads cannot be started now; or a forked child has no rings of its own yet: another
-    /// thread is making them, or they cannot be made.
+    /// The background threads cannot be started at present, or a forked child has no rings yet
+    /// because another thread is creating them or creating them has failed.
     Starting = 13, "STARTING", "the client's threads or rings are not ready yet; retry the log call";
     /// The spool is nearly full, and the rest is kept for more severe records (`spool.full`).
     SpoolFull = 14, "SPOOL_FULL", "the spool is nearly full and the record is below WARN: raise spool.bytes_max";
 }
 
 impl Code {
-    /// The code with this number, if there is one.
+    /// Returns the code with this number, if there is one.
     pub fn from_number(number: i32) -> Option<Code> {
         Code::ALL.iter().copied().find(|code| code.number() == number)
     }
 
-    /// The number of the code.
+    /// Returns the code's numeric value.
     pub const fn number(self) -> i32 {
         self as i32
     }

@@ -78,18 +78,17 @@ pub(crate) type EventCallback = Callback<Event>;
 #[derive(Clone)]
 pub struct Callback<T>(Arc<dyn Fn(&T) + Send + Sync>);
 
-// Whoever calls it catches its panics and looks at nothing of its state; a client stays safe to use
-// across `catch_unwind`, whatever the callback holds.
+// Callers catch the callback's panics and never inspect its state, so a client is safe to use
+// across `catch_unwind` whatever the callback captures.
 impl<T> UnwindSafe for Callback<T> {}
 impl<T> RefUnwindSafe for Callback<T> {}
 
 impl<T> Callback<T> {
-    /// Wraps a function.
     pub fn new(callback: impl Fn(&T) + Send + Sync + 'static) -> Self {
         Self(Arc::new(callback))
     }
 
-    /// Calls it; a panic goes to the caller.
+    /// Calls the function, without catching its panics.
     pub fn call(&self, event: &T) {
         (self.0)(event);
     }

@@ -1,13 +1,11 @@
-//! Newtypes that every stage may use: who a batch is, which ring, which moment.
-//!
-//! Owns no behaviour beyond conversion and display. Knows nothing of any stage.
+//! Identifiers and positions that all pipeline stages share.
 
 use std::fmt;
 use std::time::Duration;
 
-/// The 128-bit random identity of one process's run; also the name of its slot.
+/// The random 128-bit ID of one client in one process. It also names the client's slot.
 ///
-/// A restarted or forked process takes a new one, so `(instance, record number)` never repeats.
+/// A restarted or forked process gets a new ID, so `(instance, record number)` never repeats.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct InstanceId(pub [u8; 16]);
 
@@ -33,16 +31,16 @@ impl fmt::Debug for InstanceId {
     }
 }
 
-/// What a batch is called for ever: survives retries, rebinding, relays and Kafka itself (I11).
+/// The permanent identity of a batch, which survives retries, renumbering, relays and Kafka (I11).
 ///
-/// It travels as a record header on the batch's first record. Record numbers count every record of
-/// an instance in the order in which it was committed, over all streams, from 0, without holes:
-/// so a reader finds gaps and duplicates from the ranges alone.
+/// It is sent as a header of the batch's first record. An instance numbers the records of all its
+/// streams consecutively from 0, in commit order, so readers can detect gaps and duplicates from
+/// the ranges alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BatchIdentity {
-    /// The process's run that wrote the batch.
+    /// The instance that wrote the batch.
     pub instance: InstanceId,
-    /// Number of the batch within its instance; unique, rising, not necessarily contiguous.
+    /// The batch's number within its instance. Numbers increase, but may have gaps.
     pub batch: u64,
     /// Number of the first record in the batch.
     pub first_record: u64,
@@ -54,7 +52,7 @@ pub struct BatchIdentity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RingId(pub u32);
 
-/// How many streams an arena's directory has room for.
+/// The capacity of an arena's stream directory.
 pub const STREAMS_MAX: usize = 64;
 
 /// Index of a stream (a topic with its defaults) in its arena's directory.
@@ -69,32 +67,34 @@ impl StreamId {
 /// Destinations of one client, including the main one.
 pub(crate) const DESTINATIONS_MAX: usize = 8;
 
-/// Length of the header of Kafka's record batches, magic 2. To store them it is all one needs.
+/// Length of the header of a Kafka record batch (magic 2). It is defined here because the spool
+/// stores batches without depending on their format.
 pub const BATCH_HEADER_BYTES: usize = 61;
 
-/// Where records come from. The numbers are on disk: one never gets another meaning.
+/// Identifies a source of records. The values are stored on disk and must never be reassigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SourceId(pub u32);
 
 impl SourceId {
     /// The rings that log calls write to.
     pub const RINGS: Self = Self(0);
-    /// Files that grow; a place is a byte of one.
+    /// Tailed files. A position is a byte offset.
     pub const FILES: Self = Self(1);
-    /// What stands in a file before its place, for telling whether it is still that file.
+    /// A fingerprint of the bytes before a file's position, which shows whether the file was
+    /// replaced.
     pub const FILE_MARKS: Self = Self(2);
-    /// What others send; a place counts messages of this run.
+    /// Network input. A position counts the messages of this run.
     pub const INBOX: Self = Self(3);
-    /// The journal of systemd; a place is the number of an entry.
+    /// The systemd journal. A position is an entry number.
     pub const JOURNAL: Self = Self(4);
 }
 
-/// A part of a source that is read in its own order: one ring, one file.
+/// A part of a source that has its own read position, such as one ring or one file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PartId {
     /// The source.
     pub source: SourceId,
-    /// Which of its parts; the source's own numbers.
+    /// The part's index, which the source assigns.
     pub index: u32,
 }
 
@@ -107,23 +107,23 @@ pub struct RingPosition {
     pub position: u64,
 }
 
-/// How far a part was read: everything below `place` is in the spool.
+/// A read position: all of the part's data before `place` is in the spool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourcePosition {
     /// The part.
     pub part: PartId,
-    /// Its own measure, a ring's or a file's bytes; never falls.
+    /// The position in the source's own unit, such as bytes. It never decreases.
     pub place: u64,
 }
 
 impl SourcePosition {
-    /// A ring's.
+    /// Returns the position of a ring.
     pub fn of_ring(ring: RingId, place: u64) -> Self {
         Self { part: PartId { source: SourceId::RINGS, index: ring.0 }, place }
     }
 
-    /// The parts of `source` that `positions` name, and their places. A source takes no other's
-    /// numbers for its own: it would skip records that nobody has read.
+    /// Returns the part indices and positions that belong to `source`. Applying another source's
+    /// positions would skip unread records.
     pub fn of_source(
         positions: &[Self],
         source: SourceId,
@@ -133,11 +133,11 @@ impl SourcePosition {
     }
 }
 
-/// One connection slot of the sender. A lane keeps its id when it is rebound.
+/// Identifies a connection slot of the sender. A lane keeps its ID when it reconnects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LaneId(pub u32);
 
-/// One place that takes batches: a receiver's name and port, or a Kafka broker.
+/// Identifies a destination's host name and port, or a Kafka broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct EndpointId(pub u32);
 
@@ -148,7 +148,7 @@ pub struct EndpointId(pub u32);
 pub struct Moment(pub u64);
 
 impl Moment {
-    /// The time from `earlier` to `self`; zero where `earlier` is the later one.
+    /// Returns the time from `earlier` to `self`, or zero if `earlier` is later.
     pub fn since(self, earlier: Moment) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }

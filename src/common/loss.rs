@@ -1,7 +1,7 @@
-//! Records that were lost: whose, which ones, and why.
+//! Ranges of lost records, their causes, and the header of a loss report.
 //!
-//! Owns the numbers of the causes, and the header of a record that reports a loss. Knows neither
-//! who loses records nor who is told. Invariant: a number, once stored, never changes its meaning.
+//! The numbers of the causes are stored on disk and sent to consumers, so they must never be
+//! reassigned.
 
 use std::ops::Range;
 
@@ -9,30 +9,32 @@ use crate::common::ids::InstanceId;
 
 /// Name of the header of a record that reports a loss.
 pub(crate) const HEADER_NAME: &str = "logdrive.loss";
-/// Bytes of its value: u64 first record, u64 count, u32 cause, big-endian, then whose they were.
+/// Length of the header's value: u64 first record, u64 count and u32 cause, all big-endian, then
+/// the instance ID.
 pub(crate) const HEADER_BYTES: usize = 36;
 
 /// Bytes of each further range in the value: u64 first record, u64 count.
 const RANGE_BYTES: usize = 16;
 
-/// How many reasons for a drop there can be: ledgers have room for as many counts.
+/// The limit on drop reasons. A ledger has this many counters.
 pub(crate) const DROP_REASONS_MAX: usize = 16;
-/// The number of [`Cause::Damaged`]; below are the drop reasons.
+/// The number of [`Cause::Damaged`]. Lower numbers are drop reasons.
 const DAMAGED: u32 = DROP_REASONS_MAX as u32;
 
-/// Why a batch was given up.
+/// Why records were dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum DropReason {
-    /// A receiver refused it for good.
+    /// The destination rejected them permanently.
     Rejected = 0,
-    /// No receiver takes a batch of this size.
+    /// They exceed the destination's size limit.
     TooLarge = 1,
-    /// The spool was full and the policy chose it.
+    /// They were evicted from a full spool.
     Quota = 2,
-    /// As `Quota`, but it had been sent and its fate was unknown: it may have arrived.
+    /// Like `Quota`, but they had been sent without a response, so they may have arrived.
     InDoubt = 3,
-    /// Its bytes became unreadable behind us: the file was truncated or its disk failed.
+    /// They became unreadable after being committed, because the file was truncated or its disk
+    /// failed.
     Unreadable = 4,
     /// A sidecar had no buffer space for input whose sender does not retry.
     Overflow = 5,
@@ -49,7 +51,7 @@ impl DropReason {
         DropReason::Overflow,
     ];
 
-    /// The name under which it is counted.
+    /// Returns the name that statistics and events use.
     pub const fn name(self) -> &'static str {
         match self {
             DropReason::Rejected => "rejected",
@@ -65,16 +67,16 @@ impl DropReason {
 /// Why records were lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// They were given up.
+    /// They were dropped for this reason.
     Dropped(DropReason),
-    /// Their stored bytes were unreadable.
+    /// Their stored bytes were corrupt or missing.
     Damaged,
-    /// A later version reports a cause of this number.
+    /// A cause that a later version has reported.
     Unknown(u32),
 }
 
 impl Cause {
-    /// The cause with this number.
+    /// Decodes the number in a ledger or report.
     pub fn from_number(number: u32) -> Self {
         match DropReason::ALL.get(number as usize) {
             Some(reason) => Cause::Dropped(*reason),
@@ -83,7 +85,7 @@ impl Cause {
         }
     }
 
-    /// Its number in ledgers and reports.
+    /// Returns its number in ledgers and reports.
     pub fn number(self) -> u32 {
         match self {
             Cause::Dropped(reason) => reason as u32,
@@ -92,7 +94,7 @@ impl Cause {
         }
     }
 
-    /// The name under which it is counted.
+    /// Returns the name that statistics and events use.
     pub fn name(self) -> &'static str {
         match self {
             Cause::Dropped(reason) => reason.name(),
@@ -105,21 +107,22 @@ impl Cause {
 /// Consecutive records that were lost for one cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// Who logged them.
+    /// The instance that logged them.
     pub instance: InstanceId,
     /// Their numbers within the instance.
     pub records: Range<u64>,
-    /// Why.
+    /// Why they were lost.
     pub cause: Cause,
 }
 
 impl Loss {
-    /// How many records it is.
+    /// Returns the number of records.
     pub fn count(&self) -> u64 {
         self.records.end - self.records.start
     }
 
-    /// Takes in another loss that touches this one and has the same cause; false for any other.
+    /// Extends this loss by an adjacent or overlapping one with the same instance and cause.
+    /// Returns false if `other` is not such a loss.
     pub fn merge(&mut self, other: &Loss) -> bool {
         let (ours, theirs) = (&self.records, &other.records);
         let touches = (self.instance, self.cause) == (other.instance, other.cause)
@@ -131,7 +134,7 @@ impl Loss {
         touches
     }
 
-    /// The header's value in a record that reports this loss.
+    /// Encodes the header value of a report of this loss.
     pub fn to_header(&self) -> [u8; HEADER_BYTES] {
         let mut value = [0; HEADER_BYTES];
         value[..8].copy_from_slice(&self.records.start.to_be_bytes());
@@ -141,10 +144,10 @@ impl Loss {
         value
     }
 
-    /// The loss that a record of `reporter` reports with this value.
+    /// Decodes the first range of a loss report that `reporter` has written.
     ///
-    /// Without an instance in it the reporter's own records were lost. This is the report's first
-    /// range; see [`Loss::all_from_header`].
+    /// A value without an instance ID refers to the reporter's own records. See also
+    /// [`Loss::all_from_header`].
     pub fn from_header(value: &[u8], reporter: InstanceId) -> Option<Self> {
         let (first, rest) = value.split_first_chunk()?;
         let (count, rest) = rest.split_first_chunk()?;

@@ -1,15 +1,14 @@
-//! Names that applications give: of themselves, of topics, of attributes.
+//! Reserved attribute and header names, and the rules for topic and application names.
 //!
-//! Owns which ones are legal. Invariant: a legal name of a topic or an application is a plain file
-//! name, so none of them points out of a directory.
+//! A valid topic or application name is a plain file name, so it cannot escape a directory.
 
-/// Names of attributes and record headers that begin so are logdrive's own.
+/// Attribute and header names with this prefix are reserved for logdrive.
 pub(crate) const RESERVED_PREFIX: &str = "logdrive.";
 /// The record header with the severity's name.
 pub(crate) const SEVERITY_HEADER: &[u8] = b"severity";
 /// The record header with the time in nanoseconds since 1970, decimal; only with `timestamps=ns`.
 pub(crate) const TIME_HEADER: &[u8] = b"time_ns";
-/// The attribute with what the records of one statement have in common; only with `template`.
+/// The attribute that holds a statement's format string; only with the `template` option.
 pub(crate) const TEMPLATE_NAME: &str = "template";
 /// In older rings and spools: the comma-separated names of the attributes whose values are JSON.
 pub(crate) const TYPED_NAME: &str = "logdrive.typed";
@@ -20,14 +19,14 @@ pub(crate) const TYPES_HEADER: &str = "logdrive.types";
 pub(crate) const RESOURCE_NAME: &str = "logdrive.resource";
 /// A map attribute with the resource of another process. It replaces this host's name and pid.
 pub(crate) const SENDER_RESOURCE_NAME: &str = "logdrive.sender";
-/// The attribute with the name of the machine.
+/// The attribute with the host name.
 pub(crate) const HOST_NAME: &str = "host.name";
-/// The attribute with the number of the process.
+/// The attribute with the process ID.
 pub(crate) const PROCESS_ID: &str = "process.pid";
 /// The attribute with the header of a relayed syslog message, separated by spaces: PRI, TIMESTAMP,
 /// HOSTNAME, APP-NAME, PROCID, MSGID and the SD-IDs.
 pub(crate) const SYSLOG_HEADER: &str = "logdrive.syslog";
-/// The attribute with the name of the service.
+/// The attribute with the service name.
 pub(crate) const SERVICE_NAME: &str = "service.name";
 /// The resource attributes that identify a process. A record's own attributes can replace them.
 pub(crate) const ORIGIN: [&str; 3] = [SERVICE_NAME, HOST_NAME, PROCESS_ID];
@@ -45,12 +44,13 @@ pub(crate) fn overrides(own: &[u8], common: &[u8]) -> bool {
     own == common || common == HOST_NAME.as_bytes() && own == b"host"
 }
 
-/// Whether Kafka takes a topic of this name, by the rule of its `Topic.validate`.
+/// Whether Kafka accepts this topic name (`Topic.validate`).
 pub fn is_topic(name: &str) -> bool {
     is_plain(name, TOPIC_BYTES_MAX)
 }
 
-/// Whether this is 1 to `bytes_max` of `A-Z a-z 0-9 . _ -`, and neither `.` nor `..`.
+/// Whether the name has 1 to `bytes_max` characters from `A-Z a-z 0-9 . _ -`, and is neither `.`
+/// nor `..`.
 pub(crate) fn is_plain(name: &str, bytes_max: usize) -> bool {
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     (1..=bytes_max).contains(&name.len())

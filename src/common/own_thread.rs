@@ -1,6 +1,6 @@
-//! Threads of ours: they are known as such, so that nothing they do can log into us.
+//! Marks logdrive's own threads, so that the logging adapters can ignore records from them.
 //!
-//! A feedback loop would otherwise need only a dependency that logs what it is doing.
+//! Otherwise any dependency that logs its own activity would cause a feedback loop.
 
 use std::cell::Cell;
 use std::io;
@@ -12,12 +12,7 @@ thread_local! {
     static IS_OURS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Starts a thread of ours; of the name 15 bytes are used. It takes over the caller's blocked
-/// signals.
-///
-/// # Errors
-///
-/// The system gives no thread.
+/// Starts a marked thread, which inherits the caller's signal mask. The name is cut to 15 bytes.
 pub(crate) fn start<T: Send + 'static>(
     name: &str,
     body: impl FnOnce() -> T + Send + 'static,
@@ -28,7 +23,7 @@ pub(crate) fn start<T: Send + 'static>(
     })
 }
 
-/// Says whether the calling thread is one of ours from now on.
+/// Marks or unmarks the calling thread.
 pub(crate) fn mark(is_ours: bool) {
     IS_OURS.set(is_ours);
 }
@@ -44,6 +39,6 @@ pub(crate) fn as_ours<T>(body: impl FnOnce() -> T) -> T {
 /// Whether the calling thread is one of ours.
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub(crate) fn is_ours() -> bool {
-    // Without a destructor, so it can be read to the thread's very end.
+    // The value has no destructor, so it stays readable while the thread exits.
     IS_OURS.get()
 }

@@ -1,17 +1,12 @@
-//! What the command prints: results on standard output, remarks on standard error.
+//! Prints a command's results to standard output and its diagnostics to standard error.
 //!
-//! Whoever reads may leave at any time (`logdrive verify DIR | head -1`): that is no failure of the
-//! command, whose exit code says what it found. So nothing here panics, which `println!` does on a
-//! closed pipe.
+//! The reader may close the pipe at any time (`logdrive verify DIR | head -1`). That must not
+//! change the exit code, so these functions replace `println!`, which would panic.
 
 use std::io;
 use std::io::Write;
 
-/// Prints a result as it is.
-///
-/// # Errors
-///
-/// When standard output cannot be written; that its reader has left is no error.
+/// Writes `text` to standard output. A closed pipe is not an error.
 pub(crate) fn print(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -20,8 +15,8 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
     }
 }
 
-/// Prints a remark as a line of its own.
+/// Writes one line to standard error.
 pub(crate) fn remark(text: std::fmt::Arguments<'_>) {
-    // A remark that nobody can read is lost; there is no place to complain about it.
+    // There is nowhere to report a failure to write to standard error.
     let _unread = writeln!(io::stderr().lock(), "{text}");
 }

@@ -1,7 +1,7 @@
-//! Atomics of std, or of loom when built with `--cfg loom`: the one place that chooses.
+//! Selects std's atomics, or loom's when built with `--cfg loom`.
 //!
-//! Only code that loom checks takes its atomics from here; words inside mappings are always std's
-//! (loom cannot place its own in a mapping).
+//! Only code that loom checks imports them from here. Atomics inside mappings are always std's,
+//! because loom's cannot be placed there.
 
 #[cfg(loom)]
 pub(crate) use loom::sync::atomic::AtomicU32;

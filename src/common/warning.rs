@@ -69,6 +69,7 @@ pub enum WarningSink {
     Stderr,
     /// To the application's callback.
     Callback(Callback<Warning>),
-    /// A binding fetches them. The callback signals that some are pending, and must not block.
+    /// A language binding polls for them. The callback signals that some are pending, and must not
+    /// block.
     Polled(Callback<()>),
 }

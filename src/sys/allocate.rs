@@ -1,7 +1,6 @@
-//! Files whose blocks are all there before the first byte counts.
+//! Creates files whose blocks are allocated in advance.
 //!
-//! A sparse file behind a mapping turns a full disk into a signal; behind `pwrite`, into a surprise
-//! later.
+//! With a sparse file, a full disk would raise SIGBUS in a mapping, or fail a later `pwrite`.
 
 use std::fs;
 use std::fs::File;
@@ -17,17 +16,17 @@ use crate::sys::file::open_private;
 use crate::sys::os;
 use crate::sys::signals;
 
-/// Allocated by one call: some 0.3 ms on tmpfs.
+/// The bytes per `fallocate` call, which take about 0.3 ms on tmpfs.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Creates the file `path` (mode 0600, must not exist) with `bytes` allocated zeros.
+/// Creates a zero-filled file of `bytes` with mode 0600. It must not exist yet.
 ///
-/// Blocks on the disk. On any error the file is gone again and no block stays allocated.
+/// Blocks on the disk. After an error, the file is removed and its blocks are freed.
 ///
 /// # Errors
 ///
-/// What `open` or `fallocate` say; `FileTooLarge` where `RLIMIT_FSIZE` is lower (the kernel would
-/// send a fatal signal).
+/// Those of `open` and `fallocate`, or `FileTooLarge` if `bytes` exceeds `RLIMIT_FSIZE`, where the
+/// kernel would send a fatal signal.
 pub(crate) fn create_allocated(path: &Path, bytes: u64) -> io::Result<File> {
     let options = &mut OpenOptions::new();
     let file = open_private(path, options.read(true).write(true).create_new(true))?;
@@ -41,7 +40,7 @@ pub(crate) fn create_allocated(path: &Path, bytes: u64) -> io::Result<File> {
     }
 }
 
-/// Like [`create_allocated`], but the file is one hole.
+/// Like [`create_allocated`], but allocates no blocks.
 pub(super) fn create_sparse(path: &Path, bytes: u64) -> io::Result<File> {
     if bytes > file_bytes_limit()? {
         return Err(io::Error::from_raw_os_error(libc::EFBIG));
@@ -51,31 +50,31 @@ pub(super) fn create_sparse(path: &Path, bytes: u64) -> io::Result<File> {
     Ok(file)
 }
 
-/// Removes a file that could not be made whole. ext4 keeps the blocks of a failed fallocate until
-/// the file shrinks. Both are best effort: the first error is the one to report.
+/// Removes a file whose creation failed. It is truncated first, because ext4 keeps the blocks of a
+/// failed `fallocate` until the file shrinks. Errors are ignored in favour of the original one.
 pub(super) fn discard(file: &File, path: &Path) {
     let _ = file.set_len(0);
     let _ = fs::remove_file(path);
 }
 
-/// Allocates real blocks, so that no later store can meet a full disk.
+/// Allocates the file's blocks, so that later writes cannot run out of space.
 pub(super) fn preallocate(file: &File, bytes: u64) -> io::Result<()> {
     if bytes > file_bytes_limit()? {
         return Err(io::Error::from_raw_os_error(libc::EFBIG));
     }
     let length = libc::off_t::try_from(bytes)
         .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "too many bytes for a file"))?;
-    let allocated = piece_by_piece(length, |at, length| os::allocate(file, at, length));
+    let allocated = allocate_in_pieces(length, |at, length| os::allocate(file, at, length));
     match allocated.as_ref().map_err(io::Error::raw_os_error) {
         Err(Some(libc::EOPNOTSUPP | libc::ENOSYS)) => write_zeros(file, bytes),
         _ => allocated,
     }
 }
 
-/// Calls `allocate` with offsets and lengths that cover `length` bytes. No signal interrupts it,
-/// and none is held back for longer than a piece takes: until 2024 tmpfs gave a whole call's pages
-/// back when a signal came, so the timer of a profiler kept a large one from ever ending.
-fn piece_by_piece(
+/// Calls `allocate` for consecutive pieces of `length` bytes, with signals blocked during each.
+/// Until 2024, tmpfs undid a whole call when a signal arrived, so a profiler's timer could keep a
+/// large allocation from ever finishing. Small pieces bound the time that a signal waits.
+fn allocate_in_pieces(
     length: libc::off_t,
     mut allocate: impl FnMut(libc::off_t, libc::off_t) -> io::Result<()>,
 ) -> io::Result<()> {
@@ -90,18 +89,18 @@ fn piece_by_piece(
     Ok(())
 }
 
-/// Gives the blocks of a file back that is still mapped: it reads as zeros then, and whoever
-/// touches it lives.
+/// Frees the blocks of a file that may still be mapped. Unlike after a truncation, the mapping then
+/// reads as zeros instead of raising SIGBUS.
 ///
 /// # Errors
 ///
-/// What `fallocate` says, for an empty file too.
+/// Those of `fallocate`, which also fails for an empty file.
 pub(crate) fn give_back(file: &File) -> io::Result<()> {
     let length = libc::off_t::try_from(file.metadata()?.len()).unwrap_or(libc::off_t::MAX);
     os::deallocate(file, length)
 }
 
-/// Where the file system cannot allocate ahead; libc's emulation is not relied on.
+/// The fallback for file systems without `fallocate`.
 fn write_zeros(file: &File, bytes: u64) -> io::Result<()> {
     let zeros = [0u8; 64 * 1024];
     let mut at = 0;
@@ -113,7 +112,7 @@ fn write_zeros(file: &File, bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// `RLIMIT_FSIZE`: beyond it `fallocate` kills the process with SIGXFSZ.
+/// Returns `RLIMIT_FSIZE`, beyond which `fallocate` kills the process with SIGXFSZ.
 fn file_bytes_limit() -> io::Result<u64> {
     let mut limit = MaybeUninit::<libc::rlimit>::uninit();
     // SAFETY: `limit` has room for the result.
@@ -155,7 +154,7 @@ mod tests {
         unsafe { libc::signal(libc::SIGUSR2, take as *const () as usize) };
         let length = 5 * PIECE_BYTES as libc::off_t / 2;
         let mut pieces = Vec::new();
-        let outcome = piece_by_piece(length, |at, length| {
+        let outcome = allocate_in_pieces(length, |at, length| {
             // Relaxed, both: see `take`.
             let before = TAKEN.load(Ordering::Relaxed);
             // SAFETY: of the calling thread; a handler is installed.

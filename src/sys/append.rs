@@ -1,9 +1,9 @@
-//! One writer that appends, many readers of what is frozen: the spool's rule as types.
+//! Splits a mapping into one appending writer and any number of readers.
 //!
-//! Owns the frozen mark. Invariant: bytes below it never change while any half lives, so they can
-//! be sliced; bytes above it belong to the writer alone. The mark is in our own memory, not in the
-//! mapping, so nothing read from a file can move it. Words that change below the mark are used as
-//! atomics only and never sliced: that is the callers' part, see `sys::mapping`.
+//! Bytes below the *frozen offset* never change while a writer or reader exists, so they can be
+//! borrowed as slices. Bytes above it belong to the writer. The offset is kept outside the mapping,
+//! so file contents cannot affect it. Callers must access mutable words below the offset only as
+//! atomics, never through a slice; see `sys::mapping`.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,17 +19,18 @@ struct Append {
     frozen: AtomicUsize,
 }
 
-/// The appending half; there is one, so there is one writer.
+/// The appending half. It cannot be cloned, so there is only one writer.
 #[derive(Debug)]
 pub(crate) struct AppendWriter(Arc<Append>);
 
-/// The reading half; cheap to clone, keeps the mapping alive.
+/// The reading half. It is cheap to clone, and keeps the mapping alive.
 #[derive(Clone, Debug)]
 pub(crate) struct AppendReader(Arc<Append>);
 
-/// Splits a mapping into a writer above and readers below the frozen mark.
+/// Splits a mapping into a writer above the frozen offset and a reader below it.
 ///
-/// Bytes below `first` are words only (atomics); bytes `first..frozen` can be sliced at once.
+/// Bytes below `first` can only be accessed as atomics. Bytes in `first..frozen` are readable at
+/// once.
 ///
 /// # Panics
 ///
@@ -45,13 +46,13 @@ pub(crate) fn append_pair(
 }
 
 impl AppendWriter {
-    /// Copies `parts` one behind the other to `offset`, at or above the frozen mark.
+    /// Copies `parts` consecutively to `offset`.
     ///
     /// # Panics
     ///
-    /// When a byte would land below the mark or outside the mapping.
+    /// If the range is below the frozen offset or outside the mapping.
     pub(crate) fn write(&mut self, offset: usize, parts: &[&[u8]]) {
-        // Relaxed: only this half stores the mark.
+        // Relaxed: only the writer stores the offset.
         assert!(offset >= self.0.frozen.load(Ordering::Relaxed), "{offset} is frozen");
         let mut at = offset;
         for part in parts {
@@ -60,17 +61,17 @@ impl AppendWriter {
         }
     }
 
-    /// Freezes everything below `through`: it can be sliced and never written again.
+    /// Raises the frozen offset to `through`, which makes the bytes below it readable and
+    /// immutable.
     ///
     /// # Panics
     ///
-    /// When the mark would move back or leave the mapping.
+    /// If the offset would decrease or leave the mapping.
     pub(crate) fn freeze(&mut self, through: usize) {
-        // Relaxed: only this half stores the mark.
+        // Relaxed: only the writer stores the offset.
         let frozen = self.0.frozen.load(Ordering::Relaxed);
         assert!(frozen <= through && through <= self.0.mapping.len(), "the mark only rises");
-        // Release: shows the bytes written above to whoever loads the mark in
-        // `AppendReader::slice`.
+        // Release: publishes the written bytes to the load in `AppendReader::slice`.
         self.0.frozen.store(through, Ordering::Release);
     }
 
@@ -81,21 +82,21 @@ impl AppendWriter {
 }
 
 impl AppendReader {
-    /// Bytes that never change while anybody can see them.
+    /// Borrows frozen bytes.
     ///
     /// # Panics
     ///
-    /// When the range reaches above the frozen mark or into the words below `first`.
+    /// If the range is not within `first..frozen`.
     pub(crate) fn slice(&self, range: Range<usize>) -> &[u8] {
-        // Acquire: with the store in `AppendWriter::freeze`.
+        // Acquire: pairs with the store in `AppendWriter::freeze`.
         let frozen = self.0.frozen.load(Ordering::Acquire);
         assert!(
             self.0.first <= range.start && range.start <= range.end && range.end <= frozen,
             "{range:?} is not within {}..{frozen}",
             self.0.first
         );
-        // SAFETY: inside the mapping and below the mark, where nothing writes but atomics on words
-        // that the caller does not slice; the borrow keeps the mapping alive.
+        // SAFETY: the range is inside the mapping and below the frozen offset. Only atomic words
+        // change there, and the caller does not include those. The borrow keeps the mapping alive.
         unsafe {
             let start = self.0.mapping.as_ptr().add(range.start);
             std::slice::from_raw_parts(start, range.len())
@@ -107,11 +108,8 @@ impl AppendReader {
         &self.0.mapping
     }
 
-    /// The mapping whole again, for another use; `self` back while another half still lives.
-    ///
-    /// # Errors
-    ///
-    /// The reader itself.
+    /// Returns the mapping for reuse, or the reader as the error if a writer or another reader
+    /// exists.
     pub(crate) fn into_mapping(self) -> Result<Mapping, AppendReader> {
         Arc::try_unwrap(self.0).map(|shared| shared.mapping).map_err(AppendReader)
     }

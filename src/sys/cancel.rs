@@ -1,8 +1,8 @@
-//! `pthread_cancel` is held off while a thread of the host's is in a call of ours that may block.
+//! Defers `pthread_cancel` while an application thread is in a logdrive call that may block.
 //!
-//! The C library ends a cancelled thread by unwinding its stack from whatever system call it is in.
-//! Rust may not let that pass its `catch_unwind`, and the process would be aborted. The thread ends
-//! at its next cancellation point behind our call instead.
+//! The C library cancels a thread by unwinding its stack from within a system call. That unwinding
+//! must not cross `catch_unwind`, or the process aborts. Instead, the thread ends at its first
+//! cancellation point after our call.
 
 use libc::c_int;
 
@@ -10,11 +10,11 @@ use crate::sys::errno;
 use crate::sys::os::PTHREAD_CANCEL_DISABLE as DISABLE;
 
 unsafe extern "C" {
-    /// Not in the crate `libc`.
+    /// The `libc` crate does not declare this.
     fn pthread_setcancelstate(state: c_int, previous: *mut c_int) -> c_int;
 }
 
-/// Lets the calling thread be cancelled again when dropped, if it could be before.
+/// Restores the thread's previous cancellation state when dropped.
 #[must_use = "the thread can be cancelled again when this is dropped"]
 pub struct HeldOff {
     previous: c_int,
@@ -24,15 +24,15 @@ pub struct HeldOff {
 /// Disables cancellation of the calling thread and preserves its `errno`. May be nested.
 pub fn hold_off() -> HeldOff {
     let mut previous = DISABLE;
-    // SAFETY: of the calling thread; `previous` has room. With a valid state the call cannot fail.
+    // SAFETY: it affects only the calling thread, and `previous` is writable. With a valid state
+    // the call cannot fail.
     unsafe { pthread_setcancelstate(DISABLE, &raw mut previous) };
     HeldOff { previous, _errno: errno::save() }
 }
 
 impl Drop for HeldOff {
     fn drop(&mut self) {
-        // SAFETY: as above, with the state that the call gave; a null pointer means that the old
-        // one is not wanted.
+        // SAFETY: the state is the one that `hold_off` saved, and the second argument may be null.
         unsafe { pthread_setcancelstate(self.previous, std::ptr::null_mut()) };
     }
 }

@@ -38,8 +38,8 @@ impl<T: AsFd + From<OwnedFd>> Descriptor<T> {
         Self { inner: ManuallyDrop::new(inner), id: id.ok(), is_lost: AtomicBool::new(is_lost) }
     }
 
-    /// Like [`Descriptor::new`], for a file that was just opened at `path` and that nobody else
-    /// replaces. If the host has reused the number since then, the result is already lost.
+    /// Like [`Descriptor::new`], for a file that was just opened at `path` and that no other
+    /// process replaces. If the host has reused the number since then, the result is already lost.
     pub(crate) fn at(inner: T, path: &Path) -> Self {
         let mut descriptor = Self::new(inner);
         descriptor.id = FileId::at(path).or(descriptor.id);
@@ -102,7 +102,7 @@ pub(crate) fn wait_readable<const COUNT: usize>(
     timeout_ms: libc::c_int,
 ) -> io::Result<()> {
     let mut entries = numbers.map(|fd| libc::pollfd { fd, events: libc::POLLIN, revents: 0 });
-    // SAFETY: the array has `COUNT` entries. Polling consumes nothing, whoever owns the numbers.
+    // SAFETY: the array has `COUNT` entries. Polling has no effect, even on a foreign descriptor.
     match unsafe { libc::poll(entries.as_mut_ptr(), COUNT as libc::nfds_t, timeout_ms) } {
         -1 => Err(io::Error::last_os_error()),
         _ => Ok(()),

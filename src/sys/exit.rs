@@ -37,7 +37,8 @@ pub(crate) fn warn_of_late_records() {
     WARNS_OF_LATE_RECORDS.store(true, Ordering::Relaxed);
 }
 
-/// Warns of the first record that is refused after the exit has closed its client.
+/// Prints a warning for the first record that is refused because the exit handler closed its
+/// client.
 #[cold]
 pub(crate) fn note_refused_as_closed() {
     // Relaxed: only elects one thread.

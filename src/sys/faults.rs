@@ -1,9 +1,8 @@
-//! Faults on purpose, for the fault suite only: a kill at a named step, a promise that is broken.
+//! Fault injection for the fault suite: crash points, and deliberate bugs called canaries.
 //!
-//! Everything here is empty unless the crate is built with the feature `crash_points`, which only
-//! `.ci/faults` does; `.ci/faults-absent` proves that a release build holds nothing of it. What is
-//! to go wrong is read from the environment once: `LOGDRIVE_CRASH_AT=NAME` or `NAME:N` (at the N-th
-//! pass, from 1) and `LOGDRIVE_CANARY=NAME`.
+//! These functions do nothing unless the `crash_points` feature is enabled; `.ci/faults-absent`
+//! checks that a release build has no trace of them. The environment selects a fault:
+//! `LOGDRIVE_CRASH_AT=NAME`, or `NAME:N` for the Nth pass from 1, and `LOGDRIVE_CANARY=NAME`.
 
 /// Declares an enum whose variants have names in the environment.
 macro_rules! named {
@@ -13,7 +12,7 @@ macro_rules! named {
         pub enum $name { $($(#[$what])* $variant,)* }
 
         impl $name {
-            /// Every one of them.
+            /// All variants.
             pub const ALL: &'static [$name] = &[$($name::$variant,)*];
 
             /// Its name in the environment.
@@ -26,33 +25,33 @@ macro_rules! named {
 }
 
 named! {
-    /// Steps at which the process can be killed, each just done when it is passed.
+    /// The points at which the process can be killed. Each follows the step that it describes.
     Point {
-        /// The slot's directories, files and locks are there.
+        /// The slot's directories, files and locks exist.
         SlotMade = "slot_made",
-        /// The file of a new segment exists, empty.
+        /// A new segment file exists, and is empty.
         SegmentCreated = "segment_created",
-        /// It has its blocks.
+        /// The new segment's blocks are allocated.
         SegmentAllocated = "segment_allocated",
-        /// A segment to be used says that it holds nothing.
+        /// The `committed` word of a segment that is being activated is reset.
         SegmentEmptied = "segment_emptied",
-        /// It has its new header.
+        /// That segment has its new header.
         HeaderWritten = "header_written",
-        /// It has its new name.
+        /// That segment has its new name.
         SegmentNamed = "segment_named",
-        /// Its name survives a power cut.
+        /// The directory with the new name is synced.
         DirectorySynced = "directory_synced",
-        /// A group was copied behind `committed`.
+        /// A group is copied above `committed`.
         GroupCopied = "group_copied",
-        /// `committed` covers it.
+        /// `committed` includes the group.
         GroupCommitted = "group_committed",
-        /// The rings gave up the space of its records.
+        /// The rings have released the space of the group's records.
         RingsReleased = "rings_released",
-        /// The sender can see it.
+        /// The group is visible to the sender.
         GroupPublished = "group_published",
-        /// A binding is written but for the word that makes it valid.
+        /// A send state is written, except for the word that makes it valid.
         HalfBound = "half_bound",
-        /// A binding is stored, nothing is sent.
+        /// A batch's sequence number is saved, but the batch is not sent.
         Bound = "bound",
         /// An acknowledgement arrived and is stored.
         Acknowledged = "acknowledged",
@@ -60,7 +59,7 @@ named! {
         LedgerStored = "ledger_stored",
         /// A released segment's file is removed.
         SegmentRemoved = "segment_removed",
-        /// A segment from memory lies on the disk, under the name of a new one.
+        /// A relocated segment's copy has replaced the original.
         SegmentCopied = "segment_copied",
         /// A compacted copy is complete, under its temporary name.
         CompactionWritten = "compaction_written",
@@ -68,45 +67,45 @@ named! {
         CompactionRenamed = "compaction_renamed",
         /// A dead process's directory was read, nothing was changed.
         RecoveryRead = "recovery_read",
-        /// A file of no use was removed or set aside by recovery.
+        /// Recovery has removed or quarantined the files that it does not need.
         RecoveryCleaned = "recovery_cleaned",
-        /// A dead process's slot is locked and ours.
+        /// A dead process's slot is locked.
         SlotAdopted = "slot_adopted",
         /// Records that a dead process left in its rings are committed.
         AdoptedCommitted = "adopted_committed",
         /// The arena of a dead process is removed.
         ArenaRemoved = "arena_removed",
-        /// The spool's files of a drained slot are removed.
+        /// The spool files of a drained slot are removed.
         SpoolRemoved = "spool_removed",
-        /// So is the file that says whose slot it was: its directory holds nothing but the lock.
+        /// The slot's directory holds only its lock file.
         SlotEmptied = "slot_emptied",
     }
 }
 
 named! {
-    /// Promises that can be broken, so that the fault suite shows that it would notice.
+    /// Deliberate bugs, which show that the fault suite would detect them.
     Canary {
         /// A record is published without waiting for its bytes.
         ReleaseStore = "release_store",
-        /// What is read back is believed whatever its checksum.
+        /// Checksums are not verified.
         Checksum = "checksum",
         /// A drop is not counted.
         Counter = "counter",
-        /// A batch is sent before its binding is stored.
+        /// A batch is sent without saving its sequence number.
         BindBeforeSend = "bind_before_send",
-        /// A child of a fork takes itself for its parent.
+        /// A forked child does not detect the fork.
         ForkCheck = "fork_check",
-        /// The name of a new segment is not made durable.
+        /// The directory is not synced after a new segment is named.
         DirectorySync = "directory_sync",
     }
 }
 
-/// Ends the process by SIGKILL if that was ordered for this pass of `point`.
+/// Kills the process with SIGKILL if this pass of `point` is selected.
 #[cfg(not(feature = "crash_points"))]
 #[inline(always)]
 pub(crate) fn crash_point(_point: Point) {}
 
-/// Whether `canary` was ordered to be broken.
+/// Whether `canary` is selected.
 #[cfg(not(feature = "crash_points"))]
 #[inline(always)]
 pub(crate) fn is_broken(_canary: Canary) -> bool {
@@ -127,16 +126,16 @@ mod enabled {
     use super::Canary;
     use super::Point;
 
-    struct Orders {
+    struct Selection {
         crash_at: Option<(Point, u32)>,
         canary: Option<Canary>,
     }
 
-    static ORDERS: OnceLock<Orders> = OnceLock::new();
+    static SELECTION: OnceLock<Selection> = OnceLock::new();
     static PASSES: AtomicU32 = AtomicU32::new(0);
 
-    fn orders() -> &'static Orders {
-        ORDERS.get_or_init(|| {
+    fn selection() -> &'static Selection {
+        SELECTION.get_or_init(|| {
             let crash_at = std::env::var("LOGDRIVE_CRASH_AT").ok().map(|order| {
                 let (name, pass) = order.split_once(':').unwrap_or((&order, "1"));
                 let point = Point::ALL.iter().find(|point| point.name() == name);
@@ -145,17 +144,17 @@ mod enabled {
             let canary = std::env::var("LOGDRIVE_CANARY").ok().map(|name| {
                 *Canary::ALL.iter().find(|canary| canary.name() == name).expect("a known canary")
             });
-            Orders { crash_at, canary }
+            Selection { crash_at, canary }
         })
     }
 
     pub(crate) fn crash_point(point: Point) {
-        let Some((ordered, pass)) = orders().crash_at else { return };
-        // Relaxed: one count, nothing is published by it.
-        if ordered == point && PASSES.fetch_add(1, Ordering::Relaxed) + 1 == pass {
-            // SAFETY: sends a signal to this very process; no memory is touched.
+        let Some((selected, pass)) = selection().crash_at else { return };
+        // Relaxed: the counter publishes no data.
+        if selected == point && PASSES.fetch_add(1, Ordering::Relaxed) + 1 == pass {
+            // SAFETY: sends a signal to this process, and touches no memory.
             unsafe { libc::kill(libc::getpid(), libc::SIGKILL) };
-            // The signal is on its way, perhaps to another thread: nothing may follow.
+            // Another thread may receive the signal, so this one must not continue meanwhile.
             loop {
                 std::thread::park();
             }
@@ -163,6 +162,6 @@ mod enabled {
     }
 
     pub(crate) fn is_broken(canary: Canary) -> bool {
-        orders().canary == Some(canary)
+        selection().canary == Some(canary)
     }
 }

@@ -1,6 +1,6 @@
-//! Private files and directories, directory syncs, and what kind of file system a path lies on.
+//! Private files and directories, directory syncs, and file system detection.
 //!
-//! Knows nothing of what the files hold. Every call here may block on the disk.
+//! Every function here may block on the disk.
 
 use std::ffi::CString;
 use std::fs::DirBuilder;
@@ -19,28 +19,27 @@ use std::os::unix::fs::fchown;
 use std::path::Path;
 use std::time::Duration;
 
-/// When written bytes are forced to the disk.
+/// When written data is synced to the disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Sync {
-    /// When the kernel likes: they survive the death of the process, not of the machine.
+    /// Never. The data survives a process crash, but may not survive a power loss.
     #[default]
     None,
-    /// Before they count as stored: they survive a power cut.
+    /// Before each batch counts as stored, so that it survives a power loss.
     Batch,
-    /// At this interval: what is older survives a power cut, with fewer syncs.
+    /// At this interval. A power loss can lose the data of one interval.
     Interval(Duration),
 }
 
-/// Creates the directory `path` (and missing parents) with mode 0700, or accepts the one there.
+/// Creates the directory `path` and its missing parents with mode 0700, or checks the existing one.
 ///
-/// Missing parents that root makes belong to whoever owns the directory above them: a server that
-/// starts as root may become that user, and makes others beside this one.
+/// Parents that root creates get the owner of the directory above them, because a server that
+/// starts as root may switch to that user and then need to create sibling directories.
 ///
 /// # Errors
 ///
-/// What the system says; `PermissionDenied` when the directory belongs to another user,
-/// `NotADirectory` or a loop error when it is a file or a symbolic link: a directory
-/// that somebody else can write is no place for files that we map.
+/// `PermissionDenied` if the directory belongs to another user, because files that others can
+/// modify are not safe to map. `NotADirectory` or a loop error if it is a file or a symbolic link.
 pub fn create_private_directory(path: &Path) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         create_parents(parent)?;
@@ -49,12 +48,12 @@ pub fn create_private_directory(path: &Path) -> io::Result<()> {
     check_private_directory(path)
 }
 
-/// Whether `path` is a directory of ours; one that lets others in is closed to them. Kubernetes
-/// opens a volume to its group (`fsGroup`) each time a pod starts.
+/// Checks that this user owns the directory `path`, and removes any permissions of others.
+/// Kubernetes grants a volume's group access (`fsGroup`) each time a pod starts.
 ///
 /// # Errors
 ///
-/// As [`create_private_directory`]; `NotFound` where there is none.
+/// As for [`create_private_directory`], and `NotFound` if it does not exist.
 pub(crate) fn check_private_directory(path: &Path) -> io::Result<()> {
     let directory = open_directory(path)?;
     let metadata = directory.metadata()?;
@@ -68,12 +67,12 @@ pub(crate) fn check_private_directory(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether directories of ours can be made in `path`, which is made where it is missing.
+/// Checks that directories can be created in `path`, and creates `path` if it is missing.
 ///
 /// # Errors
 ///
-/// What is in the way for good: a file, a missing permission, a file system that has no directories
-/// of others. What may pass, such as a disk that is full or read-only, is no error.
+/// Only permanent obstacles: a file in the way, a missing permission, or a pseudo file system.
+/// Conditions that may pass, such as a full or read-only disk, are not errors.
 pub(crate) fn check_place(path: &Path) -> io::Result<()> {
     let made = create_parents(path);
     for dir in path.ancestors() {
@@ -82,7 +81,7 @@ pub(crate) fn check_place(path: &Path) -> io::Result<()> {
             Ok(_) if dir == path => return check_writable(dir),
             Ok(_) => {
                 check_writable(dir)?;
-                // Below /proc, say.
+                // Pseudo file systems such as /proc refuse a new directory with `NotFound`.
                 return made.or_else(|error| match error.kind() {
                     io::ErrorKind::NotFound => Err(error),
                     _may_pass => Ok(()),
@@ -95,10 +94,11 @@ pub(crate) fn check_place(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Refuses a directory in which we may make nothing; a read-only file system may become writable.
+/// Fails if we lack permission to create files in `dir`. A read-only file system may become
+/// writable, so it passes.
 fn check_writable(dir: &Path) -> io::Result<()> {
     let name = CString::new(dir.as_os_str().as_bytes())?;
-    // SAFETY: the name ends with a zero and lives for the whole call.
+    // SAFETY: the name is NUL-terminated and outlives the call.
     let result = unsafe {
         libc::faccessat(libc::AT_FDCWD, name.as_ptr(), libc::W_OK | libc::X_OK, libc::AT_EACCESS)
     };
@@ -107,7 +107,7 @@ fn check_writable(dir: &Path) -> io::Result<()> {
     if is_denied { Err(error) } else { Ok(()) }
 }
 
-/// True where it was not there.
+/// Returns false if the directory already exists.
 fn create_directory(path: &Path) -> io::Result<bool> {
     match DirBuilder::new().mode(0o700).create(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
@@ -122,7 +122,8 @@ fn create_parents(path: &Path) -> io::Result<()> {
     }
     create_parents(above)?;
     if create_directory(path)? && effective_user() == 0 {
-        // Where it cannot be given away (a user that this namespace does not know), it stays ours.
+        // This fails if the owner is not mapped in our user namespace. Root then keeps the
+        // directory.
         let _ours = give_to_owner_of(path, above);
     }
     Ok(())
@@ -130,33 +131,29 @@ fn create_parents(path: &Path) -> io::Result<()> {
 
 fn give_to_owner_of(path: &Path, above: &Path) -> io::Result<()> {
     let above = std::fs::metadata(above)?;
-    // Through a descriptor: whoever owns the directory above may put a link in our place.
+    // A descriptor is used because the parent's owner could replace the path with a symbolic link.
     fchown(open_directory(path)?, Some(above.uid()), Some(above.gid()))
 }
 
 /// Makes creations, renames and removals in the directory `path` durable.
-///
-/// # Errors
-///
-/// What `open` or `fsync` say; then nothing is known about what is durable.
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     open_directory(path)?.sync_all()
 }
 
-/// Makes the way to the directory `path` durable: the entries of all directories above it, as far
-/// as its file system reaches. Any of them may be a moment old, made by us or by a sibling; where
-/// none is, it costs next to nothing.
+/// Syncs all ancestors of `path` on the same file system, since this process or another may have
+/// just created any of them. Syncing an unchanged directory is cheap.
 ///
-/// # Errors
-///
-/// As [`sync_directory`]. A directory that we may not read is passed over: it was made for us, not
-/// by us.
+/// An unreadable ancestor is skipped, because logdrive cannot have created it.
 pub(crate) fn sync_parents(path: &Path) -> io::Result<()> {
+    for_each_parent(path, &mut File::sync_all)
+}
+
+fn for_each_parent(path: &Path, visit: &mut dyn FnMut(&File) -> io::Result<()>) -> io::Result<()> {
     let file_system = std::fs::metadata(path)?.dev();
     for parent in path.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty()) {
         match File::open(parent) {
             Ok(directory) if directory.metadata()?.dev() != file_system => break,
-            Ok(directory) => directory.sync_all()?,
+            Ok(directory) => visit(&directory)?,
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
             Err(error) => return Err(error),
         }
@@ -164,40 +161,34 @@ pub(crate) fn sync_parents(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// What kind of file system a path lies on, as far as mappings and durability care.
+/// The file system types that matter for mappings and durability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FileSystemKind {
-    /// Memory: no write-back stalls, gone after a reboot, charged to the memory limit.
+    /// Has no writeback stalls, counts towards the memory limit, and is lost at a reboot.
     Tmpfs,
-    /// ext2, ext3 or ext4: preallocated blocks stay ours.
+    /// ext2, ext3 or ext4: preallocation guarantees that later writes have space.
     Ext,
-    /// XFS: as ext4, unless a file was cloned (reflink).
+    /// Like ext4, unless a file was cloned (reflink).
     Xfs,
-    /// btrfs: copy on write, preallocation does not cover an overwrite.
+    /// Copy-on-write: preallocation does not cover an overwrite.
     Btrfs,
-    /// overlayfs, as in most containers: as the file system below it.
+    /// overlayfs, as in most containers. It behaves like the unknown file system below it.
     Overlay,
-    /// Anything else, by its magic number of `statfs(2)`.
+    /// Any other type, with its `statfs(2)` magic number.
     Other(u64),
 }
 
-/// What `statfs(2)` tells about the file system of a path.
+/// The result of `statfs(2)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileSystem {
-    /// Its kind.
     pub kind: FileSystemKind,
-    /// Bytes that we may still allocate; a file system without a limit says 0 total and free.
+    /// The space available to this user. A file system without a limit reports 0 for both sizes.
     pub free_bytes: u64,
-    /// Its whole size in bytes.
     pub total_bytes: u64,
 }
 
 impl FileSystem {
-    /// The file system of the existing directory `path`.
-    ///
-    /// # Errors
-    ///
-    /// What `open` or `fstatfs` say.
+    /// Returns the file system of the existing directory `path`.
     pub(crate) fn of(path: &Path) -> io::Result<FileSystem> {
         let directory = File::open(path)?;
         let mut status = MaybeUninit::<libc::statfs>::uninit();
@@ -223,7 +214,6 @@ impl FileSystem {
 }
 
 impl FileSystemKind {
-    /// The magic numbers of `statfs(2)`.
     fn from_magic(magic: u64) -> Self {
         match magic & 0xffff_ffff {
             0x0102_1994 => FileSystemKind::Tmpfs,
@@ -242,23 +232,15 @@ pub fn effective_user() -> u32 {
     unsafe { libc::geteuid() }
 }
 
-/// Opens a file that nobody but us has to do with. A new one gets mode 0600.
+/// Opens a file that only logdrive uses. A new file gets mode 0600.
 ///
-/// Never follows a symbolic link, never waits for a pipe's other end, is never inherited.
-///
-/// # Errors
-///
-/// What `open` says.
+/// It does not follow symbolic links or block on a FIFO, and the descriptor is close-on-exec.
 pub(crate) fn open_private(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
     let flags = libc::O_NOFOLLOW | libc::O_CLOEXEC | libc::O_NONBLOCK;
     options.mode(0o600).custom_flags(flags).open(path)
 }
 
-/// Removes a file that may be gone already.
-///
-/// # Errors
-///
-/// What `unlink` says, but for `NotFound`.
+/// Removes a file if it exists.
 pub(crate) fn remove_if_there(path: &Path) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -266,7 +248,7 @@ pub(crate) fn remove_if_there(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Opens an existing regular file of ours for reading and writing.
+/// Opens an existing regular file of this user for reading and writing.
 ///
 /// # Errors
 ///
@@ -277,7 +259,7 @@ pub(crate) fn open_own_file(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Refuses what is not a regular file of ours.
+/// Fails unless it is a regular file that this user owns.
 pub(super) fn check_own_file(file: &File, path: &Path) -> io::Result<()> {
     let metadata = file.metadata()?;
     if !metadata.is_file() || metadata.uid() != effective_user() {
@@ -334,9 +316,27 @@ mod tests {
         create_private_directory(&path).unwrap();
         let link = root.path().join("link");
         std::os::unix::fs::symlink(root.path().join("a"), &link).unwrap();
+        let inode = |path: &Path| std::fs::metadata(path).unwrap().ino();
+        let synced = |path: &Path| {
+            let mut inodes = Vec::new();
+            let mut visit = |dir: &File| dir.metadata().map(|it| inodes.push(it.ino()));
+            for_each_parent(path, &mut visit).unwrap();
+            inodes
+        };
+        assert_eq!(synced(&link.join("b"))[..2], [inode(&link), inode(root.path())]);
+        assert_eq!(synced(Path::new("src/sys")), [inode(Path::new("src"))]);
         sync_parents(&link.join("b")).unwrap();
-        sync_parents(Path::new("src")).unwrap();
         assert!(sync_parents(&path.join("absent")).is_err());
+    }
+
+    /// procfs refuses `fsync`, so its error shows that the call is made.
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn syncs_reach_the_kernel_and_stop_at_a_mount_point() {
+        let errno = |result: io::Result<()>| result.unwrap_err().raw_os_error();
+        assert_eq!(errno(sync_directory(Path::new("/proc"))), Some(libc::EINVAL));
+        assert_eq!(errno(sync_parents(Path::new("/proc/self"))), Some(libc::EINVAL));
+        for_each_parent(Path::new("/proc"), &mut |_| panic!("another file system")).unwrap();
     }
 
     #[test]

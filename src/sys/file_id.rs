@@ -1,21 +1,20 @@
-//! Which file it is, for telling a file from its copy: the bytes are the same, this is not.
+//! The identity of a file, which distinguishes it from a copy.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::SystemTime;
 
-/// Names one file of this machine, as long as it exists; all zero names none.
+/// Identifies a file on this machine for as long as it exists. All zeros means no file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct FileId(pub [u8; 16]);
 
 impl FileId {
-    /// Of the file with this metadata.
+    /// Returns the identity of the file with this metadata.
     pub fn of(metadata: &Metadata) -> Self {
-        // The number of a removed file is given again; the time at which it was made is not, and no
-        // copy keeps it. A file system that does not know it (tmpfs before Linux 5.18) is told
-        // apart by its own number, which may be another one after a reboot: then an original is
-        // taken for a copy.
+        // Inode numbers are reused, but the creation time is not, and copies do not keep it.
+        // Without a creation time (tmpfs before Linux 5.18), the device number is used. That can
+        // change at a reboot, in which case an original is mistaken for a copy.
         let made = metadata.created().ok();
         let made = made.and_then(|made| made.duration_since(SystemTime::UNIX_EPOCH).ok());
         let rest = made.map_or(metadata.dev(), |made| made.as_nanos() as u64);
@@ -25,7 +24,7 @@ impl FileId {
         Self(bytes)
     }
 
-    /// Of the entry at `path`, without following a link. `None` if `stat` fails.
+    /// Returns the identity of `path` without following a link, or `None` if `stat` fails.
     pub(crate) fn at(path: &Path) -> Option<Self> {
         std::fs::symlink_metadata(path).ok().as_ref().map(Self::of)
     }

@@ -43,7 +43,7 @@ impl FileLock {
         loop {
             let file = Descriptor::new(options.open(path)?);
             wait_for_lock(file.get()?)?;
-            // A lock on a file that was deleted meanwhile excludes nobody.
+            // If the file was deleted meanwhile, its lock excludes no other process.
             if FileId::at(path) == file.id() {
                 return Ok(Self { file, _admission: admission });
             }

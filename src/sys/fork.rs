@@ -1,8 +1,8 @@
-//! Which process this is: a number that changes in a forked child.
+//! Detects forks with a *generation*, a number that changes in a forked child.
 //!
-//! The number lies in a private page that the kernel wipes in every child (`MADV_WIPEONFORK`, Linux
-//! 4.14), however it was made: `fork`, `_Fork`, a raw `clone`. So a log call finds out with one
-//! load, without a system call. Other systems refuse that advice, and qemu-user accepts and ignores
+//! The number is in a private page that the kernel wipes in every child (`MADV_WIPEONFORK`, Linux
+//! 4.14), whether it comes from `fork`, `_Fork` or a raw `clone`. A log call therefore detects a
+//! fork without a system call. Other systems refuse that advice, and qemu-user accepts and ignores
 //! it, so an atfork handler is always registered too. There, `_Fork` and `clone` go unnoticed.
 
 use std::ptr;
@@ -28,25 +28,25 @@ struct Page {
 
 /// Null before the first call.
 static PAGE: AtomicPtr<Page> = AtomicPtr::new(ptr::null_mut());
-/// The highest number given in this process or one it descends from; inherited by children.
+/// The highest generation of this process and its ancestors. Children inherit it.
 static HIGHEST: AtomicU64 = AtomicU64::new(0);
 
-/// The number of this process: never 0, and different in parent, child and grandchild.
+/// Returns this process's generation, which is never 0 and differs from those of its ancestors.
 ///
-/// The first call in a process maps a page; every other one is two loads.
+/// The first call maps a page. Later calls take two loads.
 #[inline(always)]
 pub fn generation() -> u64 {
     if faults::is_broken(Canary::ForkCheck) {
         return 1;
     }
-    // Relaxed: only this process writes it, and any value but 0 is the same one.
+    // Relaxed: within a process, the word changes only once, from 0 to its final value.
     match mapped_page().map(|page| page.word.load(Ordering::Relaxed)) {
-        None | Some(0) => number_this_process(),
+        None | Some(0) => assign_generation(),
         Some(number) => number,
     }
 }
 
-/// Returns whether a result of [`generation`] is the number of this process. Makes no call.
+/// Returns whether a result of [`generation`] belongs to this process, without a function call.
 #[inline(always)]
 pub(crate) fn is_current(generation: u64) -> bool {
     // Relaxed: as in `generation`.
@@ -61,10 +61,10 @@ fn mapped_page() -> Option<&'static Page> {
 }
 
 #[cold]
-fn number_this_process() -> u64 {
+fn assign_generation() -> u64 {
     let word = &page().word;
-    // Relaxed throughout: the numbers stand for themselves, nothing else is published by them.
-    // Counted first, so that a child forked in between gets a higher one.
+    // Relaxed throughout: the numbers publish no other data. `HIGHEST` is raised first, so that a
+    // child forked in between gets a higher generation.
     let next = HIGHEST.fetch_add(1, Ordering::Relaxed) + 1;
     word.compare_exchange(0, next, Ordering::Relaxed, Ordering::Relaxed)
         .map_or_else(|n| n, |_| next)

@@ -1,15 +1,13 @@
-//! A fault behind one of our own mappings (a file that somebody truncated, a full copy-on-write
-//! disk, a broken disk) is SIGBUS, which would end the host. Here it becomes a page of zeros and a
-//! flag.
+//! Keeps a SIGBUS in one of our mappings from killing the host. A truncated file, a full
+//! copy-on-write disk or an I/O error instead yields a page of zeros, and marks the mapping as
+//! *dead*.
 //!
-//! Owns the process's SIGBUS handler and the table of our mappings. The handler uses nothing but
-//! atomics, `mmap`, `madvise`, `sigaction` and the host's own handler, all of which may be called
-//! from a signal handler. What faulted anywhere else is passed on to whoever handled SIGBUS before
-//! us. A host that installs a handler of its own later replaces ours, unless it passes on what it
-//! does not know, by a call or by `raise`. The technique is systemd-journald's.
+//! The handler looks the faulting address up in a table of our mappings, and passes other faults on
+//! to the previous handler. It uses only atomics, `mmap`, `madvise` and `sigaction`, which are safe
+//! in a signal handler. A handler that the host installs later disables ours, unless it forwards
+//! unknown faults by a call or by `raise`. The technique is from systemd-journald.
 //!
-//! Invariant: an entry of the table is taken and given up by one [`Guarded`]; its range is mapped
-//! meanwhile.
+//! Each table entry belongs to one [`Guarded`], and its range stays mapped while that exists.
 
 use std::mem::MaybeUninit;
 use std::ptr;
@@ -21,10 +19,10 @@ use crate::sys::errno;
 use crate::sys::os::{self, Advice};
 use crate::sys::set_once::SetOnce;
 
-/// The most mappings that are guarded at the same time; those beyond are not.
+/// The capacity of the table. Further mappings are unguarded.
 const ENTRIES_MAX: usize = 4096;
 
-/// One mapping; free where `end` is 0.
+/// The address range of one mapping. `end` is 0 in an unused entry.
 struct Entry {
     taken: AtomicBool,
     start: AtomicUsize,
@@ -41,18 +39,17 @@ const FREE: Entry = Entry {
 };
 
 static TABLE: [Entry; ENTRIES_MAX] = [FREE; ENTRIES_MAX];
-/// Entries from here on were never used, so the handler looks no further.
+/// Entries from this index on were never used, which bounds the handler's search.
 static USED: AtomicUsize = AtomicUsize::new(0);
-/// No `Once`: a child that is forked while another thread is in it would wait for ever.
+/// Not a `Once`, on which a child that was forked during the call would block forever.
 static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
-/// What handled SIGBUS before us; empty until the handler is installed.
+/// The previous SIGBUS action. Empty until our handler is installed.
 static PREVIOUS: SetOnce<libc::sigaction> = SetOnce::new();
 static PAGE_BYTES: AtomicUsize = AtomicUsize::new(4096);
 
-/// Installs the handler, once per process; without it, mappings are registered but a fault is the
-/// host's end.
+/// Installs the handler, once per process. Until then, a fault in a mapping kills the host.
 pub(crate) fn install() {
-    // Acquire: partner is the store below.
+    // Acquire: pairs with the store below.
     if IS_INSTALLED.load(Ordering::Acquire) {
         return;
     }
@@ -60,45 +57,44 @@ pub(crate) fn install() {
     // Relaxed: the handler that reads it is installed below, by a system call.
     PAGE_BYTES.store(super::mapping::page_bytes(), Ordering::Relaxed);
     let mut previous = MaybeUninit::<libc::sigaction>::uninit();
-    // SAFETY: only asks for the present action; `previous` has room for it.
+    // SAFETY: only queries the current action, and `previous` has room for it.
     if unsafe { libc::sigaction(libc::SIGBUS, ptr::null(), previous.as_mut_ptr()) } != 0 {
         return;
     }
     // SAFETY: `sigaction` returned 0, so it filled in the structure.
     let previous = unsafe { previous.assume_init() };
     let handler: extern "C" fn(libc::c_int, *mut libc::siginfo_t, *mut libc::c_void) = handle;
-    // Another thread may have been faster, or be here as well: then both found the same, and
-    // install the same.
+    // If threads race here, they all find the same previous action and install the same handler.
     if previous.sa_sigaction != handler as usize {
         let _first = PREVIOUS.set(Box::new(previous));
         // SAFETY: all-zero is a valid `sigaction`: no flags, an empty mask, the default handler.
         let mut action = unsafe { std::mem::zeroed::<libc::sigaction>() };
         action.sa_sigaction = handler as usize;
         action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | libc::SA_NODEFER;
-        // SAFETY: `action` is complete and its handler keeps to what a handler may call. A failure
-        // leaves the host as it was.
+        // SAFETY: `action` is initialised and its handler is async-signal-safe. A failure changes
+        // nothing.
         unsafe { libc::sigaction(libc::SIGBUS, &raw const action, ptr::null_mut()) };
     }
-    // Release: partner is the load above.
+    // Release: pairs with the load above.
     IS_INSTALLED.store(true, Ordering::Release);
 }
 
-/// A mapping's place in the table; given up when dropped, before the mapping itself is.
+/// A mapping's entry in the table. It must be dropped before the mapping.
 #[derive(Debug, Default)]
 pub(crate) struct Guarded(Option<usize>);
 
 impl Guarded {
-    /// Registers `bytes` bytes from `start`; unguarded where the table is full.
+    /// Registers a range. If the table is full, the range stays unguarded.
     pub(crate) fn new(start: *const u8, bytes: usize) -> Guarded {
         for (index, entry) in TABLE.iter().enumerate() {
-            // Acquire: partner is the store in `drop`; the entry's last owner is done with it.
+            // Acquire: pairs with the store in `drop`, after which the previous owner is done.
             if entry.taken.swap(true, Ordering::Acquire) {
                 continue;
             }
             // Relaxed, both: `end` publishes them.
             entry.is_dead.store(false, Ordering::Relaxed);
             entry.start.store(start as usize, Ordering::Relaxed);
-            // Release: partner is the load in `entry_of`; shows `start` with it.
+            // Release: pairs with the load in `entry_of`, and publishes `start`.
             entry.end.store(start as usize + bytes, Ordering::Release);
             // Release: as above, for the bound of the search.
             USED.fetch_max(index + 1, Ordering::Release);
@@ -107,15 +103,14 @@ impl Guarded {
         Guarded(None)
     }
 
-    /// Whether it has a place: private memory has none.
+    /// Whether it has a table entry. Anonymous memory has none.
     pub(crate) fn is_registered(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Whether a fault was met: from then on some pages are zeros, and nothing reaches the file any
-    /// more.
+    /// Whether a fault has occurred. Some pages are then zeros, and writes may not reach the file.
     pub(crate) fn is_dead(&self) -> bool {
-        // Acquire: partner is the store in `handle`.
+        // Acquire: pairs with the store in `handle`.
         self.0.is_some_and(|index| TABLE[index].is_dead.load(Ordering::Acquire))
     }
 }
@@ -125,16 +120,16 @@ impl Drop for Guarded {
         let Some(index) = self.0 else { return };
         // Relaxed: no thread uses the mapping any more, so none can fault in it.
         TABLE[index].end.store(0, Ordering::Relaxed);
-        // Release: partner is the swap in `new`.
+        // Release: pairs with the swap in `new`.
         TABLE[index].taken.store(false, Ordering::Release);
     }
 }
 
 fn entry_of(address: usize) -> Option<&'static Entry> {
-    // Acquire: partners are the stores in `Guarded::new`.
+    // Acquire: pairs with the stores in `Guarded::new`.
     let used = USED.load(Ordering::Acquire);
     TABLE[..used].iter().find(|entry| {
-        // Acquire: partner is the store of `end`; `start` belongs to it.
+        // Acquire: pairs with the store of `end`, which publishes `start`.
         let end = entry.end.load(Ordering::Acquire);
         // Relaxed: see `end`.
         entry.start.load(Ordering::Relaxed) <= address && address < end
@@ -149,48 +144,48 @@ extern "C" fn handle(signal: libc::c_int, info: *mut libc::siginfo_t, context: *
     if os::is_fault(code)
         && let Some(entry) = entry_of(address)
     {
-        // First: whoever sees zeros from now on is to know why. Release: partner is the load in
-        // `Guarded::is_dead`.
+        // The flag is set first, so that a thread that sees the zeros also sees it. Release: pairs
+        // with the load in `Guarded::is_dead`.
         entry.is_dead.store(true, Ordering::Release);
         if replace_page(address) {
             return;
         }
     }
-    // SAFETY: `info` is valid, as above; a signal that a process sent has its number.
+    // SAFETY: `info` is valid, as above, and a signal that a process sent has that process's ID.
     let is_raised = !os::is_fault(code) && unsafe { (*info).si_pid() == libc::getpid() };
-    // Python's faulthandler puts us back and raises what it was given: the access is made again,
-    // and comes here.
+    // Python's faulthandler restores our handler and re-raises the signal. Returning repeats the
+    // faulting access, which then arrives here with its address.
     if !is_raised || !is_any_unreadable() {
-        pass_on(signal, info, context);
+        forward(signal, info, context);
     }
 }
 
-/// Whether reading some mapping of ours would fault. Linux tells since 5.14; before, a raised
-/// signal is never ours.
+/// Whether reading any of our mappings would fault. Always false before Linux 5.14, which cannot
+/// check it.
 fn is_any_unreadable() -> bool {
     let _errno = errno::save();
-    // Acquire: partners are the stores in `Guarded::new`.
+    // Acquire: pairs with the stores in `Guarded::new`.
     let used = USED.load(Ordering::Acquire);
     TABLE[..used].iter().any(|entry| {
-        // Acquire: partner is the store of `end`; `start` belongs to it.
+        // Acquire: pairs with the store of `end`, which publishes `start`.
         let end = entry.end.load(Ordering::Acquire);
         // Relaxed: see `end`.
         let start = entry.start.load(Ordering::Relaxed);
-        // SAFETY: reads pages ahead and changes none; a range that is not mapped any more is an
-        // error.
+        // SAFETY: populating changes no byte, and merely fails for a range that is no longer
+        // mapped.
         unsafe { os::advise(start as *mut _, end.saturating_sub(start), Advice::PopulateRead) }
             .is_err_and(|error| error.raw_os_error().is_some_and(|it| os::UNREADABLE.contains(&it)))
     })
 }
 
-/// Puts a page of zeros where `address` faulted.
+/// Maps a page of zeros at the faulting address.
 fn replace_page(address: usize) -> bool {
     // Relaxed: set before the handler was installed.
     let page_bytes = PAGE_BYTES.load(Ordering::Relaxed);
     let page = address - address % page_bytes;
     let _errno = errno::save();
-    // SAFETY: the page lies in a mapping of ours (the table says so), whose start is page-aligned;
-    // what it showed cannot be read any more. Its owner unmaps the whole range in the end.
+    // SAFETY: the table shows that the page is in one of our page-aligned mappings, and its
+    // contents are already unreadable. The mapping's owner later unmaps the whole range.
     let mapped = unsafe {
         libc::mmap(
             page as *mut libc::c_void,
@@ -204,14 +199,14 @@ fn replace_page(address: usize) -> bool {
     mapped != libc::MAP_FAILED
 }
 
-/// Does what would have been done without us.
-fn pass_on(signal: libc::c_int, info: *mut libc::siginfo_t, context: *mut libc::c_void) {
+/// Performs the action that was installed before ours.
+fn forward(signal: libc::c_int, info: *mut libc::siginfo_t, context: *mut libc::c_void) {
     let Some(previous) = PREVIOUS.get() else { return };
     match previous.sa_sigaction {
         libc::SIG_DFL | libc::SIG_IGN => {
-            // The kernel ends a process that ignores its own fault, too. Returning faults again; a
-            // signal that was sent must be sent again.
-            // SAFETY: restores what was there; SIG_DFL needs no handler.
+            // The kernel kills a process for a fault even if it ignores the signal. Returning
+            // repeats a fault, but a signal that was sent must be raised again.
+            // SAFETY: restores the previous action, which has no handler.
             unsafe { libc::sigaction(signal, previous, ptr::null_mut()) };
             // SAFETY: `info` is valid, as in `handle`.
             if !os::is_fault(unsafe { (*info).si_code }) {

@@ -1,21 +1,19 @@
-//! Memory that outlives the process: MAP_SHARED mappings of files.
+//! Shared file mappings (`MAP_SHARED`), whose contents outlive the process.
 //!
-//! Owns the mapping and its bounds. A hole, a full disk or a truncation behind a mapping is a
-//! SIGBUS in the host, not an error code: so every block is allocated before it is accessed, and
-//! the file is never truncated while it is mapped.
+//! A full disk or a truncation raises SIGBUS in a mapping instead of returning an error. So every
+//! block is allocated before it is accessed, and a mapped file is never truncated.
 //!
-//! Three ways in, none of which can make a reference to bytes that change under it, if the callers
-//! keep one rule that this file cannot check: *a word that is used as an atomic is used as nothing
-//! else while anybody else may use it* (it is neither sliced nor written as bytes).
+//! There are three ways to access a mapping. None of them creates a reference to bytes that can
+//! change, provided that callers follow one rule that this module cannot check: *while a word may
+//! be accessed as an atomic, it is never borrowed as a slice or written as bytes.*
 //!
-//! * [`Mapping`]: atomics at checked, aligned offsets, copies out, and writes under `&mut`.
-//! * [`append_pair`](crate::sys::append::append_pair): a writer that appends above a *frozen* mark,
-//!   and readers that slice below it. Frozen bytes never change again, until every half is gone and
-//!   the mapping is whole again.
-//! * [`Mapping::as_ptr`] for `ring::raw`, which has its own reasons.
+//! * [`Mapping`] offers atomics at checked offsets, reads by copy, and writes through `&mut`.
+//! * [`append_pair`](crate::sys::append::append_pair) gives a writer above a *frozen offset*, and
+//!   readers that borrow the immutable bytes below it.
+//! * [`Mapping::as_ptr`] serves `ring::raw`, which has its own safety argument.
 //!
-//! Offsets outside the mapping or misaligned are defects of ours and panic; whatever was read from
-//! a file must be checked before it becomes an offset.
+//! An out-of-bounds or misaligned offset is a bug and panics, so offsets that come from a file must
+//! be validated first.
 
 use std::fs::File;
 use std::io;
@@ -42,7 +40,7 @@ use crate::sys::reopen::ReopeningFile;
 /// A readable and writable mapping; unmapped when dropped. The file stays.
 #[derive(Debug)]
 pub struct Mapping {
-    // Before the map: given up first.
+    // Declared before `map`, so that it is unregistered before the range is unmapped.
     guarded: Guarded,
     map: MmapRaw,
     file_id: FileId,
@@ -52,7 +50,7 @@ pub struct Mapping {
 /// How the pages of a mapping get their memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Allocation {
-    /// They all have it, or are private.
+    /// All pages are allocated, or the mapping is anonymous.
     Complete,
     /// On demand, with one `madvise` for a range.
     ByRange,
@@ -62,14 +60,9 @@ enum Allocation {
 }
 
 impl Mapping {
-    /// Creates the file `path` (mode 0600, must be new) with `bytes` allocated zeros and maps it.
+    /// Creates a zero-filled file as [`create_allocated`] does, and maps it.
     ///
-    /// Blocks on the disk. On any error the file is gone again and no block stays allocated.
-    ///
-    /// # Errors
-    ///
-    /// What `open`, `fallocate` or `mmap` say; `FileTooLarge` where `RLIMIT_FSIZE` is lower (the
-    /// kernel would send a fatal signal).
+    /// Blocks on the disk. After an error, the file is removed and its blocks are freed.
     pub fn create(path: &Path, bytes: u64) -> io::Result<Mapping> {
         let file = create_allocated(path, bytes)?;
         let mapped = Mapping::of_file(&file, bytes);
@@ -106,8 +99,8 @@ impl Mapping {
         let _errno = errno::save();
         match self.allocation {
             // If this fails, the first store takes an ordinary page fault.
-            Allocation::Complete => self.ask_for_pages(range).or(Ok(())),
-            Allocation::ByRange => self.ask_for_pages(range),
+            Allocation::Complete => self.populate_write(range).or(Ok(())),
+            Allocation::ByRange => self.populate_write(range),
             Allocation::ByPage => self
                 .whole_pages(range)
                 .step_by(page_bytes())
@@ -115,22 +108,22 @@ impl Mapping {
         }
     }
 
-    /// Maps the existing regular file `path` of ours, all of it, as left by a process that is dead.
+    /// Maps the whole existing file at `path`.
     ///
     /// # Errors
     ///
-    /// What `open` or `mmap` say; `PermissionDenied` for a link, a special file or another user's;
-    /// `InvalidInput` for an empty file.
+    /// `PermissionDenied` for a link, a special file or another user's file, `InvalidInput` for an
+    /// empty file, or any I/O error.
     pub fn open(path: &Path) -> io::Result<Mapping> {
         let file = open_own_file(path)?;
         ReopeningFile::new(file, path).with(|file| Mapping::of_file(file, file.metadata()?.len()))
     }
 
-    /// Private zeroed memory, the fallback where no file can be mapped: dies with the process.
+    /// Maps private zero-filled memory, as the fallback if no file can be used.
     ///
     /// # Errors
     ///
-    /// What `mmap` says; `InvalidInput` for zero bytes.
+    /// `InvalidInput` for zero bytes, or an error of `mmap`.
     pub fn anonymous(bytes: u64) -> io::Result<Mapping> {
         let map = MmapOptions::new().len(mappable(bytes)?).map_anon()?;
         let (file_id, allocation) = (FileId::default(), Allocation::Complete);
@@ -144,21 +137,20 @@ impl Mapping {
         Ok(Mapping { guarded, map, file_id, allocation: Allocation::Complete })
     }
 
-    /// Which file it is of.
+    /// Returns the identity of the mapped file.
     pub fn file_id(&self) -> FileId {
         self.file_id
     }
 
-    /// Whether a fault was met behind it, see [`guard`](crate::sys::guard): parts of it are zeros
-    /// then, and what is written may not reach the file.
+    /// Whether [`guard`](crate::sys::guard) has caught a fault in it. Some pages are then zeros,
+    /// and writes may not reach the file.
     pub fn is_dead(&self) -> bool {
         self.guarded.is_dead()
     }
 
-    /// Lets the kernel take the pages back: they are read from the file again when they are needed.
-    /// Only a hint.
+    /// Hints that the kernel may reclaim the pages. They are read from the file again on access.
     pub fn forget_pages(&self) {
-        // Private pages would be lost; those are our own memory, or the guard's zeros.
+        // Private pages would be lost: anonymous memory, or the guard's zero pages.
         if self.guarded.is_registered() && !self.is_dead() {
             // SAFETY: the range is the whole mapping, shared with its file: no byte is lost.
             let _hint =
@@ -166,19 +158,19 @@ impl Mapping {
         }
     }
 
-    /// Gives the memory of `range`, in whole pages, to the system: it reads as zeros then, and so
-    /// does the file. Only a hint.
+    /// Tries to free the whole pages of `range`, which then read as zeros in the mapping and the
+    /// file.
     ///
     /// # Panics
     ///
-    /// When the range is not inside.
+    /// If the range is out of bounds.
     pub fn give_back(&self, range: Range<usize>) {
         self.check(range.start, range.len());
         let is_whole = range.start.is_multiple_of(page_bytes()) && range.len() >= page_bytes();
-        // Private pages have no file; their advice is another one, and they end with us.
+        // `MADV_REMOVE` applies only to shared mappings.
         if is_whole && self.guarded.is_registered() {
-            // SAFETY: the range is inside the mapping, which stays whole; nobody holds a reference
-            // to its bytes.
+            // SAFETY: the range is inside the mapping and stays mapped, and no reference to its
+            // bytes exists.
             let _hint = unsafe {
                 let start = self.map.as_mut_ptr().add(range.start);
                 os::advise(start, range.len(), Advice::Remove)
@@ -204,7 +196,7 @@ impl Mapping {
 
     /// The first byte, for `ring::raw`: valid for [`Mapping::len`] bytes while `self` lives.
     ///
-    /// Whoever uses it must not make references to bytes that another thread may write.
+    /// The caller must not create references to bytes that another thread may write.
     pub fn as_ptr(&self) -> *mut u8 {
         self.map.as_mut_ptr()
     }
@@ -213,7 +205,7 @@ impl Mapping {
     ///
     /// # Panics
     ///
-    /// When `offset` is no multiple of 8 or the word is not inside.
+    /// If `offset` is not a multiple of 8 or is out of bounds.
     pub fn atomic_u64(&self, offset: usize) -> &AtomicU64 {
         self.check(offset, 8);
         assert!(offset.is_multiple_of(8), "word at {offset} is not aligned");
@@ -222,26 +214,26 @@ impl Mapping {
         unsafe { AtomicU64::from_ptr(self.map.as_mut_ptr().add(offset).cast()) }
     }
 
-    /// Copies bytes out, one by one: what another thread writes meanwhile is seen in part.
+    /// Copies bytes into `target` one at a time, so a concurrent write may be seen in part.
     ///
     /// # Panics
     ///
-    /// When the range is not inside.
+    /// If the range is out of bounds.
     pub fn read_into(&self, offset: usize, target: &mut [u8]) {
         self.check(offset, target.len());
         for (index, byte) in target.iter_mut().enumerate() {
             // SAFETY: checked to be inside the mapping; an atomic load never makes a data race.
             let source = unsafe { AtomicU8::from_ptr(self.map.as_mut_ptr().add(offset + index)) };
-            // Relaxed: the caller has synchronised with the writer, or takes what it gets.
+            // Relaxed: the caller has synchronised with the writer, or tolerates torn data.
             *byte = source.load(Ordering::Relaxed);
         }
     }
 
-    /// Copies `source` in; exclusive, so nobody else in this process can be looking.
+    /// Copies `source` to `offset`. The exclusive borrow rules out other access in this process.
     ///
     /// # Panics
     ///
-    /// When the range is not inside.
+    /// If the range is out of bounds.
     pub fn write(&mut self, offset: usize, source: &[u8]) {
         self.copy_in(offset, source);
     }
@@ -251,13 +243,13 @@ impl Mapping {
     ///
     /// # Errors
     ///
-    /// `EFAULT` or `ENOMEM` where a page cannot be had: an error here instead of a signal later.
+    /// `EFAULT` or `ENOMEM` if a page cannot be allocated, which would otherwise be a signal later.
     ///
     /// # Panics
     ///
-    /// When the range is not inside.
+    /// If the range is out of bounds.
     pub fn populate(&self, range: Range<usize>) -> io::Result<()> {
-        match self.ask_for_pages(range.clone()) {
+        match self.populate_write(range.clone()) {
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
                 self.touch(self.whole_pages(range));
                 Ok(())
@@ -266,16 +258,16 @@ impl Mapping {
         }
     }
 
-    /// As [`Mapping::populate`], also while others write to the range.
+    /// Like [`Mapping::populate`], but allows concurrent writes to the range.
     ///
     /// # Errors
     ///
-    /// As there, and `EINVAL` on Linux before 5.14, which cannot do it.
+    /// As for `populate`, and `EINVAL` before Linux 5.14.
     ///
     /// # Panics
     ///
-    /// When the range is not inside.
-    fn ask_for_pages(&self, range: Range<usize>) -> io::Result<()> {
+    /// If the range is out of bounds.
+    fn populate_write(&self, range: Range<usize>) -> io::Result<()> {
         let range = self.whole_pages(range);
         loop {
             let start = self.as_ptr().wrapping_add(range.start);
@@ -291,18 +283,18 @@ impl Mapping {
     ///
     /// # Errors
     ///
-    /// After an error the kernel may have dropped the pages as clean: a later success says nothing
-    /// about them, so it must not be retried in place.
+    /// After an error the kernel may have marked the unwritten pages clean, so a retry could
+    /// succeed without writing them. Copy the data to another file instead.
     ///
     /// # Panics
     ///
-    /// When the range is not inside.
+    /// If the range is out of bounds.
     pub fn sync(&self, range: Range<usize>) -> io::Result<()> {
         let range = self.whole_pages(range);
         self.map.flush_range(range.start, range.len())
     }
 
-    /// One store per page that changes nothing.
+    /// Faults in each page with a write that changes nothing.
     fn touch(&self, range: Range<usize>) {
         for offset in range.step_by(page_bytes()) {
             // SAFETY: inside the mapping, see `populate`; an atomic access is never a data race.
@@ -319,7 +311,7 @@ impl Mapping {
         range.start - range.start % page_bytes..end
     }
 
-    /// Copies `source` in where nobody looks; the caller is the only writer of these bytes.
+    /// Copies `source` to `offset`. The caller must be the only user of these bytes.
     pub(super) fn copy_in(&self, offset: usize, source: &[u8]) {
         self.check(offset, source.len());
         // SAFETY: the target is checked to be inside the mapping and cannot overlap `source`, since
@@ -345,7 +337,7 @@ fn mappable(bytes: u64) -> io::Result<usize> {
     fits.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "nothing to map"))
 }
 
-/// The page of this machine: 4 KiB, or up to 64 KiB on ARM.
+/// Returns the page size: 4 KiB, or up to 64 KiB on ARM.
 pub(super) fn page_bytes() -> usize {
     // SAFETY: sysconf touches no memory of ours.
     let bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };

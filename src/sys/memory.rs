@@ -1,17 +1,16 @@
-//! How much memory this process may use, as far as the control groups say.
+//! The memory limit of this process's control group.
 //!
-//! Read once at open, to size the arena. A limit that cannot be read counts as none.
+//! It is read when a client opens, to size the arena. An unreadable limit counts as none.
 
 use std::fs;
 
-/// The tightest memory limit of our control group (v2, else v1), in bytes; `None` where there is
-/// none.
+/// Returns the lowest cgroup v1 or v2 memory limit in bytes, if there is one.
 pub(crate) fn limit_bytes() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
     groups.lines().filter_map(limit_of_line).min()
 }
 
-/// One line of `/proc/self/cgroup`: `hierarchy:controllers:path`.
+/// Returns the limit for one line of `/proc/self/cgroup`: `hierarchy:controllers:path`.
 fn limit_of_line(line: &str) -> Option<u64> {
     let mut fields = line.splitn(3, ':');
     let (_hierarchy, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
@@ -22,8 +21,8 @@ fn limit_of_line(line: &str) -> Option<u64> {
     } else {
         return None;
     };
-    // Limits nest: every ancestor's holds too. Inside a container the path may not be visible: then
-    // the root of the mount is our own group.
+    // The limits of all ancestors apply too. In a container the path may not be visible, and the
+    // root of the mount is then our own group.
     let mut tightest: Option<u64> = None;
     let mut group = path.trim_end_matches('/');
     loop {

@@ -1,7 +1,6 @@
-//! Locks that a panic does not poison.
+//! Locks that ignore poisoning.
 //!
-//! Invariant: what one of them guards is valid at every step, so that whoever locks it after a
-//! panic goes on with what is there.
+//! The guarded data must be valid at every step, because it stays in use after a panic.
 
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
@@ -12,12 +11,10 @@ use std::time::Duration;
 pub(crate) struct Mutex<T>(std::sync::Mutex<T>);
 
 impl<T> Mutex<T> {
-    /// An unlocked one.
     pub(crate) const fn new(value: T) -> Self {
         Self(std::sync::Mutex::new(value))
     }
 
-    /// Waits until nobody else holds it.
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -28,7 +25,6 @@ impl<T> Mutex<T> {
 pub(crate) struct Condvar(std::sync::Condvar);
 
 impl Condvar {
-    /// Wakes every thread that waits.
     pub(crate) fn notify_all(&self) {
         self.0.notify_all();
     }

@@ -1,7 +1,7 @@
-//! What names a process.
+//! Tokens that identify a process.
 //!
-//! Used to recognise one's own slots, and those whose owner runs although its locks are gone. That
-//! a process is dead is never judged by it.
+//! They serve to recognise this process's own slots, and slots whose owner is running but has lost
+//! its locks. A token never proves that a process is dead.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -55,7 +55,7 @@ impl Stat {
     }
 
     fn parse(pid: u32, stat: &str, namespace: u64) -> Self {
-        // The second field is the program's name in parentheses and may hold spaces.
+        // The second field is the program's name in parentheses, and may contain spaces.
         let behind_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
         let field = |number: usize| behind_name.split_whitespace().nth(number - 3).unwrap_or("0");
         let stack = field(28).parse().ok().filter(|address| *address != 0);
@@ -71,15 +71,15 @@ impl Stat {
     }
 }
 
-/// Our effective user as the user namespace around ours knows it; the same number where there is
-/// none.
+/// Returns the effective user ID as the parent user namespace sees it, or our own if it is
+/// unmapped.
 pub(crate) fn user_outside() -> String {
     let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     let user = u64::from(effective_user());
     map.lines().find_map(|line| outside(line, user)).unwrap_or(user).to_string()
 }
 
-/// By one line of the map: first number inside, first one outside, how many.
+/// Translates `user` by one line of `uid_map`: first inner ID, first outer ID and count.
 fn outside(line: &str, user: u64) -> Option<u64> {
     let mut numbers = line.split_whitespace().map(|number| number.parse::<u64>().ok());
     let (inside, outside, count) = (numbers.next()??, numbers.next()??, numbers.next()??);

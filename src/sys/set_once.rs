@@ -1,14 +1,14 @@
-//! A cell that is set once, without a lock: a forked child can never find it half set.
+//! A lock-free cell that is set once, so a forked child never finds it half set.
 //!
-//! `std::sync::OnceLock` blocks for ever in a child that was forked while another thread was
-//! setting it.
+//! `std::sync::OnceLock` blocks forever in a child that was forked while another thread was setting
+//! it.
 
 use std::marker::PhantomData;
 use std::ptr;
 use std::sync::atomic::AtomicPtr;
 use std::sync::atomic::Ordering;
 
-/// See the module's head.
+/// A boxed value that can be set once, by any thread.
 #[derive(Debug)]
 pub struct SetOnce<T> {
     value: AtomicPtr<T>,
@@ -24,17 +24,17 @@ impl<T> SetOnce<T> {
     /// The value, once it is set.
     #[inline]
     pub fn get(&self) -> Option<&T> {
-        // Acquire: partner is the exchange in `set`.
+        // Acquire: pairs with the exchange in `set`.
         let value = self.value.load(Ordering::Acquire);
         // SAFETY: null, or a box's pointer that `set` put here and only `drop` takes away.
         unsafe { value.as_ref() }
     }
 
-    /// Sets the value; gives it back where there is one already.
+    /// Sets the value, or returns it as the error if the cell is already set.
     pub fn set(&self, value: Box<T>) -> Result<&T, Box<T>> {
         let value = Box::into_raw(value);
         let empty = ptr::null_mut();
-        // Release: partner is the load in `get`. Relaxed on failure: the other value is not read
+        // Release: pairs with the load in `get`. Relaxed on failure: the other value is not read
         // here.
         let (success, failure) = (Ordering::Release, Ordering::Relaxed);
         let outcome = self.value.compare_exchange(empty, value, success, failure);
@@ -57,8 +57,8 @@ impl<T> Drop for SetOnce<T> {
     fn drop(&mut self) {
         let value = *self.value.get_mut();
         if !value.is_null() {
-            // SAFETY: the pointer came from a box in `set`; nobody borrows from a cell being
-            // dropped.
+            // SAFETY: the pointer came from a box in `set`, and a cell that is being dropped is not
+            // borrowed.
             drop(unsafe { Box::from_raw(value) });
         }
     }

@@ -1,8 +1,8 @@
-//! Signal masks: our threads take no signal of the host's.
+//! Signal masks, which keep the host's signals away from our threads.
 //!
-//! SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGSYS and SIGTRAP stay open: they are synchronous, and
-//! blocking them would turn a fault into an immediate kill without the host's own handler. On the
-//! host's own threads only SIGXFSZ is held back, while we write files there.
+//! SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGSYS and SIGTRAP stay unblocked. They are synchronous, so
+//! blocking them would make a fault kill the process without running the host's handler. On the
+//! host's own threads, only SIGXFSZ is blocked while we write files.
 
 use std::mem::MaybeUninit;
 
@@ -14,8 +14,7 @@ pub(crate) struct Blocked {
     previous: libc::sigset_t,
 }
 
-/// Blocks all signals but the synchronous ones in the calling thread; threads it starts inherit
-/// that.
+/// Blocks all asynchronous signals in the calling thread. Threads that it starts inherit the mask.
 pub(crate) fn block_all() -> Blocked {
     let mut mask = MaybeUninit::<libc::sigset_t>::uninit();
     let mut previous = MaybeUninit::<libc::sigset_t>::uninit();
@@ -44,18 +43,17 @@ impl Drop for Blocked {
     }
 }
 
-/// Lets SIGXFSZ through again when dropped, but not the one that was ours.
+/// When dropped, discards a SIGXFSZ that our writes have raised, and restores the signal mask.
 #[must_use = "the signal is let through when this is dropped"]
-pub(crate) struct HeldBack {
-    /// None where one waited before: then whose it is cannot be told, and the host gets it.
+pub(crate) struct FileSizeGuard {
+    /// `None` if the signal was already pending. It may then be the host's, and is not discarded.
     ours: Option<libc::sigset_t>,
     _blocked: Blocked,
 }
 
-/// Holds SIGXFSZ back in the calling thread: a write beyond `RLIMIT_FSIZE` is an error then, and
-/// does not end the host. The kernel sends it to the thread that writes (setrlimit(2)), so no other
-/// one gets it.
-pub(crate) fn hold_back_file_size() -> HeldBack {
+/// Blocks SIGXFSZ in the calling thread, so that a write beyond `RLIMIT_FSIZE` fails instead of
+/// killing the host. The kernel sends this signal only to the writing thread (setrlimit(2)).
+pub(crate) fn hold_back_file_size() -> FileSizeGuard {
     let mut set = MaybeUninit::<libc::sigset_t>::uninit();
     let mut pending = MaybeUninit::<libc::sigset_t>::uninit();
     let mut previous = MaybeUninit::<libc::sigset_t>::uninit();
@@ -72,10 +70,10 @@ pub(crate) fn hold_back_file_size() -> HeldBack {
         unsafe { (set.assume_init(), pending.assume_init(), previous.assume_init()) };
     // SAFETY: `pending` is initialised and the signal's number is valid.
     let waited = unsafe { libc::sigismember(&raw const pending, libc::SIGXFSZ) } == 1;
-    HeldBack { ours: (!waited).then_some(set), _blocked: Blocked { previous } }
+    FileSizeGuard { ours: (!waited).then_some(set), _blocked: Blocked { previous } }
 }
 
-impl Drop for HeldBack {
+impl Drop for FileSizeGuard {
     fn drop(&mut self) {
         if let Some(set) = &self.ours {
             os::discard_file_size_signal(set);

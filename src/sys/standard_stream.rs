@@ -12,38 +12,39 @@ use crate::sys::file_id::FileId;
 use crate::sys::fork;
 use crate::sys::stream::{borrow, fingerprint};
 
-/// Further clients of a process write without a duplicate.
+/// The limit on duplicated descriptors. Further clients write through the original one.
 const DUPLICATES_MAX: usize = 64;
 
-/// The duplicates that a forked child closes: a fingerprint above a number, or 0.
+/// The duplicates that a forked child must close. An entry has a fingerprint in its high half and
+/// the descriptor in its low half, or is 0.
 static DUPLICATES: [AtomicU64; DUPLICATES_MAX] = [const { AtomicU64::new(0) }; DUPLICATES_MAX];
 /// Not a `Once`, on which a child that was forked during registration would block.
 static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// Also a socket.
+    /// A pipe or a socket.
     Pipe,
     Terminal,
     /// A regular file, a device such as `/dev/null`, or a closed stream.
     Other,
 }
 
-/// What a standard stream led to when a client was opened.
+/// The file, pipe or terminal behind a standard stream when a client was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StandardStream {
     number: RawFd,
     /// `None` if it was not open for writing.
     id: Option<FileId>,
     kind: Kind,
-    /// Whether it exchanges orphaned records with no other stream.
+    /// Whether its orphaned records may go only to this very stream, and it takes no others.
     is_private: bool,
     /// The fork generation of the process that opened the client.
     opener: u64,
 }
 
 impl StandardStream {
-    /// Identifies the stream that `number` leads to now.
+    /// Identifies the stream that descriptor `number` currently refers to.
     pub(crate) fn identify(number: RawFd, is_private: bool) -> Self {
         // SAFETY: only reads the descriptor's flags.
         let flags = unsafe { libc::fcntl(number, libc::F_GETFL) };
@@ -88,7 +89,7 @@ impl StandardStream {
 pub(crate) struct PinnedStream {
     stream: StandardStream,
     original: ManuallyDrop<File>,
-    /// With its entry in [`DUPLICATES`] and the entry's value.
+    /// Our duplicate of the descriptor, its entry in [`DUPLICATES`] and that entry's value.
     duplicate: Option<(Descriptor<File>, &'static AtomicU64, u64)>,
 }
 
@@ -102,7 +103,7 @@ impl PinnedStream {
         Self { stream, original, duplicate }
     }
 
-    /// Returns the stream for immediate use, unless no descriptor leads to it.
+    /// Returns the stream for immediate use, or an error if no descriptor refers to it any more.
     pub(crate) fn get(&self) -> io::Result<&File> {
         let duplicate = self.duplicate.as_ref().map(|(duplicate, ..)| duplicate);
         let held = duplicate.filter(|it| it.id() == self.stream.id).and_then(|it| it.get().ok());

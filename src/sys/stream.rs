@@ -46,7 +46,8 @@ fn fits(stream: &File, bytes: usize) -> bool {
         // SAFETY: the request stores one integer, and nothing after a failure.
         unsafe { libc::ioctl(stream.as_raw_fd(), libc::FIONREAD, &raw mut queued) };
     }
-    // A pipe counts pages. They are half full on average at worst, apart from those at the ends.
+    // A pipe's capacity is counted in pages, which are on average at least half full, apart from
+    // the first and last.
     queued == 0 || 2 * queued as usize + bytes + 3 * libc::PIPE_BUF <= PIPE_BYTES
 }
 
@@ -62,9 +63,9 @@ pub(crate) mod at_start {
     // SAFETY: the section holds pointers to functions, and this one cannot unwind.
     #[cfg_attr(target_os = "linux", unsafe(link_section = ".init_array"))]
     #[used]
-    static CONSTRUCTOR: extern "C" fn() = note_closed;
+    static CONSTRUCTOR: extern "C" fn() = record_closed;
 
-    extern "C" fn note_closed() {
+    extern "C" fn record_closed() {
         for number in [libc::STDOUT_FILENO, libc::STDERR_FILENO] {
             // SAFETY: only reads the descriptor's flags.
             let is_closed = unsafe { libc::fcntl(number, libc::F_GETFD) } == -1;

@@ -1,8 +1,9 @@
-//! The true end of a thread: behind the destructors of its locals, which may still log.
+//! Runs a hook at the very end of a thread, after its thread-local destructors, which may still
+//! log.
 //!
-//! A key of the C library's, whose destructors run last. The standard library's thread-locals are
-//! destroyed in the reverse order of their first use, ours among them. Invariant: one key per
-//! process.
+//! The hook is the destructor of a pthread key, of which the process has one, because those run
+//! last. Rust's thread-locals are destroyed in reverse order of first use, so ours could go too
+//! early.
 
 use std::cell::Cell;
 use std::panic::catch_unwind;
@@ -11,7 +12,7 @@ use crate::sys::set_once::SetOnce;
 
 static KEY: SetOnce<libc::pthread_key_t> = SetOnce::new();
 
-/// The hook where the system has no key left.
+/// The fallback if no pthread key is available.
 struct Early(Cell<Option<fn()>>);
 
 impl Drop for Early {
@@ -26,10 +27,10 @@ thread_local! {
     static EARLY: Early = const { Early(Cell::new(None)) };
 }
 
-/// Has `hook` called when the calling thread ends; a second call replaces the first one's. Never
-/// called in the main thread where `main` returns or somebody calls `exit`, so that exit handlers
-/// come before it, too. Where the system has no key left (a process has 1,024), it is called among
-/// the destructors.
+/// Registers `hook` to run when the calling thread ends, replacing any earlier hook.
+///
+/// It does not run when `main` returns or the process calls `exit`, so exit handlers can still log.
+/// If the process has used all its 1,024 keys, the hook runs among the thread-local destructors.
 pub(crate) fn call_at_end(hook: fn()) {
     let is_late = KEY.get().copied().or_else(create_key).is_some_and(|key| {
         // SAFETY: the key is never deleted.
@@ -38,7 +39,7 @@ pub(crate) fn call_at_end(hook: fn()) {
     let _destroyed = EARLY.try_with(|early| early.0.set((!is_late).then_some(hook)));
 }
 
-/// No `Once` here: a child that is forked while another thread is in it would wait for ever.
+/// Not a `Once`, on which a child that was forked during the call would block forever.
 fn create_key() -> Option<libc::pthread_key_t> {
     super::module::pin();
     let mut key = 0;
@@ -49,7 +50,7 @@ fn create_key() -> Option<libc::pthread_key_t> {
     match KEY.set(Box::new(key)) {
         Ok(key) => Some(*key),
         Err(_other_was_faster) => {
-            // SAFETY: made above, and nobody has seen it.
+            // SAFETY: the key was created above, and no other thread has seen it.
             unsafe { libc::pthread_key_delete(key) };
             KEY.get().copied()
         }
@@ -57,11 +58,10 @@ fn create_key() -> Option<libc::pthread_key_t> {
 }
 
 extern "C" fn end(hook: *mut libc::c_void) {
-    // SAFETY: only `call_at_end` stores something there, and that is a `fn()`; null is never
-    // passed.
+    // SAFETY: only `call_at_end` sets the key's value, to a `fn()`, and null is never passed.
     let hook = unsafe { std::mem::transmute::<*mut libc::c_void, fn()>(hook) };
     if let Err(payload) = catch_unwind(hook) {
-        // Its own drop might panic, out of C.
+        // Dropping the payload could panic again, and unwind into C.
         std::mem::forget(payload);
     }
 }

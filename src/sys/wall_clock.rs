@@ -1,11 +1,10 @@
-//! Whether the system's clock is right, as far as the kernel knows.
+//! The synchronization status of the system clock.
 
 use std::mem::MaybeUninit;
 
 use crate::sys::os;
 
-/// Whether something keeps the clock in step with others (NTP, or the host of a virtual machine
-/// that says so); none where the kernel does not tell.
+/// Whether NTP or a hypervisor keeps the clock synchronized, or `None` if the kernel does not say.
 pub(crate) fn is_synchronized() -> Option<bool> {
     let mut state = MaybeUninit::<libc::timex>::zeroed();
     // SAFETY: all zero is a valid `timex`, whose `modes` of 0 asks to change nothing; it has room

@@ -1,7 +1,7 @@
 //! One gzip member (RFC 1952) around `flate2`'s deflate.
 //!
-//! Two members in a row are valid gzip, but librdkafka silently reads the first one only, so they
-//! are refused.
+//! Concatenated members are valid gzip, but librdkafka silently reads only the first, so they are
+//! rejected.
 
 use std::ops::RangeInclusive;
 

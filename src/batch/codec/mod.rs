@@ -1,10 +1,9 @@
-//! The five codecs of a batch body: what we write, and what foreign producers send.
+//! Compression and decompression of batch bodies, with Kafka's five codecs.
 //!
-//! Owns the choice of codec and level, the reusable state of compression, and the cap on
-//! decompression. Each file below knows the frame of one codec. Knows nothing of records.
+//! Each submodule implements the framing of one codec.
 //!
-//! Invariants: one frame or member per body, nothing behind it; output never grows past its limit,
-//! whatever a header claims, and the limit is enforced while decompressing.
+//! A body is exactly one frame or member. The size limit is enforced during decompression, whatever
+//! size a frame header claims.
 
 mod gzip;
 mod lz4;
@@ -26,7 +25,7 @@ use output::CappedOutput;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Codec {
-    /// Not at all.
+    /// No compression.
     None = 0,
     /// One gzip member (RFC 1952).
     Gzip = 1,
@@ -38,7 +37,7 @@ pub enum Codec {
     Zstd = 4,
 }
 
-/// The name is not that of a codec.
+/// The error for an unknown codec name.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("codec {name:?} does not exist: use none, gzip, snappy, lz4 or zstd")]
 pub struct UnknownCodec {
@@ -76,20 +75,20 @@ pub enum LevelError {
 pub struct CompressError {
     /// The codec.
     pub codec: Codec,
-    /// What its library said.
+    /// The error message of the codec's library.
     pub detail: String,
 }
 
 /// Why a body was not decompressed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DecompressError {
-    /// The body holds more than the limit: a bomb, or a batch beyond what we take.
+    /// The decompressed body exceeds the limit.
     #[error("the body decompresses to more than the limit of {limit} bytes")]
     LimitExceeded {
         /// The limit.
         limit: usize,
     },
-    /// The body is not what its codec writes, or it ends early.
+    /// The body is corrupt or truncated.
     #[error("the {codec} body is damaged: {detail}")]
     Damaged {
         /// The codec.
@@ -97,12 +96,12 @@ pub enum DecompressError {
         /// What is wrong.
         detail: String,
     },
-    /// There are bytes behind the one frame or member.
+    /// Bytes follow the frame or member.
     #[error("{bytes} bytes follow the {codec} body: a batch has exactly one frame")]
     TrailingBytes {
         /// The codec.
         codec: Codec,
-        /// How many.
+        /// The number of extra bytes.
         bytes: usize,
     },
 }
@@ -128,7 +127,7 @@ impl Codec {
         Codec::NAMES[self as usize]
     }
 
-    /// The levels that [`Compressor::new`] takes; `None` where a codec has none.
+    /// Returns the levels that [`Compressor::new`] accepts, or `None` if the codec has no levels.
     pub const fn levels(self) -> Option<RangeInclusive<i32>> {
         match self {
             Codec::None | Codec::Snappy => None,
@@ -164,7 +163,7 @@ pub(super) struct Hint {
 
 /// One codec at one level with its working memory, reusable batch after batch.
 ///
-/// Allocates when it is made and while `out` grows, not per batch. Use one per thread.
+/// It allocates when it is created and when `out` grows, not for each batch. Use one per thread.
 pub struct Compressor(State);
 
 enum State {
@@ -176,8 +175,8 @@ enum State {
 }
 
 impl Compressor {
-    /// A compressor; `level` is for codecs that have one ([`Codec::levels`]), by default 1: the
-    /// fastest of gzip and lz4, and the fastest of zstd that still finds long matches.
+    /// Creates a compressor. `level` must be within [`Codec::levels`]. The default of 1 is the
+    /// fastest level of gzip and LZ4, and the fastest of zstd that still finds long matches.
     pub fn new(codec: Codec, level: Option<i32>) -> Result<Self, LevelError> {
         if let Some(level) = level {
             check_level(codec, level)?;
@@ -200,7 +199,7 @@ impl Compressor {
         }
     }
 
-    /// The compressor that copies; it cannot fail.
+    /// Returns the compressor for [`Codec::None`], which cannot fail.
     pub const fn none() -> Self {
         Self(State::None)
     }
@@ -216,7 +215,7 @@ impl Compressor {
         }
     }
 
-    /// Appends the compressed `records` to `out`; on an error `out` is as it was.
+    /// Appends the compressed `records` to `out`, which is unchanged after an error.
     pub fn compress(&mut self, records: &[u8], out: &mut Vec<u8>) -> Result<(), CompressError> {
         self.compress_with_hints(records, &[], out)
     }
@@ -252,12 +251,13 @@ impl fmt::Debug for Compressor {
     }
 }
 
-/// Replaces what is in `out` by the records of `body`, at most `limit` bytes of them.
+/// Decompresses `body` into `out`, replacing its contents. Fails if the result exceeds `limit`
+/// bytes.
 ///
-/// Takes what every Kafka client sends, our own frames included: snappy raw or xerial, LZ4 frames
-/// with linked or independent blocks, sizes and checksums. `out` grows with what really arrives
-/// and never past `limit`; beyond it at most the codec's own window is held (zstd: 8 MiB). On an
-/// error `out` is empty.
+/// Accepts the formats of all Kafka clients: raw or xerial Snappy, and LZ4 frames with linked or
+/// independent blocks, sizes and checksums. `out` grows with the actual data and never beyond
+/// `limit`. The only other memory is the codec's window, at most 8 MiB for zstd. After an error,
+/// `out` is empty.
 pub fn decompress(
     codec: Codec,
     body: &[u8],
@@ -283,7 +283,7 @@ pub fn decompress(
     })
 }
 
-/// What a codec's file reports; [`decompress`] adds codec and limit.
+/// A codec's error, to which [`decompress`] adds the codec and the limit.
 #[derive(Debug)]
 enum Failure {
     LimitExceeded,

@@ -1,7 +1,6 @@
-//! The output of a decompression, which cannot grow past its limit.
+//! A size-limited output buffer for decompression.
 //!
-//! Owns the growth of the buffer. Knows no codec. Invariant: the buffer's capacity grows to at most
-//! the limit, and only as far as twice what has really arrived.
+//! Its capacity never exceeds the limit, and grows only with the data that is actually produced.
 
 use std::io;
 use std::io::Read;
@@ -10,7 +9,8 @@ use crate::batch::codec::Failure;
 
 /// How much is read from a streaming decoder at a time.
 const READ_BYTES: usize = 64 << 10;
-/// What fresh bytes are copied from: optimised for size, `Vec::resize` writes one at a time.
+/// New bytes are copied from this array, because `Vec::resize` writes one byte at a time when
+/// optimised for size.
 const ZEROES: [u8; 4096] = [0; 4096];
 
 pub(super) struct CappedOutput<'a> {
@@ -19,17 +19,15 @@ pub(super) struct CappedOutput<'a> {
 }
 
 impl<'a> CappedOutput<'a> {
-    /// An output that appends to `bytes` until they are `limit` bytes.
+    /// Appends to `bytes`, up to a total length of `limit`.
     pub(super) fn new(bytes: &'a mut Vec<u8>, limit: usize) -> Self {
         Self { bytes, limit }
     }
 
-    /// What has arrived.
     pub(super) fn bytes(&self) -> &[u8] {
         self.bytes
     }
 
-    /// How many bytes may still arrive.
     pub(super) fn remaining(&self) -> usize {
         self.limit - self.bytes.len()
     }
@@ -43,8 +41,9 @@ impl<'a> CappedOutput<'a> {
         Ok(())
     }
 
-    /// Lets `fill` write to `room` fresh bytes, at most [`CappedOutput::remaining`], and keeps as
-    /// many as it says. It sees what has arrived before as well: a window to copy from.
+    /// Lets `fill` write up to `room` new bytes, which must not exceed [`CappedOutput::remaining`],
+    /// and keeps the count that it returns. Its first argument is the earlier output, for
+    /// back-references.
     pub(super) fn fill<E>(
         &mut self,
         room: usize,
@@ -63,7 +62,6 @@ impl<'a> CappedOutput<'a> {
         result
     }
 
-    /// Takes everything that `reader` gives.
     pub(super) fn read_to_end(&mut self, reader: &mut impl Read) -> Result<(), Failure> {
         loop {
             let room = self.remaining().min(READ_BYTES);

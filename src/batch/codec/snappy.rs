@@ -1,11 +1,11 @@
-//! Snappy as Kafka knows it: xerial's framing out, xerial or one raw block in.
+//! Kafka's use of Snappy. It writes xerial's framing, and reads that or a single raw block.
 //!
 //! ```text
 //! 82 "SNAPPY" 00 | u32 version 1 | u32 compatible with 1 | { u32 length, raw snappy block }*
 //! ```
 //!
-//! Big-endian; a block of ours holds 32 KiB of records at most.
-//! Snappy's own framing format ("sNaPpY") is another one, which no Kafka client reads.
+//! Numbers are big-endian, and our blocks hold at most 32 KiB of records. This differs from
+//! Snappy's own framing format ("sNaPpY"), which no Kafka client reads.
 
 use snap::raw::Decoder;
 use snap::raw::Encoder;
@@ -18,7 +18,7 @@ use crate::batch::codec::Failure;
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const XERIAL_VERSION: u32 = 1;
 const CHUNK_BYTES: usize = 32 << 10;
-/// A block cannot expand by more: its densest element is a copy, 64 bytes from 3.
+/// The highest possible compression ratio: a 3-byte copy element expands to 64 bytes.
 const EXPANSION_MAX: usize = 22;
 
 pub(super) struct Compressor {

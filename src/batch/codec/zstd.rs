@@ -13,7 +13,7 @@ use crate::batch::codec::CappedOutput;
 use crate::batch::codec::Failure;
 use crate::batch::codec::check_end;
 
-/// Without the "ultra" levels above, which want hundreds of MiB.
+/// Excludes the higher "ultra" levels, which need hundreds of MiB.
 pub(super) const LEVELS: RangeInclusive<i32> = -7..=19;
 /// 8 MiB: what RFC 8878 asks every decoder to support, and the window of level 19.
 const WINDOW_LOG_MAX: u32 = 23;
@@ -45,7 +45,7 @@ impl Compressor {
 }
 
 pub(super) fn decompress(body: &[u8], output: &mut CappedOutput<'_>) -> Result<(), Failure> {
-    // To the decoder no bytes are no frames and fine; a body is one frame.
+    // The decoder accepts empty input, but a body must have one frame.
     if body.is_empty() {
         return Err(Failure::damaged("it is empty"));
     }
