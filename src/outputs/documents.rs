@@ -1,4 +1,4 @@
-//! The id of a stored record, and the style of its JSON document.
+//! The IDs of stored records, and the style of their JSON documents.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -9,18 +9,19 @@ use crate::common::ids::InstanceId;
 use crate::outputs::session::Options;
 use crate::record::json::{Schema, Style};
 
-/// The instance and number of a record in base64. No other record has the same.
+/// A record's instance and number in base64, which together are unique.
 pub(crate) type Id = [u8; 32];
 
-/// The ids of a batch's records.
+/// Derives the ID of each record of a batch from its identity headers.
 #[derive(Default)]
 pub(crate) struct Ids {
-    /// The last record, and where the numbers of its batch end.
+    /// The previous record's instance and number, and the end of the range that its identity
+    /// covers.
     last: Option<(InstanceId, u64, u64)>,
 }
 
 impl Ids {
-    /// None for one of another producer, which the server names.
+    /// Returns `None` for a record without an identity, to which the server assigns an ID.
     pub(crate) fn next(&mut self, record: &RecordView<'_>) -> Option<Id> {
         let following = self.last.map(|(instance, number, end)| (instance, number + 1, end));
         self.last = match batch::identity(record) {

@@ -1,9 +1,8 @@
-//! Elasticsearch and OpenSearch, by their bulk API.
+//! The Elasticsearch and OpenSearch output, which uses the bulk API.
 //!
-//! Each record is created under an id of its own: its instance and its number. So a batch that goes
-//! again, after whatever crash, meets its own documents, and nothing is there twice. That holds
-//! within one index. Therefore an index that is made anew each day is named by the record's day,
-//! and not by the day on which it is sent.
+//! Each document's ID is its record's instance and number, so a resent batch conflicts with its own
+//! documents instead of duplicating them. That only works within one index, so a daily index is
+//! named after the record's timestamp, not the time of sending.
 
 mod response;
 
@@ -22,7 +21,7 @@ use crate::outputs::session::Options;
 use crate::outputs::session::Scheme;
 use crate::record::json::{Encoder, Style};
 
-/// Nodes of one cluster, any of which takes any batch.
+/// The hosts are nodes of one cluster, and any of them takes any batch.
 pub(crate) const ELASTICSEARCH: Scheme = Scheme {
     name: "elasticsearch",
     protocol: "the Elasticsearch bulk API",
@@ -32,19 +31,19 @@ pub(crate) const ELASTICSEARCH: Scheme = Scheme {
     ..HTTP
 };
 
-/// The option that names an index.
+/// The option that selects daily, monthly or per-topic indices.
 const INDEX: &str = "elasticsearch.index";
-/// Of an answer only what is looked at.
+/// `filter_path` limits the response to the fields that we read.
 const PATH: &str = "/_bulk?filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason,\
      items.*.error.caused_by.reason";
-/// Characters of `2026-12-23`, and of `2026-12`.
+/// The lengths of `2026-12-23` and `2026-12`.
 const DAY_CHARS: usize = 10;
 const MONTH_CHARS: usize = 7;
 const NANOS_PER_DAY: u64 = 86_400_000_000_000;
 
-/// See the module's head.
+/// Encodes bulk requests and classifies their responses.
 struct Bulk {
-    /// Characters of a record's time that are in the name of its index.
+    /// The length of the date in an index name; 0 for none.
     date_chars: usize,
     style: Style,
 }

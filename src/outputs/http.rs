@@ -25,10 +25,10 @@ use crate::outputs::session::Connect;
 use crate::outputs::session::Event;
 use crate::outputs::session::Fault;
 use crate::outputs::session::ItemFault;
-use crate::outputs::session::Never;
 use crate::outputs::session::Offer;
 use crate::outputs::session::Options;
 use crate::outputs::session::Outgoing;
+use crate::outputs::session::Rejected;
 use crate::outputs::session::Room;
 use crate::outputs::session::Session;
 use crate::outputs::transmit::Job;
@@ -38,20 +38,19 @@ use crate::outputs::transmit::TransmitBatch;
 /// Stored bytes up to which a request is encoded at once, without the latency of another thread.
 const INLINE_BYTES_MAX: usize = 16 << 10;
 
-/// The longest answer that is read.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// A server that ends a connection after that has only tidied up; one that does it earlier is ill.
+/// The size limit of a response.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// A server may close an unused connection after this long. Closing it earlier counts as a failure.
 const IDLE_MIN: Duration = Duration::from_secs(1);
 
-/// Something that takes posts.
+/// The parts of an HTTP output that depend on the server's API.
 pub(crate) trait Service: Send + Sync {
-    /// Where to post records of a topic to.
+    /// Returns the default request target for a topic's records.
     fn path(&self, topic: &str) -> String;
 
-    /// What the body is.
     fn content_type(&self) -> &'static str;
 
-    /// How a token is called that proves who we are.
+    /// Returns the `Authorization` scheme for a token.
     fn token_kind(&self) -> &'static str {
         "Bearer"
     }
@@ -65,20 +64,20 @@ pub(crate) trait Service: Send + Sync {
         self.encode(topic, header, records)
     }
 
-    /// One answer per batch of the request.
+    /// Returns one answer for each batch of the request.
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {
         reply.by_status()
     }
 }
 
-/// Makes the sessions of a client.
+/// Returns the function that creates a client's sessions.
 pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Connect {
     let limit = Arc::new(Mutex::new(Limit::new(options.request_bytes_max)));
     let quick = options.acknowledgement_deadline / 2;
     let service: Arc<dyn Service> = Arc::new(service);
     let http = options.http.clone();
     Box::new(move |opening| {
-        Ok(Box::new(Link {
+        Ok(Box::new(HttpSession {
             head: Head::new(&http, service.token_kind(), &opening)?,
             service: service.clone(),
             limit: limit.clone(),
@@ -87,15 +86,15 @@ pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Con
             request: None,
             is_closing: false,
             has_responded: false,
-            arrived: Vec::new(),
+            received: Vec::new(),
             opened_at: opening.now,
             events: VecDeque::from([Event::Ready]),
         }))
     })
 }
 
-/// One connection.
-struct Link {
+/// The session of one HTTP connection.
+struct HttpSession {
     service: Arc<dyn Service>,
     head: Head,
     limit: Arc<Mutex<Limit>>,
@@ -106,8 +105,8 @@ struct Link {
     /// The server has announced that it closes the connection.
     is_closing: bool,
     has_responded: bool,
-    /// Bytes of the response.
-    arrived: Vec<u8>,
+    /// The response bytes received so far.
+    received: Vec<u8>,
     opened_at: Moment,
     events: VecDeque<Event>,
 }
@@ -123,7 +122,7 @@ struct Request {
     pending: Vec<body::Batch>,
     /// Whether its head was transmitted: no batch can be added then.
     has_started: bool,
-    /// How many of `pending` the sender has supplied the stored bytes of.
+    /// The number of `pending` batches whose stored bytes the sender has supplied.
     loaded: usize,
     /// Those batches, until all are loaded. The bytes are copies, since the spool may evict them.
     stored: Vec<(body::Batch, Vec<u8>)>,
@@ -132,7 +131,7 @@ struct Request {
     encoded: Vec<(u64, u32)>,
 }
 
-impl Link {
+impl HttpSession {
     fn answer(&mut self, token: u64, answer: Answer) {
         self.events.push_back(Event::Answered { token, answer, throttle: Duration::ZERO });
     }
@@ -140,9 +139,9 @@ impl Link {
     /// Handles the responses that have arrived completely.
     fn read_responses(&mut self, now: Moment, is_closed: bool) -> Result<(), Broken> {
         while !self.is_closing
-            && let Some((response, length)) = Response::parse(&self.arrived, is_closed)?
+            && let Some((response, length)) = Response::parse(&self.received, is_closed)?
         {
-            self.arrived.drain(..length);
+            self.received.drain(..length);
             if (100..200).contains(&response.status) {
                 continue;
             }
@@ -167,9 +166,9 @@ impl Link {
             _ => false,
         };
         if response.is_success() && !answers.iter().all(is_overloaded) {
-            self.limit().note_success(request.bytes, now.since(self.sent_at) < self.quick);
+            self.limit().record_success(request.bytes, now.since(self.sent_at) < self.quick);
         } else {
-            self.note_failure(&request);
+            self.record_failure(&request);
         }
         for (answer, (token, _)) in answers.into_iter().zip(request.encoded) {
             self.answer(token, answer);
@@ -185,7 +184,7 @@ impl Link {
         self.request.is_none() && (self.has_responded || now.since(self.opened_at) >= IDLE_MIN)
     }
 
-    /// Has the connection replaced without a backoff.
+    /// Asks the sender to replace the connection, without a backoff.
     fn expire(&mut self) {
         self.is_closing = true;
         self.events.push_back(Event::Expiring);
@@ -195,21 +194,21 @@ impl Link {
         self.limit.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn note_failure(&self, request: &Request) {
+    fn record_failure(&self, request: &Request) {
         if request.encoded.len() > 1 {
-            self.limit().note_failure(request.bytes);
+            self.limit().record_failure(request.bytes);
         }
     }
 }
 
-impl Drop for Link {
-    /// A request without a response has timed out, or the server has closed the connection.
+impl Drop for HttpSession {
+    /// Counts an unanswered request as failed: it has timed out, or the server has disconnected.
     fn drop(&mut self) {
-        self.request.iter().for_each(|request| self.note_failure(request));
+        self.request.iter().for_each(|request| self.record_failure(request));
     }
 }
 
-impl Session for Link {
+impl Session for HttpSession {
     fn room(&self, offer: &Offer<'_>) -> Room {
         let Some(request) = &self.request else {
             return if self.is_closing { Room::Full } else { Room::Free };
@@ -248,16 +247,16 @@ impl Session for Link {
     }
 
     fn heartbeat(&mut self, _now: Moment) -> bool {
-        // There is nothing to ask; the kernel watches an idle connection.
+        // HTTP has no heartbeat request. TCP keepalive monitors an idle connection.
         self.events.push_back(Event::Alive);
         true
     }
 
     fn handle_bytes(&mut self, now: Moment, bytes: &[u8]) -> Result<(), Broken> {
-        self.arrived.extend_from_slice(bytes);
+        self.received.extend_from_slice(bytes);
         self.read_responses(now, false)?;
-        if self.arrived.len() > ANSWER_BYTES_MAX {
-            return Err(Broken(format!("the HTTP response exceeds {ANSWER_BYTES_MAX} bytes")));
+        if self.received.len() > RESPONSE_BYTES_MAX {
+            return Err(Broken(format!("the HTTP response exceeds {RESPONSE_BYTES_MAX} bytes")));
         }
         Ok(())
     }
@@ -268,7 +267,7 @@ impl Session for Link {
         Ok(())
     }
 
-    fn handle_end(&mut self, now: Moment, _took_all: bool) -> bool {
+    fn handle_end(&mut self, now: Moment, _is_clean_close: bool) -> bool {
         let is_clean = self.read_responses(now, true).is_ok() && self.is_idle(now);
         if is_clean && self.has_responded {
             self.expire();
@@ -314,9 +313,9 @@ impl Session for Link {
             match records.get(index) {
                 Some(Some(count)) => request.encoded.push((batch.token, *count)),
                 Some(None) => {
-                    let words = "the stored records cannot be read".to_owned();
-                    let never = Never { fault: Fault::Checksum, records: Vec::new(), words };
-                    self.answer(batch.token, Answer::Never(never));
+                    let reason = "the stored records cannot be read".to_owned();
+                    let rejected = Rejected { fault: Fault::Checksum, records: Vec::new(), reason };
+                    self.answer(batch.token, Answer::Rejected(rejected));
                 }
                 None => {
                     request.bytes -= batch.body_bytes as usize;
@@ -477,13 +476,13 @@ mod tests {
         let mut found = Vec::new();
         while let Some(event) = session.poll_event() {
             if let Event::Answered { token, answer, .. } = event {
-                let words = match answer {
+                let reason = match answer {
                     Answer::Delivered(_) => "delivered".to_owned(),
-                    Answer::Later(later) => format!("{:?}", later.until),
-                    Answer::Never(never) => format!("{:?}", never.fault),
+                    Answer::Retriable(retriable) => format!("{:?}", retriable.hint),
+                    Answer::Rejected(rejected) => format!("{:?}", rejected.fault),
                     other => format!("{other:?}"),
                 };
-                found.push((token, words));
+                found.push((token, reason));
             }
         }
         found

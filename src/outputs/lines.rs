@@ -1,4 +1,4 @@
-//! Lines of JSON, for whatever takes posts of them.
+//! The generic HTTP output, which posts newline-delimited JSON.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::record::json::{Encoder, Style};
 const PAGE_TAGS: [&str; 6] = ["<!doctype html", "<html", "<head>", "<form ", "<meta ", "<script"];
 const PAGE_START_BYTES: usize = 1024;
 
-/// Servers, any of which takes any batch. The path is the topic.
+/// Any host takes any batch. The URL's path is the topic.
 pub(crate) const HTTP: Scheme = Scheme {
     name: "http",
     protocol: "HTTP",
@@ -32,7 +32,7 @@ pub(crate) const HTTP: Scheme = Scheme {
     connect: |options| http::connect(&options, Lines { style: documents::style(&options) }),
 };
 
-/// See the module's head.
+/// Encodes each record as one line of JSON.
 struct Lines {
     style: Style,
 }
@@ -67,7 +67,7 @@ impl Service for Lines {
                 return reply.foreign("an API response but a sign-in form");
             }
             if let Some(first) = answers.first_mut() {
-                *first = Answer::Partial { rejected: 0, words: WEB_PAGE_WARNING.to_owned() };
+                *first = Answer::Partial { rejected: 0, reason: WEB_PAGE_WARNING.to_owned() };
             }
         }
         answers

@@ -22,7 +22,7 @@ use crate::outputs::otlp::request::Request;
 use crate::outputs::session::Answer;
 use crate::outputs::session::Scheme;
 
-/// Collectors, any of which takes any batch. The path is the service's name.
+/// Any collector takes any batch. The URL's path is the service name.
 pub(crate) const OTLP: Scheme = Scheme {
     name: "otlp",
     protocol: "OTLP/HTTP",

@@ -1,4 +1,4 @@
-//! What outputs with words of their own read of a stored batch.
+//! Reads stored batches for the outputs that re-encode them.
 
 use crate::batch;
 use crate::batch::Header;
@@ -8,11 +8,10 @@ use crate::common::names::TIME_HEADER;
 use crate::common::names::is_reserved;
 use crate::outputs::transmit::TransmitBatch;
 
-/// Bytes of a batch's records at most, decompressed.
+/// The limit on the decompressed records of a batch.
 const RECORDS_BYTES_MAX: usize = 256 << 20;
 
-/// The header of a batch, and its records as they were before a codec; none where they cannot be
-/// read.
+/// Returns a batch's header and decompressed records, or `None` if it is corrupt.
 pub(crate) fn unpack(batch: &TransmitBatch, body: &[u8]) -> Option<(Header, Vec<u8>)> {
     let header = Header::decode(&batch.header).ok()?;
     let mut records = Vec::new();
@@ -25,7 +24,7 @@ pub(crate) fn header<'a>(record: &RecordView<'a>, name: &[u8]) -> Option<&'a [u8
     record.headers().find(|(own, _)| *own == name).and_then(|(_, value)| value)
 }
 
-/// The attributes of a record, and its key; not what logdrive says of itself.
+/// Returns a record's key and attributes, without logdrive's own headers.
 pub(crate) fn attributes<'a>(
     record: &RecordView<'a>,
 ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone {

@@ -1,11 +1,10 @@
-//! What a protocol is to the sender: one connection, bytes in and bytes out, no I/O.
+//! The interface between the sender and a protocol. It passes bytes in and out, without doing I/O.
 //!
-//! An output is one file of `outputs`: it has a [`Session`], and a [`Scheme`] that leads to it,
-//! which is a row of [`SCHEMES`](crate::outputs::SCHEMES). Whoever sends knows these traits, and no
-//! protocol by its name.
+//! An output implements [`Session`], and has a [`Scheme`] in [`SCHEMES`](crate::outputs::SCHEMES).
+//! The sender uses only the types in this module, and knows no protocol by name.
 //!
-//! The order of calls is the same for all: after any call that may change something, drain
-//! [`Session::poll_transmit`] and [`Session::poll_event`], then ask [`Session::poll_timeout`].
+//! After any call that may change a session's state, drain [`Session::poll_transmit`] and
+//! [`Session::poll_event`], then call [`Session::poll_timeout`].
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,103 +23,101 @@ use crate::outputs::transmit::Job;
 use crate::outputs::transmit::Transmit;
 use crate::outputs::transmit::TransmitBatch;
 
-/// What a URL begins with, and what follows from it.
+/// A URL scheme and the properties of its protocol.
 pub struct Scheme {
-    /// The word before `://`; with `+tls` behind it all is encrypted.
+    /// The text before `://`, without the optional `+tls`.
     pub name: &'static str,
-    /// What its receivers speak, for people.
+    /// The protocol's name in error messages.
     pub protocol: &'static str,
-    /// The port of a host that names none: without encryption, and with it.
+    /// The default ports without and with TLS.
     pub ports: [u16; 2],
-    /// Who may take a batch.
+    /// Which servers may take a batch.
     pub routing: Routing,
-    /// Whether batches carry a producer id and sequences, by which a repeat is recognised.
+    /// Whether batches carry a producer ID and sequence numbers, which let the server detect
+    /// duplicates.
     pub is_numbered: bool,
-    /// How long a batch may wait for its answer, unless `acknowledgement.deadline` says so.
+    /// The default of the `acknowledgement.deadline` option.
     pub acknowledgement_deadline: Duration,
     /// Whether a connection carries one request at a time, so that concurrency needs more lanes.
     pub is_serial: bool,
-    /// Whether it makes an object of each record, with typed values.
+    /// Whether records are sent as structured documents with typed values.
     pub makes_documents: bool,
-    /// What [`DATED`] behind the topic of a URL asks for: an option and its value.
+    /// The option and value that a [`DATED`] suffix on the URL's topic stands for.
     pub dated: Option<(&'static str, &'static str)>,
-    /// Makes the sessions of one client.
+    /// Returns the function that creates a client's sessions.
     pub connect: fn(Options) -> Connect,
 }
 
-/// In a URL, the day of each record.
+/// The topic suffix that stands for the date of each record.
 pub(crate) const DATED: &str = "-{date}";
 
-/// Makes the session of a connection that has just been established.
+/// Creates the session of a newly established connection.
 pub(crate) type Connect = Box<dyn FnMut(Opening<'_>) -> Result<Box<dyn Session>, Broken> + Send>;
 
-/// Who may take a batch.
+/// Which servers may take a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Routing {
-    /// Any receiver takes any batch.
+    /// Any server takes any batch.
     AnyLane,
-    /// Each partition of a topic has one leader, which alone takes its batches.
+    /// Only the leader of a partition takes its batches.
     Partitions,
 }
 
-/// What the options say to a session.
+/// The client's settings that sessions need.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What we call ourselves; at most 255 bytes.
+    /// The name under which the client identifies itself; at most 255 bytes.
     pub client_id: String,
-    /// Whose word an acknowledgement is.
+    /// Which replicas must have a batch before it is acknowledged.
     pub acks: Acks,
-    /// How long an answer may take.
+    /// How long a response may take.
     pub request_timeout: Duration,
     /// How long the sender waits for the outcome of a batch.
     pub acknowledgement_deadline: Duration,
-    /// Stored bytes at which a request takes no further batch.
+    /// A request takes no further batch once it has this many stored bytes.
     pub request_bytes_max: usize,
-    /// What this machine calls itself, if it does.
+    /// This machine's host name, if it has one.
     pub host: Option<String>,
-    /// The options whose values are words: their names, and their texts as the table has them.
+    /// The names and text values of protocol-specific options, as in the option table.
     pub by_name: Vec<(&'static str, String)>,
     /// The request path and query of HTTP outputs.
     pub http: HttpOptions,
 }
 
 impl Options {
-    /// The text of such an option; empty where the table has none.
+    /// Returns the value of a protocol-specific option, or an empty string.
     pub fn by_name(&self, name: &str) -> &str {
         let found = self.by_name.iter().find(|(option, _)| *option == name);
         found.map_or("", |(_, text)| text)
     }
 }
 
-/// A connection that stands.
+/// The parameters of a new session.
 #[derive(Clone, Copy)]
 pub struct Opening<'a> {
-    /// The time.
     pub now: Moment,
-    /// What the receiver is called in the URL, or by whoever found it.
+    /// The server's host name, from the URL, discovery or metadata.
     pub host: &'a str,
-    /// Its port.
     pub port: u16,
-    /// Who we are, where the user said so.
+    /// The SASL or HTTP credentials, if any are configured.
     pub credentials: Option<&'a Arc<Credentials>>,
     /// Custom headers of HTTP outputs.
     pub headers: &'a [CustomHeader],
-    /// Random bytes for this connection alone, where there are credentials.
+    /// Fresh random bytes for SCRAM. Zeros if there are no credentials.
     pub nonce: [u8; NONCE_BYTES],
 }
 
 /// A batch to send.
 #[derive(Clone, Copy, Debug)]
 pub struct Outgoing<'a> {
-    /// The topic.
     pub topic: &'a str,
-    /// The partition; 0 where any lane takes it.
+    /// 0 unless the output has partitions.
     pub partition: i32,
-    /// The sender's name for the batch, unique among those in flight.
+    /// Identifies this attempt among those in flight.
     pub token: u64,
-    /// The batch's header, with its numbers.
+    /// The batch's header, including its producer fields.
     pub header: [u8; HEADER_BYTES],
-    /// Bytes of its compressed records.
+    /// The length of its compressed records.
     pub body_bytes: u32,
     /// See [`Offer::batches_max`].
     pub batches_max: usize,
@@ -131,13 +128,12 @@ pub struct Outgoing<'a> {
 /// A batch that needs a connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Offer<'a> {
-    /// The topic.
     pub topic: &'a str,
-    /// The partition; 0 if any lane takes it.
+    /// 0 unless the output has partitions.
     pub partition: i32,
     /// Stored bytes, including the header.
     pub bytes: usize,
-    /// Most batches in its request, if the protocol has one status for a whole request.
+    /// The limit on batches in its request, for protocols with one status per request.
     pub batches_max: usize,
 }
 
@@ -154,9 +150,10 @@ pub enum Room {
     Full,
 }
 
-/// One connection, from its first byte to its last.
+/// The protocol state of one connection.
 ///
-/// After an error of a `handle_*` the connection is closed, and what it had unanswered is in doubt.
+/// After a `handle_*` method returns an error, the connection is closed and its unanswered batches
+/// are in doubt.
 pub trait Session: Send {
     /// Whether [`Session::send`] should be called for this batch now.
     ///
@@ -164,40 +161,42 @@ pub trait Session: Send {
     fn room(&self, _offer: &Offer<'_>) -> Room {
         Room::Free
     }
-    /// Takes a batch; its answer comes as [`Event::Answered`]. False where the session has ended.
+    /// Queues a batch, whose outcome arrives as [`Event::Answered`]. Returns false if the session
+    /// has ended.
     fn send(&mut self, now: Moment, batch: Outgoing<'_>) -> bool;
 
     /// Adds `extra` to the protocol's own timeout, if it has one, for the requests that follow.
     fn extend_timeout(&mut self, _extra: Duration) {}
 
-    /// Asks for a sign of life, which comes as [`Event::Alive`]. False where the session has ended.
+    /// Queues a heartbeat, whose response arrives as [`Event::Alive`]. Returns false if the session
+    /// has ended.
     fn heartbeat(&mut self, now: Moment) -> bool;
 
-    /// Takes bytes that arrived, in any cut.
+    /// Processes received bytes, which need not be whole messages.
     fn handle_bytes(&mut self, now: Moment, bytes: &[u8]) -> Result<(), Broken>;
 
-    /// The last byte of a batch was handed to the operating system.
+    /// Reports that the kernel has accepted the last byte of a batch.
     fn handle_written(&mut self, token: u64);
 
-    /// The moment of [`Session::poll_timeout`] has come, or another one.
+    /// Handles the timers that are due. Extra calls are harmless.
     fn handle_timeout(&mut self, now: Moment) -> Result<(), Broken>;
 
-    /// The peer has closed the connection, or the connection failed; nothing follows. `took_all`
-    /// says that the peer had read every byte of ours before. True where that is a good end.
-    fn handle_end(&mut self, _now: Moment, _took_all: bool) -> bool {
+    /// Reports that the connection has closed or failed. `is_clean_close` means that the peer had
+    /// received every byte. Returns true if the protocol counts that as a clean close.
+    fn handle_end(&mut self, _now: Moment, _is_clean_close: bool) -> bool {
         false
     }
 
-    /// No batch follows: the lane moves on when the last one is answered. True where the
-    /// connection is to be closed for writing now, because the protocol has no other answer.
+    /// Reports that no more batches follow. Returns true if the write half must be shut down now,
+    /// because the protocol confirms batches only by closing the connection.
     fn finish(&mut self, _now: Moment) -> bool {
         false
     }
 
-    /// What to write next; nothing while the peer wants silence.
+    /// Returns the next bytes to write, or `None` if there are none or the server is throttling.
     fn poll_transmit(&mut self) -> Option<Transmit>;
 
-    /// The records of a batch in the protocol's own words; none where they go as they are stored.
+    /// Re-encodes a batch's records for the protocol, or returns `None` to send the stored bytes.
     fn encode(&mut self, _batch: &TransmitBatch, _body: &[u8]) -> Option<Vec<u8>> {
         None
     }
@@ -211,92 +210,89 @@ pub trait Session: Send {
     /// The job has finished with these [`records`](crate::outputs::transmit::Encoded::records).
     fn handle_encoded(&mut self, _records: &[Option<u32>]) {}
 
-    /// What happened, oldest first.
+    /// Returns the oldest pending event.
     fn poll_event(&mut self) -> Option<Event>;
 
-    /// When to call [`Session::handle_timeout`]; never if none.
+    /// Returns when to call [`Session::handle_timeout`], if at all.
     fn poll_timeout(&self) -> Option<Moment>;
 
-    /// Takes the memory of a written [`Transmit::head`] back, which may hold a secret.
+    /// Takes back a written [`Transmit::head`] and wipes it, since it may hold a secret.
     fn recycle(&mut self, mut head: Vec<u8>) {
         head.zeroize();
     }
 
-    /// Whether it takes batches.
+    /// Whether the handshake is complete, so that it takes batches.
     fn is_ready(&self) -> bool;
 
-    /// Whether no batch may follow, since the answers to those that it has come only with its end.
+    /// Whether it takes no more batches, and the connection must be drained and closed.
     fn is_full(&self) -> bool {
         false
     }
 
-    /// Until when the peer wants silence, if it does.
+    /// Returns when the server's throttle ends, if there is one.
     fn muted_until(&self) -> Option<Moment> {
         None
     }
 
-    /// What can be asked of a peer that is part of a cluster, or numbers producers.
+    /// Returns the interface for metadata and producer IDs, if the protocol has them.
     fn cluster(&mut self) -> Option<&mut dyn ClusterSession> {
         None
     }
 }
 
-/// Questions to a peer that knows partitions and producers. Each is false where it cannot be asked.
+/// Requests for metadata and producer IDs. Each returns false if it cannot be sent.
 pub trait ClusterSession {
-    /// Asks for the cluster and for these topics; [`Event::Described`] answers.
-    fn ask_topics(&mut self, now: Moment, topics: &[&str], may_create: bool) -> bool;
+    /// Requests the brokers and these topics. The response arrives as [`Event::Metadata`].
+    fn request_metadata(&mut self, now: Moment, topics: &[&str], may_create: bool) -> bool;
 
-    /// Asks for a producer id; [`Event::Producer`] answers.
-    fn ask_producer(&mut self, now: Moment) -> bool;
+    /// Requests a producer ID. The response arrives as [`Event::Producer`].
+    fn request_producer_id(&mut self, now: Moment) -> bool;
 
-    /// Why the peer never gives a producer id, in words; none where it does.
+    /// Returns the reason if the server does not support producer IDs.
     fn lacks_producers(&self) -> Option<String>;
 }
 
-/// Why a connection is of no use any more, in words.
+/// A fatal protocol error, after which the connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct Broken(pub String);
 
-/// Something that the sender should know.
+/// An event that a session reports to the sender.
 #[derive(Debug)]
 pub enum Event {
-    /// It takes batches from now on.
+    /// The handshake is complete.
     Ready,
-    /// The peer gave a sign of life.
+    /// The server has answered a heartbeat.
     Alive,
-    /// The connection is to be replaced soon: the lane moves on as soon as others allow it.
+    /// The connection should be replaced soon.
     Expiring,
-    /// What became of a batch.
+    /// The outcome of an attempt is known.
     Answered {
-        /// The sender's name for it.
+        /// The attempt's [`Outgoing::token`].
         token: u64,
-        /// Its fate.
         answer: Answer,
-        /// For so long the peer wants nothing to be sent; the session sees to it.
+        /// How long the server throttles the connection. The session enforces this itself.
         throttle: Duration,
     },
-    /// What the cluster looks like.
-    Described(Cluster),
-    /// A producer id; none where the peer refuses one for good, with its reason in words.
+    /// The response to a metadata request.
+    Metadata(Cluster),
+    /// A new producer ID, or the reason why the server denies one.
     Producer(Result<Producer, String>),
 }
 
-/// Who numbers batches.
+/// A producer ID and its first epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Producer {
-    /// The id.
     pub id: i64,
-    /// Its first epoch.
     pub epoch: i16,
 }
 
-/// What became of a batch, in words that every protocol has.
+/// The protocol-independent outcome of an attempt to send a batch.
 #[derive(Debug)]
 pub enum Answer {
-    /// The receiver has it; the place of its first record, where the receiver says that.
+    /// The server has stored it, at this offset if it reports one.
     Delivered(Option<i64>),
-    /// It was written to a connection on which no answer comes.
+    /// It was written to a connection without acknowledgements.
     Written,
     /// The server has stored every record except these, which are in ascending order.
     Itemized(Vec<ItemError>),
@@ -306,27 +302,27 @@ pub enum Answer {
         /// This batch's share of the rejected records. 0 for a warning.
         rejected: u32,
         /// The server's reason.
-        words: String,
+        reason: String,
     },
-    /// Not now: the same bytes go again.
-    Later(Later),
-    /// Not as it is: it is rewritten, divided, or given up.
-    Never(Never),
-    /// Not under its numbers; only of a batch that has some.
-    Renumber(Misnumbered),
+    /// A temporary error: the same bytes are sent again.
+    Retriable(Retriable),
+    /// The server does not accept the batch in this form. It is rewritten, split or dropped.
+    Rejected(Rejected),
+    /// The server does not accept the batch's sequence numbers.
+    Renumber(SequenceError),
     /// Not stored, and not known to be at fault: retry at once, in a request of at most this many
     /// batches.
     Regroup(usize),
 }
 
 impl Answer {
-    /// The server's reason for an error; of several, the first.
+    /// Returns the server's reason for an error, or the first of several.
     pub fn reason(&self) -> Option<&str> {
         match self {
-            Self::Later(Later { words, .. })
-            | Self::Never(Never { words, .. })
-            | Self::Partial { words, .. } => Some(words),
-            Self::Itemized(errors) => errors.first().map(|error| error.words.as_str()),
+            Self::Retriable(Retriable { reason, .. })
+            | Self::Rejected(Rejected { reason, .. })
+            | Self::Partial { reason, .. } => Some(reason),
+            Self::Itemized(errors) => errors.first().map(|error| error.reason.as_str()),
             Self::Delivered(_) | Self::Written | Self::Renumber(_) | Self::Regroup(_) => None,
         }
     }
@@ -340,7 +336,7 @@ pub struct ItemError {
     /// The class of the error.
     pub fault: ItemFault,
     /// The server's reason.
-    pub words: String,
+    pub reason: String,
 }
 
 /// Classes of per-record errors, from the narrowest cause to the widest.
@@ -376,16 +372,16 @@ pub enum RetryAfter {
     UnixTime(Duration),
 }
 
-/// Why a batch goes again, and when.
+/// The details of a temporary error.
 #[derive(Debug)]
-pub struct Later {
-    /// How long it waits, and what helps.
-    pub until: Until,
-    /// The receiver may have the batch all the same.
+pub struct Retriable {
+    /// How to retry.
+    pub hint: RetryHint,
+    /// Whether the server may have stored the batch despite the error.
     pub may_be_stored: bool,
-    /// The reason, for people.
-    pub words: String,
-    /// Who leads the partition now, where the answer says so.
+    /// The text for statistics and events.
+    pub reason: String,
+    /// The partition's current leader, if the response names one.
     pub leader: Option<Leader>,
     /// What the error applies to.
     pub scope: Scope,
@@ -393,145 +389,134 @@ pub struct Later {
     pub retry_after: Option<RetryAfter>,
 }
 
-impl Later {
-    /// An error without hints, after which the server may have the batch.
-    pub fn new(until: Until, scope: Scope, words: String) -> Self {
-        Self { until, may_be_stored: true, words, leader: None, scope, retry_after: None }
+impl Retriable {
+    /// Creates an error without a leader or delay, after which the batch may be stored.
+    pub fn new(hint: RetryHint, scope: Scope, reason: String) -> Self {
+        Self { hint, may_be_stored: true, reason, leader: None, scope, retry_after: None }
     }
 }
 
-/// What a batch that goes again waits for.
+/// How to retry after a temporary error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Until {
-    /// A moment.
-    Soon,
-    /// To know who takes it now.
-    Asked,
-    /// The receiver has less to do: pauses that grow, without end.
-    Calm,
-    /// As above. But the batch may be the reason: it is given up where others pass meanwhile.
-    Clear,
-    /// Another connection.
-    Reconnected,
-    /// Somebody changes the configuration.
-    Allowed,
+pub enum RetryHint {
+    /// Retry after a short backoff.
+    Backoff,
+    /// Refresh the metadata first, because the leader may have changed.
+    RefreshMetadata,
+    /// The server is overloaded: retry indefinitely, with a longer backoff.
+    Throttled,
+    /// The cause is unknown: back off, and suspect the batch if others succeed meanwhile.
+    Unknown,
+    /// Retry on a new connection.
+    Reconnect,
+    /// Only a configuration change can help: keep the batch, and probe occasionally.
+    Denied,
 }
 
-/// Why a batch is not taken as it is.
+/// The details of a rejection.
 #[derive(Debug)]
-pub struct Never {
-    /// What is wrong with it.
+pub struct Rejected {
     pub fault: Fault,
-    /// The records that the server names: their positions, and their own reasons.
+    /// The indices of the records that the server names as invalid, each with its reason.
     pub records: Vec<(u32, String)>,
-    /// The reason, for people.
-    pub words: String,
+    /// The text for statistics, events and dead letters.
+    pub reason: String,
 }
 
-/// What is wrong with a batch.
+/// Why a batch was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Its records.
+    /// Some of its records are invalid.
     Records,
-    /// Its request, which the protocol forbids to retry.
+    /// Its request is invalid, and the protocol forbids a retry.
     Unretriable,
-    /// Its size.
+    /// It is too large.
     Size,
-    /// The times of its records.
+    /// Its timestamps are out of range.
     Times,
-    /// Its codec.
+    /// Its codec is not supported.
     Codec,
-    /// Its checksum.
+    /// It is corrupt.
     Checksum,
 }
 
-/// What is wrong with a batch's numbers.
+/// Why a batch's sequence numbers were refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Misnumbered {
-    /// They are neither the next ones nor known.
+pub enum SequenceError {
+    /// The sequence is neither the next one nor a recent duplicate.
     OutOfOrder,
-    /// The receiver has forgotten the producer.
+    /// The server has no state for the producer.
     Forgotten,
-    /// The producer id is of no use any more.
+    /// The producer ID is invalid or fenced.
     Producer,
-    /// We may not number batches.
+    /// The client is not authorized to use idempotence.
     Forbidden,
-    /// The topic takes no numbers.
+    /// The topic's message format has no sequence numbers.
     Topic,
 }
 
-/// The brokers and the topics that were asked for.
+/// The brokers and the requested topics from a metadata response.
 #[derive(Debug)]
 pub struct Cluster {
-    /// What the cluster calls itself, if it does.
+    /// The cluster ID, if the broker reports one.
     pub id: Option<String>,
-    /// All brokers that are alive.
+    /// All live brokers.
     pub brokers: Vec<Broker>,
-    /// The topics.
     pub topics: Vec<Topic>,
 }
 
-/// One broker.
+/// A broker's ID and advertised address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
-    /// Its id.
     pub id: i32,
-    /// Host name or address, as the broker says it; not checked.
+    /// A host name or address, which is not validated.
     pub host: String,
-    /// Port.
     pub port: u16,
 }
 
-/// One topic.
+/// The metadata of a topic.
 #[derive(Debug)]
 pub struct Topic {
-    /// Its name.
     pub name: String,
-    /// Its id, another one each time that a topic of this name is made; if the cluster tells it.
+    /// The topic ID, if the cluster reports one. It changes when the topic is recreated.
     pub id: Option<[u8; 16]>,
-    /// Whether it can be written.
     pub state: TopicState,
-    /// Its partitions.
     pub partitions: Vec<Partition>,
 }
 
 /// Whether a topic can be written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TopicState {
-    /// It can.
     Open,
-    /// It is being made.
-    Made,
-    /// The cluster does not have it; the reason, for people.
+    /// It is being created.
+    Creating,
+    /// It does not exist. Holds the error message.
     Missing(String),
-    /// It cannot, until somebody changes that; the reason, for people.
+    /// It cannot be written until its configuration or permissions change. Holds the error message.
     Refused(String),
 }
 
-/// One partition.
+/// The metadata of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// Its number.
     pub index: i32,
-    /// The broker that leads it; none: it cannot be written now.
+    /// The leader's broker ID, or `None` if the partition cannot be written at present.
     pub leader: Option<i32>,
-    /// Epoch of that leader; -1 for unknown.
+    /// -1 if unknown.
     pub leader_epoch: i32,
 }
 
-/// Who leads a partition, as an answer says.
+/// A partition's new leader, as named in a Produce response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// Its id.
     pub id: i32,
-    /// Its epoch.
     pub epoch: i32,
-    /// Where it is, if the answer says so.
+    /// Its address, if the response includes it.
     pub broker: Option<Broker>,
 }
 
 impl Scheme {
-    /// The port of a host that names none.
+    /// Returns the default port.
     pub fn port(&self, tls: bool) -> u16 {
         self.ports[usize::from(tls)]
     }

@@ -1,10 +1,10 @@
-//! Syslog over TCP: each record is a message of RFC 5424 or RFC 3164.
+//! Syslog over TCP: each record is an RFC 5424 or RFC 3164 message.
 //!
-//! The protocol has no answers. But a server that reads to the end of a connection and then closes
-//! it has read everything, and one that is killed before answers with a reset. So a connection
-//! lives for a short time: it is closed for writing, and its batches are delivered when the server
-//! has closed it as well. Of a connection that ends in any other way every batch is in doubt, and
-//! goes again.
+//! The protocol has no acknowledgements. But a server that reads to the end of a connection and
+//! then closes it has read everything, while one that is killed earlier causes a reset. So
+//! connections are short-lived: we shut down the write half, and the batches count as delivered
+//! (*confirmed*) when the server closes its half too. If a connection ends in any other way, all
+//! its batches are sent again.
 
 mod header;
 mod message;
@@ -25,10 +25,10 @@ use crate::outputs::session::Broken;
 use crate::outputs::session::Connect;
 use crate::outputs::session::Event;
 use crate::outputs::session::Fault;
-use crate::outputs::session::Never;
 use crate::outputs::session::Offer;
 use crate::outputs::session::Options;
 use crate::outputs::session::Outgoing;
+use crate::outputs::session::Rejected;
 use crate::outputs::session::Room;
 use crate::outputs::session::Routing;
 use crate::outputs::session::Scheme;
@@ -37,14 +37,14 @@ use crate::outputs::syslog::message::Format;
 use crate::outputs::transmit::Transmit;
 use crate::outputs::transmit::TransmitBatch;
 
-/// Servers of syslog, any of which takes any batch. The ports are those of RFC 6587 and RFC 5425.
+/// Any host takes any batch. The default ports are from RFC 6587 and RFC 5425.
 pub(crate) const SYSLOG: Scheme = Scheme {
     name: "syslog",
     protocol: "syslog over TCP",
     ports: [514, 6514],
     routing: Routing::AnyLane,
     is_numbered: false,
-    // A server may be slow to read what lies in its buffers.
+    // A server may be slow to read its socket buffers.
     acknowledgement_deadline: Duration::from_secs(30),
     is_serial: false,
     makes_documents: false,
@@ -52,61 +52,63 @@ pub(crate) const SYSLOG: Scheme = Scheme {
     connect,
 };
 
-/// A connection ends when it had no batch for so long,
-const QUIET: Duration = Duration::from_millis(250);
-/// or so long after its first batch,
-const LIFE_MAX: Duration = Duration::from_secs(5);
-/// or with so many stored bytes,
+/// A connection is closed after this long without a new batch.
+const IDLE_MAX: Duration = Duration::from_millis(250);
+/// A connection is closed at the latest this long after its first batch.
+const LIFETIME_MAX: Duration = Duration::from_secs(5);
+/// The limit on the stored bytes of one connection.
 const BYTES_MAX: u32 = 2 << 20;
-/// or so many, while the servers confirm such connections [`SOON`],
+/// The higher limit that applies while servers confirm full connections within [`FAST_CONFIRMATION`].
 const PROVEN_BYTES_MAX: u32 = 3 << 20;
-/// or with as many records as the servers are known to read well within [`REST`]: at first these,
+/// The initial limit on the records of one connection. It adapts to what the servers can read well
+/// within [`SHUTDOWN_DELAY`].
 const RECORDS_AT_START: u32 = 1_000;
-/// then twice as many after each connection that was confirmed so soon after its end,
-const SOON: Duration = Duration::from_millis(50);
-/// and half as many after one that took so long, or was not confirmed.
-const LATE: Duration = Duration::from_millis(250);
+/// A confirmation within this time doubles the record limit.
+const FAST_CONFIRMATION: Duration = Duration::from_millis(50);
+/// A confirmation later than this, or none, halves the record limit.
+const SLOW_CONFIRMATION: Duration = Duration::from_millis(250);
 
-/// Both are counted beyond the fastest confirmation so far, which is the network's share: two round
-/// trips. This is the largest share that is attributed to the network.
+/// The fastest confirmation so far, up to this limit, counts as network delay and is subtracted
+/// from the others.
 const NETWORK_DELAY_MAX_MS: u32 = 1_500;
-/// From the last byte to our end. A server that is killed while it reads thus closes the connection
-/// before us. Behind a load balancer nothing else tells that from a good end.
-const REST: Duration = Duration::from_secs(1);
+/// The pause between our last byte and our shutdown. A server that is killed while reading then
+/// closes the connection before we do. Behind a load balancer, nothing else distinguishes that from
+/// a clean close.
+const SHUTDOWN_DELAY: Duration = Duration::from_secs(1);
 
-/// One connection.
-struct Link {
+/// The session of one syslog connection.
+struct SyslogSession {
     format: Format,
-    pace: Arc<Pace>,
+    limits: Arc<AdaptiveLimits>,
     /// Batches that are not written yet.
     outbox: VecDeque<TransmitBatch>,
-    /// Batches that are not confirmed: their tokens and topics.
+    /// The tokens and topics of the unconfirmed batches.
     unconfirmed: VecDeque<(u64, String)>,
     bytes: u64,
     records: u32,
-    /// The lowest limit of its batches on how many may share a connection.
+    /// The lowest `batches_max` of its batches.
     batches_max: usize,
     first_at: Moment,
     last_at: Moment,
-    /// Whether no batch may follow.
+    /// Whether it takes no more batches.
     is_full: bool,
-    /// Batches that the kernel has not taken yet.
+    /// The number of batches that the kernel has not accepted yet.
     unwritten: usize,
-    /// Since when none is left, while the connection is to end.
-    rests_since: Option<Moment>,
-    /// Since when the server is expected to end the connection.
+    /// When the pause before the shutdown began; see [`SHUTDOWN_DELAY`].
+    drained_at: Option<Moment>,
+    /// When the write half was shut down.
     finished_at: Option<Moment>,
     events: VecDeque<Event>,
 }
 
-/// How many records a connection takes, as all connections of a client have learned.
-struct Pace {
+/// The limits per connection, which all connections of a client adapt together.
+struct AdaptiveLimits {
     records_max: AtomicU32,
     bytes_max: AtomicU32,
     network_delay_ms: AtomicU32,
 }
 
-impl Pace {
+impl AdaptiveLimits {
     fn new() -> Self {
         Self {
             records_max: AtomicU32::new(RECORDS_AT_START),
@@ -115,7 +117,7 @@ impl Pace {
         }
     }
 
-    /// The server's share of a confirmation time.
+    /// Returns a confirmation time without the network delay.
     fn server_delay(&self, confirmed_after: Duration) -> Duration {
         let ms = u32::try_from(confirmed_after.as_millis()).unwrap_or(u32::MAX);
         // Relaxed: as in `records_max`.
@@ -123,7 +125,7 @@ impl Pace {
         Duration::from_millis(ms.saturating_sub(network_ms).into())
     }
     fn records_max(&self) -> u32 {
-        // Relaxed: one thread has all connections of a client.
+        // Relaxed: all connections of a client run on one thread.
         self.records_max.load(Ordering::Relaxed)
     }
 
@@ -132,20 +134,21 @@ impl Pace {
         self.bytes_max.load(Ordering::Relaxed).into()
     }
 
-    /// A connection with so many stored bytes was confirmed after this time, or not at all.
-    fn note_bytes(&self, bytes: u64, confirmed_after: Option<Duration>) {
-        let is_soon = confirmed_after.is_some_and(|after| self.server_delay(after) <= SOON);
-        let next = if is_soon && bytes >= BYTES_MAX.into() { PROVEN_BYTES_MAX } else { BYTES_MAX };
+    /// Adapts the byte limit after a connection with `bytes` was confirmed, or failed (`None`).
+    fn adapt_bytes(&self, bytes: u64, confirmed_after: Option<Duration>) {
+        let is_fast =
+            confirmed_after.is_some_and(|after| self.server_delay(after) <= FAST_CONFIRMATION);
+        let next = if is_fast && bytes >= BYTES_MAX.into() { PROVEN_BYTES_MAX } else { BYTES_MAX };
         // Relaxed: as in `records_max`.
         self.bytes_max.store(next, Ordering::Relaxed);
     }
 
-    /// A connection was confirmed after so long; not at all if none.
-    fn note(&self, confirmed_after: Option<Duration>) {
+    /// Adapts the record limit after a connection was confirmed, or failed (`None`).
+    fn adapt_records(&self, confirmed_after: Option<Duration>) {
         let records = self.records_max();
         let next = match confirmed_after.map(|after| self.server_delay(after)) {
-            Some(after) if after <= SOON => records.saturating_mul(2),
-            Some(after) if after <= LATE => records,
+            Some(after) if after <= FAST_CONFIRMATION => records.saturating_mul(2),
+            Some(after) if after <= SLOW_CONFIRMATION => records,
             Some(_) | None => (records / 2).max(1),
         };
         // Relaxed: as in `records_max`.
@@ -154,12 +157,12 @@ impl Pace {
 }
 
 fn connect(options: Options) -> Connect {
-    let pace = Arc::new(Pace::new());
+    let limits = Arc::new(AdaptiveLimits::new());
     let format = Format::new(&options);
     Box::new(move |opening| {
-        Ok(Box::new(Link {
+        Ok(Box::new(SyslogSession {
             format: format.clone(),
-            pace: pace.clone(),
+            limits: limits.clone(),
             outbox: VecDeque::new(),
             unconfirmed: VecDeque::new(),
             bytes: 0,
@@ -169,18 +172,18 @@ fn connect(options: Options) -> Connect {
             last_at: opening.now,
             is_full: false,
             unwritten: 0,
-            rests_since: None,
+            drained_at: None,
             finished_at: None,
             events: VecDeque::from([Event::Ready]),
         }))
     })
 }
 
-impl Link {
-    /// When the connection is to end.
+impl SyslogSession {
+    /// Returns when the connection should stop taking batches.
     fn ends_at(&self) -> Option<Moment> {
         let is_used = !self.unconfirmed.is_empty() && !self.is_full;
-        is_used.then(|| self.first_at.after(LIFE_MAX).min(self.last_at.after(QUIET)))
+        is_used.then(|| self.first_at.after(LIFETIME_MAX).min(self.last_at.after(IDLE_MAX)))
     }
 
     fn answer(&mut self, token: u64, answer: Answer) {
@@ -189,17 +192,17 @@ impl Link {
     }
 }
 
-impl Drop for Link {
-    /// Batches that are not confirmed by now never will be here.
+impl Drop for SyslogSession {
+    /// Lowers the limits if the connection ends with unconfirmed batches.
     fn drop(&mut self) {
         if !self.unconfirmed.is_empty() {
-            self.pace.note(None);
-            self.pace.note_bytes(self.bytes, None);
+            self.limits.adapt_records(None);
+            self.limits.adapt_bytes(self.bytes, None);
         }
     }
 }
 
-impl Session for Link {
+impl Session for SyslogSession {
     fn room(&self, offer: &Offer<'_>) -> Room {
         if self.unconfirmed.len() < offer.batches_max { Room::Free } else { Room::Full }
     }
@@ -219,12 +222,12 @@ impl Session for Link {
         self.batches_max = self.batches_max.min(batch.batches_max);
         self.is_full |= self.unconfirmed.len() >= self.batches_max;
         self.is_full |=
-            self.bytes >= self.pace.bytes_max() || self.records >= self.pace.records_max();
+            self.bytes >= self.limits.bytes_max() || self.records >= self.limits.records_max();
         true
     }
 
     fn heartbeat(&mut self, _now: Moment) -> bool {
-        // There is nothing to ask; the kernel watches an idle connection.
+        // Syslog has no heartbeat. TCP keepalive monitors an idle connection.
         self.events.push_back(Event::Alive);
         true
     }
@@ -242,11 +245,11 @@ impl Session for Link {
         Ok(())
     }
 
-    fn handle_end(&mut self, now: Moment, took_all: bool) -> bool {
-        let confirmed_after = self.finished_at.filter(|_| took_all).map(|at| now.since(at));
+    fn handle_end(&mut self, now: Moment, is_clean_close: bool) -> bool {
+        let confirmed_after = self.finished_at.filter(|_| is_clean_close).map(|at| now.since(at));
         if confirmed_after.is_some() {
-            self.pace.note(confirmed_after);
-            self.pace.note_bytes(self.bytes, confirmed_after);
+            self.limits.adapt_records(confirmed_after);
+            self.limits.adapt_bytes(self.bytes, confirmed_after);
             for (token, _) in std::mem::take(&mut self.unconfirmed) {
                 self.answer(token, Answer::Delivered(None));
             }
@@ -258,9 +261,9 @@ impl Session for Link {
         if self.unwritten > 0 || self.finished_at.is_some() {
             return false;
         }
-        let has_rested = now.since(*self.rests_since.get_or_insert(now)) >= REST;
-        self.finished_at = has_rested.then_some(now);
-        has_rested
+        let is_due = now.since(*self.drained_at.get_or_insert(now)) >= SHUTDOWN_DELAY;
+        self.finished_at = is_due.then_some(now);
+        is_due
     }
 
     fn poll_transmit(&mut self) -> Option<Transmit> {
@@ -273,9 +276,9 @@ impl Session for Link {
         let topic = known.map(|(_, topic)| topic.as_str()).unwrap_or_default();
         let messages = self.format.encode(topic, batch, body);
         if messages.is_none() {
-            let words = "the stored records cannot be read".to_owned();
-            let never = Never { fault: Fault::Checksum, records: Vec::new(), words };
-            self.answer(batch.token, Answer::Never(never));
+            let reason = "the stored records cannot be read".to_owned();
+            let rejected = Rejected { fault: Fault::Checksum, records: Vec::new(), reason };
+            self.answer(batch.token, Answer::Rejected(rejected));
         }
         Some(messages.unwrap_or_default())
     }
@@ -285,8 +288,8 @@ impl Session for Link {
     }
 
     fn poll_timeout(&self) -> Option<Moment> {
-        match self.rests_since {
-            Some(since) if self.finished_at.is_none() => Some(since.after(REST)),
+        match self.drained_at {
+            Some(since) if self.finished_at.is_none() => Some(since.after(SHUTDOWN_DELAY)),
             _ => self.ends_at(),
         }
     }
@@ -359,7 +362,7 @@ mod tests {
     #[test]
     fn a_batch_is_delivered_when_the_server_ends_the_connection_after_us() {
         let start = Moment(1);
-        for (finishes, took_all, expected) in
+        for (finishes, is_clean_close, expected) in
             [(true, true, vec![1, 2]), (true, false, vec![]), (false, true, vec![])]
         {
             let mut session = session(start);
@@ -369,10 +372,10 @@ mod tests {
             assert!(!session.finish(start), "not all is written");
             session.handle_written(2);
             assert!(!session.finish(start), "the server may still read");
-            assert_eq!(session.poll_timeout(), Some(start.after(REST)));
-            let end = start.after(REST);
+            assert_eq!(session.poll_timeout(), Some(start.after(SHUTDOWN_DELAY)));
+            let end = start.after(SHUTDOWN_DELAY);
             assert!(!finishes || session.finish(end) && !session.finish(end), "it ends once");
-            assert_eq!(session.handle_end(end, took_all), !expected.is_empty());
+            assert_eq!(session.handle_end(end, is_clean_close), !expected.is_empty());
             assert_eq!(delivered(&mut *session), expected);
         }
     }
@@ -387,26 +390,29 @@ mod tests {
             session.is_full()
         };
         for step in 0..40 {
-            let now = start.after(QUIET / 2 * step);
+            let now = start.after(IDLE_MAX / 2 * step);
             send(&mut *session, now, u64::from(step));
             assert!(!ends(&mut *session, now));
         }
-        assert_eq!(session.poll_timeout(), Some(start.after(LIFE_MAX)));
-        assert!(ends(&mut *session, start.after(LIFE_MAX)));
+        assert_eq!(session.poll_timeout(), Some(start.after(LIFETIME_MAX)));
+        assert!(ends(&mut *session, start.after(LIFETIME_MAX)));
         assert_eq!(session.poll_timeout(), None);
     }
 
     #[test]
     fn servers_get_as_many_records_as_they_read_in_time() {
-        let pace = Pace::new();
+        let limits = AdaptiveLimits::new();
         let after = |confirmed_after| {
-            pace.note(confirmed_after);
-            pace.records_max()
+            limits.adapt_records(confirmed_after);
+            limits.records_max()
         };
-        assert_eq!([after(Some(SOON)), after(Some(LATE)), after(None)], [2_000, 2_000, 1_000]);
-        (0..20).for_each(|_| pace.note(Some(LATE * 2)));
-        assert_eq!(pace.records_max(), 1, "one batch is always taken");
-        (0..40).for_each(|_| pace.note(Some(Duration::ZERO)));
-        assert_eq!(pace.records_max(), u32::MAX);
+        assert_eq!(
+            [after(Some(FAST_CONFIRMATION)), after(Some(SLOW_CONFIRMATION)), after(None)],
+            [2_000, 2_000, 1_000]
+        );
+        (0..20).for_each(|_| limits.adapt_records(Some(SLOW_CONFIRMATION * 2)));
+        assert_eq!(limits.records_max(), 1, "one batch is always taken");
+        (0..40).for_each(|_| limits.adapt_records(Some(Duration::ZERO)));
+        assert_eq!(limits.records_max(), u32::MAX);
     }
 }

@@ -1,4 +1,4 @@
-//! What a session wants written.
+//! The bytes that a session asks the sender to write.
 
 use std::fmt;
 
@@ -6,21 +6,21 @@ use zeroize::Zeroize;
 
 use crate::batch::HEADER_BYTES;
 
-/// Bytes to write, in this order: `head`; the header and body of `batch`; `tail`. Its `Debug` shows
-/// no byte of `head`, which may hold a secret.
+/// Bytes to write in this order: `head`, the header and body of `batch`, and `tail`. Its `Debug`
+/// output omits `head`, which may hold a secret.
 #[derive(PartialEq, Eq)]
 pub struct Transmit {
-    /// Bytes in front of the batch, or a whole request. A request with several batches is a
-    /// series of transmits.
+    /// The bytes before the batch, or a whole request. A request with several batches is a series
+    /// of transmits.
     pub head: Vec<u8>,
     /// The batch, if the request carries one.
     pub batch: Option<TransmitBatch>,
-    /// Bytes behind the batch.
+    /// The bytes after the batch.
     pub tail: &'static [u8],
 }
 
 impl Drop for Transmit {
-    /// It may have held a secret, and its connection ended before it was recycled.
+    /// Wipes `head`, in case the connection ended before it was recycled.
     fn drop(&mut self) {
         self.head.zeroize();
     }
@@ -45,13 +45,11 @@ pub struct Encoded {
     pub records: Vec<Option<u32>>,
 }
 
-/// The part of a [`Transmit`] that the driver owns.
+/// A reference to a batch whose body the sender supplies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransmitBatch {
-    /// The driver's name for the batch.
+    /// Identifies the attempt.
     pub token: u64,
-    /// The batch's header.
     pub header: [u8; HEADER_BYTES],
-    /// Bytes of its body.
     pub body_bytes: u32,
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::batch::HEADER_BYTES;
 use crate::common::ids::{LaneId, Moment};
 use crate::config::{Settings, SpoolOrder};
-use crate::outputs::session::{Answer, Misnumbered, Offer, Room, Scope, Until};
+use crate::outputs::session::{Answer, Offer, RetryHint, Room, Scope, SequenceError};
 use crate::sender::backlog::{self, Position};
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Batch, Encoding, Selection};
@@ -22,7 +22,7 @@ use crate::sender::payload::{BuildError, Payload};
 use crate::sender::producer::{Idempotence, ProducerIdManager, Sequence};
 use crate::sender::retry::Verdict;
 use crate::sender::retry::breakers::{Attempt, Breakers, Probe};
-use crate::sender::retry::unnumbered::{Evaluation, History, Progress};
+use crate::sender::retry::unnumbered::{AttemptOutcome, Evaluation, RetryHistory};
 use crate::sender::router;
 use crate::spool::{Binding, DropReason, Entry, Part, QueueKey, Resolution};
 use crate::stats::blocked::BlockedQueue;
@@ -39,21 +39,21 @@ const REORDER_MS_MAX: i64 = 10 * 60 * 1000;
 const HOLDING_FAILURES_MAX: u32 = 4;
 
 /// A claimed batch and the history of its attempts.
-struct Pending {
+struct PendingBatch {
     batch: Batch,
     /// Its position when it was pulled. Batches are sent in this order.
     position: Position,
     entry: Entry,
-    history: History,
+    history: RetryHistory,
     is_divisible: Option<bool>,
     sequence: Option<Sequence>,
     /// Failures that count towards [`HOLDING_FAILURES_MAX`].
     own_failures: u32,
 }
 
-impl Pending {
+impl PendingBatch {
     fn new(batch: Batch, entry: Entry) -> Self {
-        let (position, history) = (batch.selection.position(), History::default());
+        let (position, history) = (batch.selection.position(), RetryHistory::default());
         Self {
             batch,
             position,
@@ -71,16 +71,16 @@ impl Pending {
 }
 
 struct InFlight {
-    pending: Pending,
+    pending: PendingBatch,
     lane: LaneId,
     attempt: Attempt,
 }
 
 #[derive(Default)]
 struct Queue {
-    ready: BTreeMap<Position, Pending>,
+    ready: BTreeMap<Position, PendingBatch>,
     /// The number of its batches that are in flight or backing off.
-    absent: usize,
+    outstanding: usize,
     /// The first timestamp and the lane of each unacknowledged batch. Newer batches may be at most
     /// [`REORDER_MS_MAX`] ahead of these.
     holding: BTreeMap<Position, (i64, Option<LaneId>)>,
@@ -93,7 +93,7 @@ struct Queue {
 
 /// A summary of the responses from one read of a connection.
 #[derive(Default)]
-struct Exchange {
+struct ReadSummary {
     /// The number of batches that were in flight, which share the status of their request.
     batches: usize,
     is_overloaded: bool,
@@ -103,7 +103,7 @@ struct Exchange {
 
 /// Which batches have to wait because no lane accepts this one.
 #[derive(PartialEq, Eq)]
-enum Refusal {
+enum NoRoom {
     /// Only this queue is affected.
     Queue,
     /// Every lane is full.
@@ -113,12 +113,12 @@ enum Refusal {
 pub(super) struct BalancedRouter {
     queues: BTreeMap<QueueKey, Queue>,
     /// Batches that are backing off, ordered by the time of their retry.
-    delayed: BTreeMap<(Moment, Position), Pending>,
+    delayed: BTreeMap<(Moment, Position), PendingBatch>,
     in_flight: HashMap<u64, InFlight>,
     breakers: Breakers,
     /// The probes that are due in this dispatch.
     probes: Vec<Probe>,
-    exchange: Option<Exchange>,
+    read_summary: Option<ReadSummary>,
     pub(super) producer: ProducerIdManager,
     next_sequence: Option<Sequence>,
     /// Whether [`REORDER_MS_MAX`] applies. Daily indices have no time window.
@@ -138,7 +138,7 @@ impl BalancedRouter {
             in_flight: HashMap::new(),
             breakers: Breakers::new(settings, is_ordered, seed),
             probes: Vec::new(),
-            exchange: None,
+            read_summary: None,
             producer: ProducerIdManager::new(settings),
             next_sequence: None,
             limits_reordering: router::keeps_order(settings),
@@ -149,7 +149,8 @@ impl BalancedRouter {
     /// Sends batches until the lanes are full or nothing is left.
     pub(super) fn dispatch(&mut self, cx: &mut Context) {
         let keys = cx.backlog.keys();
-        self.queues.retain(|key, it| keys.contains(key) || it.absent > 0 || !it.ready.is_empty());
+        self.queues
+            .retain(|key, it| keys.contains(key) || it.outstanding > 0 || !it.ready.is_empty());
         for key in keys {
             self.queues.entry(key).or_default();
         }
@@ -169,7 +170,7 @@ impl BalancedRouter {
     }
 
     fn is_blocked(&self, cx: &Context, key: &QueueKey) -> bool {
-        let connected = cx.lanes.connections().filter(|connection| connection.is_open);
+        let connected = cx.pool.connections().filter(|connection| connection.is_open);
         self.breakers.is_blocked(key, connected.map(|connection| connection.target))
     }
 
@@ -194,17 +195,17 @@ impl BalancedRouter {
                     offer.inspect(|offer| cx.backlog.advance(offer));
                     heads.extend(self.head(cx, &key).map(|head| (key, head)));
                 }
-                Err((pending, refusal)) => {
+                Err((pending, no_room)) => {
                     has_more = true;
                     self.put_back(cx, *pending, offer.is_some());
-                    if refusal == Refusal::All {
+                    if no_room == NoRoom::All {
                         break;
                     }
                 }
             }
         }
         if has_sent && has_more {
-            cx.lanes.scale_out(cx.now);
+            cx.pool.scale_out(cx.now);
         }
     }
 
@@ -216,7 +217,7 @@ impl BalancedRouter {
             return Some((false, *position, None));
         }
         let mut offer = has_room.then(|| cx.backlog.peek(key)).flatten();
-        if offer.is_none() && queue.absent == 0 {
+        if offer.is_none() && queue.outstanding == 0 {
             // Nothing is claimed, so a record that is still unresolved must be sent again.
             cx.backlog.rewind(key);
             offer = has_room.then(|| cx.backlog.peek(key)).flatten();
@@ -238,14 +239,14 @@ impl BalancedRouter {
         cx: &mut Context,
         key: &QueueKey,
         offer: Option<&backlog::Offer>,
-    ) -> Option<Pending> {
+    ) -> Option<PendingBatch> {
         let Some(offer) = offer else { return Some(self.queue(key).ready.pop_first()?.1) };
         cx.backlog.claim(&offer.selection);
-        Some(Pending::new(Batch::new(offer.selection.clone()), offer.entry))
+        Some(PendingBatch::new(Batch::new(offer.selection.clone()), offer.entry))
     }
 
     /// Returns an unsent batch to its queue, or to the backlog if it was just pulled (`is_new`).
-    fn put_back(&mut self, cx: &mut Context, pending: Pending, is_new: bool) {
+    fn put_back(&mut self, cx: &mut Context, pending: PendingBatch, is_new: bool) {
         match is_new {
             true => cx.backlog.unclaim(&pending.batch.selection),
             false => self.enqueue(pending),
@@ -256,7 +257,7 @@ impl BalancedRouter {
         self.queues.entry(key.clone()).or_default()
     }
 
-    fn enqueue(&mut self, pending: Pending) {
+    fn enqueue(&mut self, pending: PendingBatch) {
         self.queue(&pending.batch.selection.queue).ready.insert(pending.position, pending);
     }
 
@@ -267,13 +268,13 @@ impl BalancedRouter {
         for at in due {
             let Some(pending) = self.delayed.remove(&at) else { continue };
             let key = pending.batch.selection.queue.clone();
-            self.queue(&key).absent -= 1;
+            self.queue(&key).outstanding -= 1;
             if self.is_blocked(cx, &key) {
                 self.enqueue(pending);
-            } else if let Err((pending, refusal)) = self.send(cx, pending, None) {
-                self.queue(&key).absent += 1;
+            } else if let Err((pending, no_room)) = self.send(cx, pending, None) {
+                self.queue(&key).outstanding += 1;
                 self.delayed.insert(at, *pending);
-                if refusal == Refusal::All {
+                if no_room == NoRoom::All {
                     break;
                 }
             }
@@ -289,7 +290,7 @@ impl BalancedRouter {
             };
             let pulls_newest = probe.takes_newest
                 && !(probe.stays_near && self.limits_reordering)
-                && cx.lanes.fleet.lanes().any(is_idle);
+                && cx.pool.balancer.lanes().any(is_idle);
             let chosen = self
                 .is_blocked(cx, &probe.queue)
                 .then(|| self.choose_probe(cx, &probe, pulls_newest));
@@ -310,7 +311,7 @@ impl BalancedRouter {
         cx: &mut Context,
         probe: &Probe,
         pulls_newest: bool,
-    ) -> Option<(Pending, bool)> {
+    ) -> Option<(PendingBatch, bool)> {
         let ready = &mut self.queue(&probe.queue).ready;
         // The best sample is a neighbour of a record that was accepted.
         let accepted = ready.values().rfind(|it| probe.is_sample && it.history.was_accepted);
@@ -336,9 +337,9 @@ impl BalancedRouter {
     fn send(
         &mut self,
         cx: &mut Context,
-        mut pending: Pending,
+        mut pending: PendingBatch,
         probe: Option<&Probe>,
-    ) -> Result<(), (Box<Pending>, Refusal)> {
+    ) -> Result<(), (Box<PendingBatch>, NoRoom)> {
         let key = pending.batch.selection.queue.clone();
         // The queue is paused on some servers only, so any of its batches can probe those.
         if probe.is_none()
@@ -350,7 +351,7 @@ impl BalancedRouter {
                 .or_else(|(it, _)| self.send(cx, *it, None));
         }
         if pending.sequence.is_none() && self.producer.state == Idempotence::Pending {
-            return Err((Box::new(pending), Refusal::Queue));
+            return Err((Box::new(pending), NoRoom::Queue));
         }
         let limit = if probe.is_some() { Some(1) } else { self.breakers.batches_max(&key) };
         let batches_max = limit.into_iter().chain(pending.history.batches_max).min();
@@ -364,34 +365,31 @@ impl BalancedRouter {
             batches_max: batches_max.unwrap_or(usize::MAX),
         };
         let joins = if probe.is_none() { self.request_to_join(&key, &pending) } else { Ok(None) };
-        let Ok(joins) = joins else { return Err((Box::new(pending), Refusal::Queue)) };
+        let Ok(joins) = joins else { return Err((Box::new(pending), NoRoom::Queue)) };
         let allows = |server: Target| match probe {
             Some(probe) => probe.server == server,
             None => !self.breakers.is_paused(&key, server) && !self.breakers.is_throttled(server),
         };
         let reservation = cx.reservation(offer.bytes);
-        let Some((lane, server)) = cx.lanes.assign(cx.now, reservation, &offer, joins, allows)
+        let Some((lane, server)) = cx.pool.assign(cx.now, reservation, &offer, joins, allows)
         else {
-            let others_fit = joins.is_some() || cx.lanes.has_room(&offer, Room::OtherTopic);
-            return Err((
-                Box::new(pending),
-                if others_fit { Refusal::Queue } else { Refusal::All },
-            ));
+            let others_fit = joins.is_some() || cx.pool.has_room(&offer, Room::OtherTopic);
+            return Err((Box::new(pending), if others_fit { NoRoom::Queue } else { NoRoom::All }));
         };
         pending.history.is_probe = probe.is_some();
         let is_sample = probe.is_some_and(|probe| probe.is_sample);
         let Some((payload, flattens)) = self.build(cx, &mut pending, is_sample) else {
-            cx.lanes.handle_returned(cx.now, lane, reservation.token);
+            cx.pool.handle_returned(cx.now, lane, reservation.token);
             self.requeue(cx, pending, RETRY.shortest);
             return Ok(());
         };
-        self.bind(cx, &mut pending, &payload);
+        self.number_batch(cx, &mut pending, &payload);
         probe.inspect(|probe| self.breakers.record_probe(cx.now, probe, reservation.token));
-        let Pending { batch, sequence, history, .. } = &mut pending;
+        let PendingBatch { batch, sequence, history, .. } = &mut pending;
         history.was_accepted = false;
         cx.transmit((lane, reservation.token), batch, payload, *sequence, (offer, flattens));
         self.hold(&pending, Some(lane));
-        self.queue(&key).absent += 1;
+        self.queue(&key).outstanding += 1;
         let attempt = self.breakers.start_attempt(server);
         self.in_flight.insert(reservation.token, InFlight { pending, lane, attempt });
         Ok(())
@@ -400,7 +398,11 @@ impl BalancedRouter {
     /// Enforces [`REORDER_MS_MAX`]. Returns `Ok(None)` if any lane may take the batch. A batch that
     /// is too far ahead may only join the request that has all older batches: the result is then
     /// that request's lane, or `Err` if there is none.
-    fn request_to_join(&self, key: &QueueKey, pending: &Pending) -> Result<Option<LaneId>, ()> {
+    fn request_to_join(
+        &self,
+        key: &QueueKey,
+        pending: &PendingBatch,
+    ) -> Result<Option<LaneId>, ()> {
         let mut older = self.queues[key].holding.range(..pending.position).map(|(_, it)| *it);
         match older.next() {
             Some((first_ms, lane))
@@ -413,7 +415,7 @@ impl BalancedRouter {
     }
 
     /// Updates whether a batch holds back newer ones.
-    fn hold(&mut self, pending: &Pending, lane: Option<LaneId>) {
+    fn hold(&mut self, pending: &PendingBatch, lane: Option<LaneId>) {
         let holds = self.limits_reordering
             && pending.own_failures < HOLDING_FAILURES_MAX
             && !pending.batch.selection.ranges.is_empty();
@@ -429,18 +431,18 @@ impl BalancedRouter {
     fn build(
         &mut self,
         cx: &mut Context,
-        pending: &mut Pending,
+        pending: &mut PendingBatch,
         is_sample: bool,
     ) -> Option<(Payload, bool)> {
         let limit = cx.placement.batch_bytes_max(&pending.batch.selection.queue.topic);
         let parts = (HEADER_BYTES + pending.entry.body_bytes as usize).div_ceil(limit.max(1));
         let is_first = pending.batch.attempts == 0;
         if !cx.settings.target.scheme.is_numbered
-            && !pending.history.is_triaged()
+            && !pending.history.is_bisecting()
             && (is_sample || is_first && parts > 1)
         {
             let is_divisible = pending.is_divisible(cx);
-            pending.history.triage(&pending.batch.selection, is_divisible, parts);
+            pending.history.start_bisection(&pending.batch.selection, is_divisible, parts);
         }
         let (mut selection, mut flattens) = (pending.batch.selection.clone(), false);
         if let Some((records, is_flattened)) = pending.history.select(is_sample) {
@@ -462,7 +464,7 @@ impl BalancedRouter {
     /// Assigns a batch its sequence number, or reuses the one that an earlier process saved. For a
     /// whole frame, the number is saved in the frame's send state (I4). Duplicates of a partial
     /// frame are recognized by their record identity instead.
-    fn bind(&mut self, cx: &mut Context, pending: &mut Pending, payload: &Payload) {
+    fn number_batch(&mut self, cx: &mut Context, pending: &mut PendingBatch, payload: &Payload) {
         let frame = if let Payload::Stored(frame) = payload { Some(frame) } else { None };
         let is_numbered = cx.settings.target.scheme.is_numbered;
         if pending.sequence.is_some() || !is_numbered && pending.batch.attempts > 0 {
@@ -498,13 +500,13 @@ impl BalancedRouter {
     }
 
     /// Queues the unresolved records of a finished attempt, to be sent again after `pause`.
-    fn requeue(&mut self, cx: &mut Context, pending: Pending, pause: Duration) {
+    fn requeue(&mut self, cx: &mut Context, pending: PendingBatch, pause: Duration) {
         self.hold(&pending, None);
         if pending.batch.selection.ranges.is_empty() {
         } else if pause.is_zero() {
             self.enqueue(pending);
         } else {
-            self.queue(&pending.batch.selection.queue).absent += 1;
+            self.queue(&pending.batch.selection.queue).outstanding += 1;
             self.delayed.insert((cx.now.after(pause), pending.position), pending);
         }
     }
@@ -523,9 +525,9 @@ fn is_for_receivers(binding: &Binding) -> bool {
 
 /// Responses.
 impl BalancedRouter {
-    fn land(&mut self, token: u64) -> Option<InFlight> {
+    fn finish_attempt(&mut self, token: u64) -> Option<InFlight> {
         let flight = self.in_flight.remove(&token)?;
-        self.queue(&flight.pending.batch.selection.queue).absent -= 1;
+        self.queue(&flight.pending.batch.selection.queue).outstanding -= 1;
         Some(flight)
     }
 
@@ -536,128 +538,135 @@ impl BalancedRouter {
         batches: usize,
         is_success: bool,
     ) -> Evaluation<'a> {
-        let may_triage = !is_success && !cx.settings.target.scheme.is_numbered;
+        let may_bisect = !is_success && !cx.settings.target.scheme.is_numbered;
         Evaluation {
             now: cx.now,
-            wall_ms: if is_success { 0 } else { cx.lanes.wall_ms() },
-            is_divisible: may_triage && pending.is_divisible(cx),
+            wall_ms: if is_success { 0 } else { cx.pool.wall_ms() },
+            is_divisible: may_bisect && pending.is_divisible(cx),
             is_returned: cx.is_returned(&pending.batch.selection),
             breakers: &mut self.breakers,
             selection: &pending.batch.selection,
             history: &mut pending.history,
             attempt: *attempt,
             batches,
-            progress: Progress::default(),
+            outcome: AttemptOutcome::default(),
         }
     }
 
     pub(super) fn handle_answer(&mut self, cx: &mut Context, token: u64, answer: Answer) {
-        let Some(mut flight) = self.land(token) else { return };
+        let Some(mut flight) = self.finish_attempt(token) else { return };
         let (lane, server) = (flight.lane, flight.attempt.server);
         let key = flight.pending.batch.selection.queue.clone();
-        let mut exchange = self.exchange.take().unwrap_or_else(|| {
-            let view = cx.lanes.fleet.lanes().nth(lane.0 as usize);
-            Exchange { batches: view.map_or(0, |it| it.in_flight_batches), ..Exchange::default() }
+        let mut read_summary = self.read_summary.take().unwrap_or_else(|| {
+            let view = cx.pool.balancer.lanes().nth(lane.0 as usize);
+            ReadSummary {
+                batches: view.map_or(0, |it| it.in_flight_batches),
+                ..ReadSummary::default()
+            }
         });
         cx.report_answer(lane, &flight.pending.batch, &answer);
-        let scope = if let Answer::Later(later) = &answer { later.scope } else { Scope::Topic };
+        let scope =
+            if let Answer::Retriable(retriable) = &answer { retriable.scope } else { Scope::Topic };
         let is_success = matches!(answer, Answer::Delivered(_) | Answer::Written);
         let (reason, is_regroup) =
             (answer.reason().map(str::to_owned), matches!(answer, Answer::Regroup(_)));
-        let evaluation = self.evaluate(cx, &mut flight, exchange.batches, is_success);
-        let progress = if cx.settings.target.scheme.is_numbered {
-            let progress = evaluation.of_numbered(&answer);
-            let verdict = cx.judge(lane, &mut flight.pending.batch, answer, false);
-            self.apply_verdict(cx, (lane, token), flight.pending, verdict, progress.pause);
-            progress
+        let evaluation = self.evaluate(cx, &mut flight, read_summary.batches, is_success);
+        let outcome = if cx.settings.target.scheme.is_numbered {
+            let outcome = evaluation.of_numbered(&answer);
+            let verdict = cx.decide_retry(lane, &mut flight.pending.batch, answer, false);
+            self.apply_verdict(cx, (lane, token), flight.pending, verdict, outcome.pause);
+            outcome
         } else {
-            let progress = evaluation.of_answer(answer);
-            match progress.is_acknowledged {
-                true => cx.lanes.handle_acknowledged(cx.now, lane, token),
-                false => cx.lanes.handle_returned(cx.now, lane, token),
+            let outcome = evaluation.of_answer(answer);
+            match outcome.is_acknowledged {
+                true => cx.pool.handle_acknowledged(cx.now, lane, token),
+                false => cx.pool.handle_returned(cx.now, lane, token),
             }
-            self.apply_progress(cx, flight, &progress);
-            progress
+            self.apply_outcome(cx, flight, &outcome);
+            outcome
         };
         let is_paused = self.breakers.is_paused(&key, server);
         let failure = &mut self.queue(&key).failure;
-        if is_success || progress.is_acknowledged {
+        if is_success || outcome.is_acknowledged {
             *failure = None;
         } else if let Some(reason) = reason.filter(|_| is_paused) {
             *failure = Some((failure.take().map_or(cx.now, |(since, _)| since), reason));
         }
-        cx.throttled_ms += progress.throttled.as_millis() as u64;
+        cx.throttled_ms += outcome.throttled.as_millis() as u64;
         // A standby also replaces a server that refuses every topic.
         let fails_over =
             || cx.settings.transport.standby.is_some() && !self.breakers.is_in_use(cx.now, server);
-        exchange.is_failing |= is_paused && (scope == Scope::Server || fails_over());
-        exchange.is_overloaded |= progress.is_overloaded;
-        exchange.batches -= usize::from(is_regroup);
-        self.exchange = Some(exchange);
+        read_summary.is_failing |= is_paused && (scope == Scope::Server || fails_over());
+        read_summary.is_overloaded |= outcome.is_overloaded;
+        read_summary.batches -= usize::from(is_regroup);
+        self.read_summary = Some(read_summary);
     }
 
     /// Closes, drains or throttles a connection as needed, once its responses have been handled.
-    pub(super) fn finish_exchange(&mut self, cx: &mut Context, lane: LaneId) {
-        let Some(Exchange { is_overloaded, is_failing, .. }) = self.exchange.take() else { return };
-        if is_failing && let Some(server) = cx.lanes.connection(lane).map(|it| it.target) {
-            if cx.lanes.has_alternative(server) && !self.breakers.is_in_use(cx.now, server) {
-                cx.lanes.close(cx.now, lane, false);
+    pub(super) fn finish_read(&mut self, cx: &mut Context, lane: LaneId) {
+        let Some(ReadSummary { is_overloaded, is_failing, .. }) = self.read_summary.take() else {
+            return;
+        };
+        if is_failing && let Some(server) = cx.pool.connection(lane).map(|it| it.target) {
+            if cx.pool.has_alternative(server) && !self.breakers.is_in_use(cx.now, server) {
+                cx.pool.close(cx.now, lane, false);
             } else {
                 // Behind a load balancer, a new connection may reach another server.
-                cx.lanes.fleet.drain(cx.now, lane);
+                cx.pool.balancer.drain(cx.now, lane);
             }
         }
         if is_overloaded || is_failing {
-            cx.lanes.fleet.throttle(cx.now);
+            cx.pool.balancer.throttle(cx.now);
         }
     }
 
     /// Handles attempts whose connections closed without a response.
     pub(super) fn handle_lost(&mut self, cx: &mut Context, tokens: &[u64]) {
-        let mut flights: Vec<InFlight> = tokens.iter().filter_map(|it| self.land(*it)).collect();
+        let mut flights: Vec<InFlight> =
+            tokens.iter().filter_map(|it| self.finish_attempt(*it)).collect();
         let mut batches: BTreeMap<LaneId, usize> = BTreeMap::new();
         flights.iter().for_each(|flight| *batches.entry(flight.lane).or_default() += 1);
         for mut flight in flights.drain(..) {
             flight.pending.batch.losses += 1;
-            let progress = if cx.settings.target.scheme.is_numbered {
-                Progress::default()
+            let outcome = if cx.settings.target.scheme.is_numbered {
+                AttemptOutcome::default()
             } else {
-                let words = cx.lanes.failures.get(&cx.lanes.label(flight.attempt.server)).cloned();
+                let reason = cx.pool.failures.get(&cx.pool.label(flight.attempt.server)).cloned();
                 let batches = batches[&flight.lane];
-                self.evaluate(cx, &mut flight, batches, false).of_loss(&words.unwrap_or_default())
+                self.evaluate(cx, &mut flight, batches, false).of_loss(&reason.unwrap_or_default())
             };
-            self.apply_progress(cx, flight, &progress);
+            self.apply_outcome(cx, flight, &outcome);
         }
     }
 
-    fn apply_progress(&mut self, cx: &mut Context, flight: InFlight, progress: &Progress) {
+    fn apply_outcome(&mut self, cx: &mut Context, flight: InFlight, outcome: &AttemptOutcome) {
         let InFlight { mut pending, attempt, .. } = flight;
         let batch = &mut pending.batch;
-        if progress.is_too_large {
+        if outcome.is_too_large {
             cx.learn_limit(&batch.selection.queue.topic, batch.sent.bytes);
         }
-        if progress.is_regrouped {
-            cx.lanes.scale_out(cx.now);
+        if outcome.is_regrouped {
+            cx.pool.scale_out(cx.now);
             // The request was only regrouped, so the next attempt does not count as a retry.
-            batch.attempts -= u32::from(batch.attempts == 1 && !pending.history.is_triaged());
+            batch.attempts -= u32::from(batch.attempts == 1 && !pending.history.is_bisecting());
         }
         let selection = &mut batch.selection;
-        let delivered = match progress.is_complete {
+        let delivered = match outcome.is_complete {
             true => selection.take(),
-            false => selection.extract(|record| progress.delivered.binary_search(&record).is_ok()),
+            false => selection.extract(|record| outcome.delivered.binary_search(&record).is_ok()),
         };
         cx.settle(delivered, None, Resolution::Delivered);
-        if let Some((reason, is_proven)) = progress.rejection {
-            reject(cx, selection, reason, &progress.rejected, is_proven);
-            let unnamed = selection.extract(|it| progress.unnamed.binary_search(&it).is_ok());
+        if let Some((reason, is_proven)) = outcome.rejection {
+            reject(cx, selection, reason, &outcome.rejected, is_proven);
+            let unnamed = selection.extract(|it| outcome.unnamed.binary_search(&it).is_ok());
             let rejection = Rejection { partition: PARTITION, reasons: Vec::new(), is_proven };
             cx.reject(unnamed, reason, rejection);
         }
         let is_paused = self.breakers.is_paused(&selection.queue, attempt.server);
-        let is_own_failure = !progress.pause.is_zero() && !progress.is_overloaded;
+        let is_own_failure = !outcome.pause.is_zero() && !outcome.is_overloaded;
         pending.own_failures =
             if is_paused { 0 } else { pending.own_failures + u32::from(is_own_failure) };
-        self.requeue(cx, pending, progress.pause);
+        self.requeue(cx, pending, outcome.pause);
     }
 
     /// Applies the verdict on a numbered batch. The circuit breakers' `pause` overrides the
@@ -666,15 +675,15 @@ impl BalancedRouter {
         &mut self,
         cx: &mut Context,
         (lane, token): (LaneId, u64),
-        mut pending: Pending,
+        mut pending: PendingBatch,
         verdict: Verdict,
         pause: Duration,
     ) {
         match verdict {
             Verdict::Delivered(_) | Verdict::Unconfirmed => {
-                cx.lanes.handle_acknowledged(cx.now, lane, token)
+                cx.pool.handle_acknowledged(cx.now, lane, token)
             }
-            _ => cx.lanes.handle_returned(cx.now, lane, token),
+            _ => cx.pool.handle_returned(cx.now, lane, token),
         }
         // A sequence number belongs to one record, or a receiver would take others for duplicates.
         let is_renumbered = matches!(verdict, Verdict::Reject(..) | Verdict::Renumber(_));
@@ -688,16 +697,16 @@ impl BalancedRouter {
             Verdict::Unconfirmed => {
                 cx.settle(batch.selection.take(), None, Resolution::Unconfirmed)
             }
-            Verdict::Retry(_, later) if later.until == Until::Reconnected => {
-                cx.lanes.close(cx.now, lane, true)
+            Verdict::Retry(_, retriable) if retriable.hint == RetryHint::Reconnect => {
+                cx.pool.close(cx.now, lane, true)
             }
             Verdict::Retry(..) => {}
             Verdict::Rewrite(encoding) => batch.encoding = encoding,
             Verdict::Split(count) => {
                 let sequence = pending.sequence.and_then(|it| it.after(count));
-                self.enqueue(Pending {
+                self.enqueue(PendingBatch {
                     sequence,
-                    ..Pending::new(batch.split_off(count), pending.entry)
+                    ..PendingBatch::new(batch.split_off(count), pending.entry)
                 });
             }
             Verdict::Reject(reason, records) => {
@@ -705,18 +714,18 @@ impl BalancedRouter {
             }
             Verdict::Renumber(cause) => {
                 match cause {
-                    Misnumbered::OutOfOrder | Misnumbered::Forgotten => {}
-                    Misnumbered::Producer => {
+                    SequenceError::OutOfOrder | SequenceError::Forgotten => {}
+                    SequenceError::Producer => {
                         self.producer.replace(sequence.map(|it| it.producer_id))
                     }
-                    Misnumbered::Forbidden | Misnumbered::Topic => {
+                    SequenceError::Forbidden | SequenceError::Topic => {
                         self.producer.handle_denied(cx.now);
                         // The codecs may have been refused only because the batch was numbered.
                         cx.payloads.refused_codecs.clear();
                         batch.encoding = Encoding::default();
                     }
                 }
-                cx.lanes.close(cx.now, lane, false);
+                cx.pool.close(cx.now, lane, false);
             }
         }
         self.requeue(cx, pending, pause);

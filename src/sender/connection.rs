@@ -18,10 +18,10 @@ use crate::outputs::session::Offer;
 use crate::outputs::session::Room;
 use crate::outputs::session::Session;
 use crate::outputs::transmit::Transmit;
-use crate::sender::encoders::{Encoders, Pending};
+use crate::sender::encoders::{Encoders, JobHandle};
 use crate::sender::fleet::Target;
 use crate::sender::payload::Payload;
-use crate::sender::world::Stream;
+use crate::sender::runtime::Stream;
 use crate::transport::tls::TlsError;
 
 /// The most buffers per `sendmsg` call (Linux's `UIO_MAXIOV`).
@@ -36,14 +36,14 @@ pub(crate) enum ConnectionError {
     #[error("the connection failed: {0}")]
     Socket(#[from] io::Error),
     #[error("the peer closed the connection")]
-    Ended,
+    Closed,
     /// This does not count as a failure of the server.
     #[error("the peer closed the idle connection")]
-    Left,
+    ClosedIdle,
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error("the host was removed from the list while connecting")]
-    Nameless,
+    EndpointRemoved,
     #[error("the broker's cluster ID differs from that of the other brokers")]
     OtherCluster,
     #[error("sasl.token_command has not returned a token yet")]
@@ -77,7 +77,7 @@ impl Body {
 
 /// The state of the write half of a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Side {
+enum WriteState {
     Open,
     /// The write half is shut down once the queued requests are written.
     Ending,
@@ -87,13 +87,13 @@ enum Side {
 /// Checks that a server without acknowledgements has closed the connection normally, after reading
 /// everything. A server that was killed after its last read looks the same, except that its port no
 /// longer accepts connections. The check is therefore a second connection.
-enum Proof {
+enum CloseCheck {
     None,
     /// The server has closed the connection, and the pool must start the second one.
     Wanted,
-    Sought(Box<dyn Stream>),
+    Connecting(Box<dyn Stream>),
     /// The second connection has succeeded or failed.
-    Decided(Box<dyn Stream>),
+    Finished(Box<dyn Stream>),
 }
 
 /// A request that is being written as four buffers: head, batch header, body and tail.
@@ -131,11 +131,11 @@ pub(crate) struct Connection {
     payloads: HashMap<u64, Payload>,
     outgoing: VecDeque<Outgoing>,
     /// The job that is encoding the body of the last request in `outgoing`.
-    encoding: Option<Pending>,
+    encoding: Option<JobHandle>,
     /// Stored bytes of the batches that the kernel has not accepted yet.
     unwritten_bytes: usize,
-    side: Side,
-    proof: Proof,
+    write_state: WriteState,
+    close_check: CloseCheck,
 }
 
 impl Connection {
@@ -147,7 +147,7 @@ impl Connection {
         stream: Box<dyn Stream>,
     ) -> Self {
         let outgoing = VecDeque::new();
-        let (is_open, side, proof) = (false, Side::Open, Proof::None);
+        let (is_open, write_state, close_check) = (false, WriteState::Open, CloseCheck::None);
         Self {
             target,
             server,
@@ -159,8 +159,8 @@ impl Connection {
             outgoing,
             encoding: None,
             unwritten_bytes: 0,
-            side,
-            proof,
+            write_state,
+            close_check,
         }
     }
 
@@ -171,11 +171,11 @@ impl Connection {
 
     /// Returns its streams, so that the caller can deregister them.
     pub(crate) fn into_streams(self) -> impl Iterator<Item = Box<dyn Stream>> {
-        let proof = match self.proof {
-            Proof::Sought(stream) | Proof::Decided(stream) => Some(stream),
-            Proof::None | Proof::Wanted => None,
+        let close_check = match self.close_check {
+            CloseCheck::Connecting(stream) | CloseCheck::Finished(stream) => Some(stream),
+            CloseCheck::None | CloseCheck::Wanted => None,
         };
-        proof.into_iter().chain([self.stream])
+        close_check.into_iter().chain([self.stream])
     }
 
     /// Returns the session, which exists once the stream is connected.
@@ -197,7 +197,7 @@ impl Connection {
         self.session.as_ref().is_some_and(|session| session.muted_until().is_some())
     }
 
-    pub(crate) fn speaks(&self) -> bool {
+    pub(crate) fn can_send(&self) -> bool {
         self.is_ready() && !self.is_muted()
     }
 
@@ -239,51 +239,64 @@ impl Connection {
     /// Tells the session that no more batches follow. Returns true if it then has something to
     /// write.
     pub(crate) fn finish(&mut self, now: Moment) -> bool {
-        let ends = self.side == Side::Open
+        let ends = self.write_state == WriteState::Open
             && self.session.as_mut().is_some_and(|session| session.finish(now));
         if ends {
-            self.side = Side::Ending;
+            self.write_state = WriteState::Ending;
         }
         ends
     }
 
-    /// Whether the pool must call [`Connection::prove`].
-    pub(crate) fn wants_proof(&self) -> bool {
-        matches!(self.proof, Proof::Wanted)
+    /// Whether the pool must call [`Connection::start_close_check`].
+    pub(crate) fn wants_close_check(&self) -> bool {
+        matches!(self.close_check, CloseCheck::Wanted)
     }
 
-    /// Starts the [`Proof`] with a second stream to the same server.
-    pub(crate) fn prove(&mut self, stream: Box<dyn Stream>) {
-        self.proof = Proof::Sought(stream);
+    /// Starts the [`CloseCheck`] with a second stream to the same server.
+    pub(crate) fn start_close_check(&mut self, stream: Box<dyn Stream>) {
+        self.close_check = CloseCheck::Connecting(stream);
     }
 
     /// Whether the second stream is connecting. Every event must then go to [`Connection::read`].
-    pub(crate) fn is_proving(&self) -> bool {
-        matches!(self.proof, Proof::Sought(_))
+    pub(crate) fn is_checking_close(&self) -> bool {
+        matches!(self.close_check, CloseCheck::Connecting(_))
     }
 
     /// Reads all available bytes into the session. Returns whether there were any.
     pub(crate) fn read(&mut self, now: Moment, buffer: &mut [u8]) -> Result<bool, ConnectionError> {
         let Some(session) = &mut self.session else { return Ok(false) };
-        if let Proof::Sought(mut stream) = std::mem::replace(&mut self.proof, Proof::None) {
-            let stands = stream.connected();
-            let is_decided = !matches!(stands, Ok(false));
-            self.proof = if is_decided { Proof::Decided(stream) } else { Proof::Sought(stream) };
-            return if is_decided { end(&mut **session, now, stands.is_ok()) } else { Ok(false) };
+        if let CloseCheck::Connecting(mut stream) =
+            std::mem::replace(&mut self.close_check, CloseCheck::None)
+        {
+            let connected = stream.connected();
+            let is_decided = !matches!(connected, Ok(false));
+            self.close_check = if is_decided {
+                CloseCheck::Finished(stream)
+            } else {
+                CloseCheck::Connecting(stream)
+            };
+            return if is_decided {
+                end(&mut **session, now, connected.is_ok())
+            } else {
+                Ok(false)
+            };
         }
         let mut progressed = false;
         loop {
             let received = match self.stream.receive(buffer) {
                 // Many servers close without `close_notify`, so only the TCP state is checked.
-                Err(error) if is_truncated(&error) && self.side == Side::Closed => Ok(Some(0)),
+                Err(error) if is_truncated(&error) && self.write_state == WriteState::Closed => {
+                    Ok(Some(0))
+                }
                 received => received,
             };
             match received {
                 Ok(Some(0)) => {
-                    if self.side != Side::Closed || !self.stream.took_all() {
-                        return end(&mut **session, now, false).and(Err(ConnectionError::Left));
+                    if self.write_state != WriteState::Closed || !self.stream.is_clean_close() {
+                        return end(&mut **session, now, false)
+                            .and(Err(ConnectionError::ClosedIdle));
                     }
-                    self.proof = Proof::Wanted;
+                    self.close_check = CloseCheck::Wanted;
                     return Ok(true);
                 }
                 Ok(Some(count)) => {
@@ -293,7 +306,11 @@ impl Connection {
                 Ok(None) => return Ok(progressed),
                 Err(error) => {
                     let is_expected = session.handle_end(now, false);
-                    return Err(if is_expected { ConnectionError::Left } else { error.into() });
+                    return Err(if is_expected {
+                        ConnectionError::ClosedIdle
+                    } else {
+                        error.into()
+                    });
                 }
             }
         }
@@ -316,8 +333,8 @@ impl Connection {
                     self.unwritten_bytes = 0;
                 }
                 self.stream.flush()?;
-                if self.side == Side::Ending && self.stream.finish()? {
-                    self.side = Side::Closed;
+                if self.write_state == WriteState::Ending && self.stream.finish()? {
+                    self.write_state = WriteState::Closed;
                 }
                 return Ok(());
             }
@@ -351,7 +368,7 @@ impl Connection {
 
     /// Takes the result of a finished job. Returns whether a job is still running.
     fn awaits_body(&mut self) -> bool {
-        if let Some(encoded) = self.encoding.as_ref().and_then(Pending::poll)
+        if let Some(encoded) = self.encoding.as_ref().and_then(JobHandle::poll)
             && let (Some(session), Some(last)) = (&mut self.session, self.outgoing.back_mut())
         {
             session.handle_encoded(&encoded.records);
@@ -417,9 +434,13 @@ fn is_truncated(error: &io::Error) -> bool {
 }
 
 /// Reports the end of the stream to the session, which decides whether it is an error.
-fn end(session: &mut dyn Session, now: Moment, took_all: bool) -> Result<bool, ConnectionError> {
-    match session.handle_end(now, took_all) {
+fn end(
+    session: &mut dyn Session,
+    now: Moment,
+    is_clean_close: bool,
+) -> Result<bool, ConnectionError> {
+    match session.handle_end(now, is_clean_close) {
         true => Ok(true),
-        false => Err(ConnectionError::Ended),
+        false => Err(ConnectionError::Closed),
     }
 }

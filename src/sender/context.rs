@@ -8,15 +8,15 @@ use crate::batch::{self, Header};
 use crate::common::ids::{LaneId, Moment};
 use crate::config::Settings;
 use crate::links::placement::Placement;
-use crate::outputs::session::{Answer, Later, Offer, Outgoing, Until};
-use crate::sender::announce::ServerError;
+use crate::outputs::session::{Answer, Offer, Outgoing, Retriable, RetryHint};
 use crate::sender::backlog::{Backlog, OWN};
 use crate::sender::batch::{Batch, Selection, Sent};
+use crate::sender::events::ServerError;
 use crate::sender::fleet;
-use crate::sender::lanes::Lanes;
 use crate::sender::payload::{Payload, PayloadBuilder};
+use crate::sender::pool::ConnectionPool;
 use crate::sender::producer::Sequence;
-use crate::sender::retry::{self, Facts, Verdict};
+use crate::sender::retry::{self, RetryInputs, Verdict};
 use crate::spool::send_log::EntryId;
 use crate::spool::{DropReason, Resolution};
 
@@ -55,7 +55,7 @@ pub(super) struct Rejection {
 pub(super) struct Context {
     pub(super) now: Moment,
     pub(super) settings: Arc<Settings>,
-    pub(super) lanes: Lanes,
+    pub(super) pool: ConnectionPool,
     pub(super) backlog: Backlog,
     pub(super) payloads: PayloadBuilder,
     pub(super) placement: Arc<Placement>,
@@ -160,24 +160,24 @@ impl Context {
         batch.attempts += 1;
         self.retries += u64::from(batch.attempts > 1);
         let records = payload.record_count();
-        self.lanes.fleet.resize(lane, fleet::Batch { token, bytes: bytes as u32, records });
+        self.pool.balancer.resize(lane, fleet::Batch { token, bytes: bytes as u32, records });
         if self.settings.target.scheme.is_numbered {
             // A batch that the server may already have cannot be split. In case the link has become
             // too slow for it, its deadline doubles with each lost attempt after the first.
             let factor = 2u32.saturating_pow(batch.losses.saturating_sub(1)) - 1;
             let extra = self.settings.acknowledgement_deadline().saturating_mul(factor);
             let extra = extra.min(Duration::from_secs((bytes / BYTES_PER_SECOND_MIN) as u64));
-            let extra = self.lanes.fleet.extend_deadline(lane, extra);
-            self.lanes.session(lane).into_iter().for_each(|it| it.extend_timeout(extra));
+            let extra = self.pool.balancer.extend_deadline(lane, extra);
+            self.pool.session(lane).into_iter().for_each(|it| it.extend_timeout(extra));
         }
         let Offer { topic, partition, batches_max, .. } = offer;
         let batch = Outgoing { topic, partition, token, header, body_bytes, batches_max, flattens };
-        self.lanes.send(self.now, lane, batch, payload);
+        self.pool.send(self.now, lane, batch, payload);
     }
 
     /// Asks the retry policy about a numbered batch, and learns what the response says about the
     /// destination's limits.
-    pub(super) fn judge(
+    pub(super) fn decide_retry(
         &mut self,
         lane: LaneId,
         batch: &mut Batch,
@@ -185,22 +185,23 @@ impl Context {
         is_in_doubt: bool,
     ) -> Verdict {
         let is_failure = !matches!(answer, Answer::Delivered(_) | Answer::Written);
-        let facts = Facts {
-            is_divisible: matches!(answer, Answer::Never(_)) && self.is_divisible(&batch.selection),
+        let inputs = RetryInputs {
+            is_divisible: matches!(answer, Answer::Rejected(_))
+                && self.is_divisible(&batch.selection),
             is_in_doubt,
-            accepted: if is_failure { self.lanes.taken_batches(lane) } else { 0 },
-            wall_ms: if is_failure { self.lanes.wall_ms() } else { 0 },
+            accepted: if is_failure { self.pool.acknowledged_batches(lane) } else { 0 },
+            wall_ms: if is_failure { self.pool.wall_ms() } else { 0 },
         };
         if retry::is_too_large(&answer) {
             self.learn_limit(&batch.selection.queue.topic, batch.sent.bytes);
         }
-        let verdict = retry::decide(batch, answer, &facts);
+        let verdict = retry::decide(batch, answer, &inputs);
         match &verdict {
             Verdict::Rewrite(encoding) if encoding.codec != batch.encoding.codec => {
                 let refused = &mut self.payloads.refused_codecs;
                 refused.extend(batch.sent.codec.filter(|codec| !refused.contains(codec)));
             }
-            Verdict::Retry(pause, later) if later.until == Until::Calm => {
+            Verdict::Retry(pause, retriable) if retriable.hint == RetryHint::Throttled => {
                 self.throttled_ms += pause.as_millis() as u64;
             }
             _ => {}
@@ -212,7 +213,13 @@ impl Context {
     pub(super) fn report_answer(&mut self, lane: LaneId, batch: &Batch, answer: &Answer) {
         let Some(reason) = answer.reason() else { return };
         let is_routine = batch.attempts == 1
-            && matches!(answer, Answer::Later(Later { until: Until::Soon | Until::Asked, .. }));
+            && matches!(
+                answer,
+                Answer::Retriable(Retriable {
+                    hint: RetryHint::Backoff | RetryHint::RefreshMetadata,
+                    ..
+                })
+            );
         self.report_error(lane, &batch.selection.queue.topic, reason, !is_routine);
     }
 
@@ -224,9 +231,9 @@ impl Context {
         reason: &str,
         is_notable: bool,
     ) {
-        self.lanes.note_failure(lane, format!("topic {topic}: {reason}"));
-        if is_notable && let Some(connection) = self.lanes.connection(lane) {
-            let (address, reason) = (self.lanes.label(connection.target), reason.to_owned());
+        self.pool.record_failure(lane, format!("topic {topic}: {reason}"));
+        if is_notable && let Some(connection) = self.pool.connection(lane) {
+            let (address, reason) = (self.pool.label(connection.target), reason.to_owned());
             self.errors.insert(topic.to_owned(), ServerError { address, reason });
         }
     }

@@ -29,15 +29,21 @@ use crate::outputs::request::CustomHeader;
 use crate::outputs::sasl::Credentials;
 #[cfg(feature = "tls")]
 use crate::outputs::sasl::Hash;
+use crate::outputs::sasl::NONCE_BYTES;
 #[cfg(not(feature = "tls"))]
 use crate::outputs::sasl::SaslError;
 use crate::outputs::sasl::Secret;
+use crate::outputs::session::Opening;
+use crate::sender::connection::ConnectionError;
+use crate::sender::runtime::Stream;
 use crate::sys::mutex::Mutex;
 use crate::transport::Waker;
 use crate::transport::command;
 use crate::transport::command::CommandError;
 use crate::transport::private_file;
 use crate::transport::private_file::Unreadable;
+#[cfg(feature = "http")]
+use crate::transport::proxy::Tunnel;
 use crate::transport::tls::Connector;
 use crate::transport::tls::Files;
 use crate::transport::tls::Material;
@@ -80,6 +86,42 @@ pub(crate) struct Keyring {
     pub http: HttpSecrets,
 }
 
+impl Keyring {
+    /// Adds the tunnel and TLS to a stream that has started to connect.
+    pub(crate) fn prepare(
+        &self,
+        settings: &Settings,
+        stream: &mut dyn Stream,
+        server: (&str, u16),
+    ) -> Result<(), ConnectionError> {
+        #[cfg(feature = "http")]
+        if settings.proxy.url.is_some()
+            && let Some(socket) = stream.socket()
+        {
+            let credentials = self.http.proxy.as_ref().map(|pair| pair.expose());
+            socket.tunnel(Tunnel::new(server.0, server.1, credentials)?);
+        }
+        if let Some(connector) = &self.connector {
+            let name = settings.tls.server_name.as_deref().unwrap_or(server.0);
+            stream.encrypt(connector.start(name)?);
+        }
+        Ok(())
+    }
+
+    /// The parameters of a session on an established connection.
+    pub(crate) fn opening<'a>(
+        &'a self,
+        now: Moment,
+        (host, port): (&'a str, u16),
+    ) -> Result<Opening<'a>, ConnectionError> {
+        let (credentials, mut nonce) = (self.sasl.as_ref(), [0; NONCE_BYTES]);
+        if credentials.is_some() {
+            getrandom::fill(&mut nonce).map_err(|_| ConnectionError::NoRandom)?;
+        }
+        Ok(Opening { now, host, port, credentials, headers: &self.http.headers, nonce })
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct HttpSecrets {
     pub headers: Vec<CustomHeader>,
@@ -88,7 +130,7 @@ pub(crate) struct HttpSecrets {
 }
 
 /// The credential settings, and the contents that the last successful reload read.
-struct Source {
+struct CredentialSource {
     has_tls: bool,
     tls: TlsSettings,
     sasl: SaslSettings,
@@ -98,22 +140,22 @@ struct Source {
 }
 
 #[derive(Default)]
-struct Shared {
+struct ReloadState {
     /// `None` while a reload thread is using it.
-    source: Option<Source>,
+    source: Option<CredentialSource>,
     found: Option<Keyring>,
     failure: Option<CredentialsError>,
 }
 
 /// Holds the current credentials, and starts a reload at each interval.
 pub(crate) struct Watch {
-    shared: Arc<Mutex<Shared>>,
+    shared: Arc<Mutex<ReloadState>>,
     waker: Waker,
     interval: Duration,
     /// Whether any credentials are configured.
-    is_watched: bool,
+    has_credentials: bool,
     /// When the next reload is due. The first poll schedules it.
-    look_at: Option<Moment>,
+    reload_at: Option<Moment>,
     /// `None` until `sasl.token_command` has returned its first token.
     keyring: Option<Keyring>,
     /// Incremented whenever `keyring` changes.
@@ -127,28 +169,28 @@ impl Watch {
     /// Reads the credentials from files and the environment. A token command runs later, at the
     /// first poll.
     pub(crate) fn start(settings: &Settings, waker: Waker) -> Result<Self, CredentialsError> {
-        let mut source = Source::new(settings);
+        let mut source = CredentialSource::new(settings);
         let keyring = match &settings.sasl.token_command {
             Some(_) => {
                 source.connector()?;
                 source.http_secrets()?;
                 None
             }
-            None => source.look()?,
+            None => source.reload()?,
         };
-        let is_watched = source.has_tls
+        let has_credentials = source.has_tls
             || source.sasl.mechanism != SaslMechanism::None
             || !source.headers.is_empty()
             || source.proxy_login.is_some();
-        let shared = Shared { source: Some(source), ..Shared::default() };
+        let shared = ReloadState { source: Some(source), ..ReloadState::default() };
         let interval = settings.tls.reload_interval;
         Ok(Self {
             shared: Arc::new(Mutex::new(shared)),
             waker,
             interval,
-            is_watched,
+            has_credentials,
             // The token command must run at once. Everything else has just been read.
-            look_at: keyring.is_none().then_some(Moment(0)),
+            reload_at: keyring.is_none().then_some(Moment(0)),
             keyring,
             generation: 0,
             failures: 0,
@@ -172,35 +214,35 @@ impl Watch {
             self.failures += 1;
             self.last_failure = failure.to_string();
         }
-        let is_news = found.is_some();
+        let has_changed = found.is_some();
         if let Some(found) = found {
             self.keyring = Some(found);
             self.generation += 1;
             self.last_failure.clear();
         }
-        if self.is_watched && *self.look_at.get_or_insert(now.after(self.interval)) <= now {
-            self.look_at = Some(now.after(self.interval));
-            self.begin_look();
+        if self.has_credentials && *self.reload_at.get_or_insert(now.after(self.interval)) <= now {
+            self.reload_at = Some(now.after(self.interval));
+            self.start_reload();
         }
-        is_news
+        has_changed
     }
 
     /// When to call [`Watch::poll`] without a wake-up.
     pub(crate) fn poll_timeout(&self) -> Option<Moment> {
-        self.look_at
+        self.reload_at
     }
 
-    fn begin_look(&mut self) {
+    fn start_reload(&mut self) {
         if self.shared.lock().source.is_none() {
             // The previous reload is still running.
             return;
         }
         let (shared, waker) = (self.shared.clone(), self.waker.clone());
-        let look = move || {
+        let reload = move || {
             // Taken inside the thread, so that it is not lost if the thread cannot start.
             let Some(mut source) = shared.lock().source.take() else { return };
             // Unwind safety: `seen` is the only state that changes, and it changes last.
-            let outcome = catch_unwind(AssertUnwindSafe(|| source.look()));
+            let outcome = catch_unwind(AssertUnwindSafe(|| source.reload()));
             let mut shared = shared.lock();
             match outcome.unwrap_or(Err(CredentialsError::Panicked)) {
                 Ok(found) => shared.found = found.or(shared.found.take()),
@@ -210,14 +252,14 @@ impl Watch {
             drop(shared);
             waker.wake();
         };
-        if let Err(error) = own_thread::start("logdrive-secrets", look) {
+        if let Err(error) = own_thread::start("logdrive-secrets", reload) {
             self.failures += 1;
             self.last_failure = format!("cannot start the credential reload thread: {error}");
         }
     }
 }
 
-impl Source {
+impl CredentialSource {
     fn new(settings: &Settings) -> Self {
         Self {
             has_tls: settings.target.tls,
@@ -244,7 +286,7 @@ impl Source {
     }
 
     /// Reads all credentials. Returns `None` if they are unchanged.
-    fn look(&mut self) -> Result<Option<Keyring>, CredentialsError> {
+    fn reload(&mut self) -> Result<Option<Keyring>, CredentialsError> {
         let material = self.files().read()?;
         let secret = self.secret()?;
         let now = (material, secret, self.http_secrets()?);

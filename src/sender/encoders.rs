@@ -18,9 +18,9 @@ type Slot = Mutex<Option<std::thread::Result<Encoded>>>;
 
 /// A handle to the result of a job. Dropping it cancels the job unless it has started.
 #[derive(Default)]
-pub(super) struct Pending(Arc<Slot>);
+pub(super) struct JobHandle(Arc<Slot>);
 
-impl Pending {
+impl JobHandle {
     /// Returns the result if it is ready. A job's panic continues in the sender, which restarts.
     pub(super) fn poll(&self) -> Option<Encoded> {
         let result = self.0.lock().take()?;
@@ -34,7 +34,7 @@ struct Queue {
     is_stopping: bool,
 }
 
-struct Shared {
+struct WorkQueue {
     queue: Mutex<Queue>,
     changed: Condvar,
     sender: Waker,
@@ -42,7 +42,7 @@ struct Shared {
 
 /// The encoder threads of one sender.
 pub(super) struct Encoders {
-    shared: Arc<Shared>,
+    shared: Arc<WorkQueue>,
     threads: Vec<Thread<()>>,
     threads_max: usize,
 }
@@ -50,18 +50,18 @@ pub(super) struct Encoders {
 impl Encoders {
     /// `sender` is woken after each job.
     pub(super) fn new(threads_max: usize, sender: Waker) -> Self {
-        let shared = Shared { queue: Mutex::default(), changed: Condvar::default(), sender };
+        let shared = WorkQueue { queue: Mutex::default(), changed: Condvar::default(), sender };
         Self { shared: Arc::new(shared), threads: Vec::new(), threads_max }
     }
 
     /// Queues a job, or runs it on this thread if no encoder thread can be started.
-    pub(super) fn submit(&mut self, job: Job) -> Pending {
+    pub(super) fn submit(&mut self, job: Job) -> JobHandle {
         if self.threads.len() < self.threads_max {
             let (shared, _inherited) = (self.shared.clone(), signals::block_all());
             let name = format!("logdrive-enc-{}", self.threads.len());
             self.threads.extend(own_thread::start(&name, move || shared.work()));
         }
-        let pending = Pending::default();
+        let pending = JobHandle::default();
         if self.threads.is_empty() {
             *pending.0.lock() = Some(Ok(job()));
         } else {
@@ -84,7 +84,7 @@ impl Drop for Encoders {
     }
 }
 
-impl Shared {
+impl WorkQueue {
     fn work(&self) {
         while let Some((job, slot)) = self.next_job() {
             if let Some(slot) = slot.upgrade() {

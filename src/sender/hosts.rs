@@ -54,14 +54,15 @@ impl Hosts {
     ///
     /// Failing hosts stay in the load balancer, which probes each with one batch. Failback
     /// therefore needs an acknowledgement, not just an open port.
-    pub(crate) fn fail_over(&mut self, fleet: &fleet::Fleet) -> bool {
+    pub(crate) fn fail_over(&mut self, balancer: &fleet::Fleet) -> bool {
         if self.standby.is_empty() {
             return false;
         }
         let mut primaries = (0..self.known.len()).filter(|index| self.known[*index].is_some());
         let is_discovering = self.known.is_empty() && self.failures() == 0;
-        let is_needed = !is_discovering && primaries.all(|it| fleet.is_failing(host_endpoint(it)));
-        let failing = self.standby.iter().take_while(|host| fleet.is_failing(host.id)).count();
+        let is_needed =
+            !is_discovering && primaries.all(|it| balancer.is_failing(host_endpoint(it)));
+        let failing = self.standby.iter().take_while(|host| balancer.is_failing(host.id)).count();
         let promoted = if is_needed { self.standby.len().min(failing + 1) } else { 0 };
         std::mem::replace(&mut self.promoted, promoted) != promoted
     }
@@ -199,14 +200,14 @@ mod tests {
         };
         let broker = fleet::Endpoint { id: EndpointId(7), host: "broker".to_owned(), port: 9092 };
         let mut endpoints = vec![broker];
-        let mut fleet = Fleet::new(Moment(0), fleet::Options::default(), 1);
+        let mut balancer = Fleet::new(Moment(0), fleet::Options::default(), 1);
         for names in [["a", "b", "c"].as_slice(), &["d", "e", "f"], &["g"]] {
             listing(names).replace_in(&mut endpoints);
-            fleet.set_endpoints(Moment(0), &endpoints).unwrap();
+            balancer.set_endpoints(Moment(0), &endpoints).unwrap();
             assert_eq!(endpoints.len(), 1 + names.len());
-            assert_eq!(fleet.endpoint(EndpointId(7)).unwrap().host, "broker");
+            assert_eq!(balancer.endpoint(EndpointId(7)).unwrap().host, "broker");
             for (index, name) in names.iter().enumerate() {
-                assert_eq!(fleet.endpoint(host_endpoint(index)).unwrap().host, *name);
+                assert_eq!(balancer.endpoint(host_endpoint(index)).unwrap().host, *name);
             }
         }
     }

@@ -32,7 +32,6 @@
 //! After a crash, another process adopts the spool and resends the saved batches under their
 //! original numbers.
 
-mod announce;
 mod backlog;
 mod backoff;
 mod balanced;
@@ -41,26 +40,26 @@ mod connection;
 mod context;
 pub(crate) mod credentials;
 pub(crate) mod dead_letters;
-mod dial;
 mod encoders;
+mod events;
 pub(crate) mod fleet;
 pub(crate) mod hosts;
-mod lanes;
 mod local;
 mod options;
 mod partitioned;
 mod payload;
+mod pool;
 pub(crate) mod producer;
 mod quota;
 mod retry;
 mod router;
+mod runtime;
 #[cfg(feature = "receiver")]
 #[cfg(test)]
 mod simulation;
 #[cfg(feature = "receiver")]
 #[cfg(test)]
 mod tests;
-mod world;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -84,20 +83,20 @@ use crate::stats::refusal_reports::Fate;
 use crate::stats::{Counters, SenderStats};
 use crate::sys::file;
 use crate::transport::Waker;
-use announce::Announcer;
 use backlog::{Backlog, OWN};
 use batch::Selection;
 pub(crate) use context::Refusals;
 use context::{Context, Rejection, Settlement};
 use credentials::Watch;
 use dead_letters::{DeadLetters, REJECTED_HEADER};
-use lanes::Lanes;
+use events::EventEmitter;
 use payload::{Payload, PayloadBuilder};
+use pool::ConnectionPool;
 use quota::Compactor;
 pub(crate) use quota::evict_orphan;
 use router::Router;
-pub(crate) use world::Outside;
-use world::World;
+pub(crate) use runtime::Outside;
+use runtime::Runtime;
 
 /// The pause after a poller error, and between attempts to repair a failing disk.
 const FAILURE_PAUSE: Duration = Duration::from_millis(250);
@@ -120,7 +119,7 @@ pub(crate) struct Parts {
     pub arena: Option<(Arc<Arena>, usize)>,
     pub placement: Arc<Placement>,
     pub settings: Arc<Settings>,
-    pub world: Box<dyn World>,
+    pub world: Box<dyn Runtime>,
     /// Wakes the sender.
     pub waker: Waker,
     /// Differs between processes, so that their random choices do too.
@@ -149,7 +148,7 @@ pub(crate) struct Sender {
     gate: Arc<Gate>,
     handover: Arc<Handover>,
     counters: Arc<Counters>,
-    announcer: Announcer,
+    events: EventEmitter,
     /// Whether all orphaned spools that existed at startup have been handed to the sender.
     is_adoption_done: bool,
     /// Where order matters, nothing is sent before the spools of earlier runs are known.
@@ -165,18 +164,18 @@ pub(crate) struct Sender {
 
 impl Sender {
     pub(crate) fn new(parts: Parts) -> Self {
-        let Parts { mut own, arena, placement, settings, world, credentials, .. } = parts;
+        let Parts { mut own, arena, placement, settings, world: runtime, credentials, .. } = parts;
         let Parts { gate, handover, counters, notifier, refusals, waker, seed, .. } = parts;
-        own.reader.set_created_ms(world.wall_ms());
+        own.reader.set_created_ms(runtime.wall_ms());
         let dead_letters =
             DeadLetters::new(own.slot.application_dir(), settings.spool.dead_letters_bytes_max);
         let links = (Arc::clone(&handover), Arc::clone(&counters));
         let cx = Context {
-            now: world.now(),
+            now: runtime.now(),
             backlog: Backlog::new(own, &settings, links, gate.is_watched()),
-            lanes: Lanes::new(
+            pool: ConnectionPool::new(
                 settings.clone(),
-                world,
+                runtime,
                 waker,
                 credentials,
                 seed,
@@ -204,7 +203,7 @@ impl Sender {
             gate,
             handover,
             counters,
-            announcer: Announcer::new(notifier),
+            events: EventEmitter::new(notifier),
             is_adoption_done: false,
             awaits_adoption: router::keeps_order(&settings),
             user: file::effective_user(),
@@ -220,21 +219,21 @@ impl Sender {
     /// Called again after a panic, it discards its connections and batches and recovers from the
     /// spools, as another process would.
     pub(crate) fn run(&mut self) {
-        self.cx.now = self.cx.lanes.now();
+        self.cx.now = self.cx.pool.now();
         if std::mem::replace(&mut self.is_running, true) {
-            self.cx.lanes.start_over(self.cx.now);
+            self.cx.pool.reset(self.cx.now);
             self.apply_settlements();
             self.router = Router::new(&self.cx.settings, self.seed, self.arena.is_none());
             self.cx.backlog.restart();
         }
-        self.cx.lanes.start(self.cx.now);
+        self.cx.pool.start(self.cx.now);
         while !self.handover.sender_stops() {
             if self.step().is_err() {
                 // The poller has failed for lack of memory.
                 std::thread::sleep(FAILURE_PAUSE);
             }
         }
-        self.cx.lanes.shut();
+        self.cx.pool.shut();
         self.router.shut(&mut self.cx);
         self.apply_settlements();
         self.cx.backlog.refresh(self.cx.now);
@@ -248,7 +247,7 @@ impl Sender {
 
     /// Runs one iteration: sends what it can, then waits for the sockets and reads their responses.
     fn step(&mut self) -> io::Result<()> {
-        let now = self.cx.lanes.now();
+        let now = self.cx.pool.now();
         (self.cx.now, self.cx.wake_at) = (now, None);
         // Read before the spools are taken, so that this round's statistics include them all.
         self.is_adoption_done |= self.handover.adoption_done();
@@ -260,21 +259,21 @@ impl Sender {
             // The batcher asks again if it still has no room.
             self.handover.take_space_wanted();
         }
-        self.cx.lanes.tend(now);
+        self.cx.pool.maintain(now);
         self.take_lost();
         self.router.maintain(&mut self.cx);
         let is_idle = self.send_all() && !has_more;
         self.maintain_spools();
         self.report();
         let timeout = if is_idle { self.timeout() } else { Some(Duration::ZERO) };
-        let ready = self.cx.lanes.wait(timeout)?;
-        self.cx.now = self.cx.lanes.now();
+        let ready = self.cx.pool.wait(timeout)?;
+        self.cx.now = self.cx.pool.now();
         for (lane, is_readable) in ready {
-            let (now, lanes) = (self.cx.now, &mut self.cx.lanes);
-            if lanes.handle_ready(now, lane) && (is_readable || lanes.is_proving(lane)) {
-                let outcome = lanes.read(now, lane);
+            let (now, pool) = (self.cx.now, &mut self.cx.pool);
+            if pool.handle_ready(now, lane) && (is_readable || pool.is_checking_close(lane)) {
+                let outcome = pool.read(now, lane);
                 self.take_events(lane);
-                self.cx.lanes.finish_read(now, lane, outcome);
+                self.cx.pool.finish_read(now, lane, outcome);
             }
             self.take_lost();
         }
@@ -290,14 +289,14 @@ impl Sender {
             }
             let mut has_happened = !self.cx.settlements.is_empty();
             self.apply_settlements();
-            for lane in self.cx.lanes.ids() {
-                has_happened |= self.cx.lanes.write(self.cx.now, lane) | self.take_events(lane);
+            for lane in self.cx.pool.ids() {
+                has_happened |= self.cx.pool.write(self.cx.now, lane) | self.take_events(lane);
             }
-            has_happened |= self.cx.lanes.act(self.cx.now) | self.take_lost();
+            has_happened |= self.cx.pool.act(self.cx.now) | self.take_lost();
             if !has_happened {
                 return true;
             }
-            if self.cx.lanes.now().since(self.cx.now) > PASSES_TIME_MAX {
+            if self.cx.pool.now().since(self.cx.now) > PASSES_TIME_MAX {
                 break;
             }
             self.router.maintain(&mut self.cx);
@@ -308,7 +307,7 @@ impl Sender {
     /// Passes a session's events to the router. Returns whether there were any.
     fn take_events(&mut self, lane: LaneId) -> bool {
         let mut has_events = false;
-        while let Some(event) = self.cx.lanes.poll_event(lane) {
+        while let Some(event) = self.cx.pool.poll_event(lane) {
             has_events = true;
             self.router.handle_event(&mut self.cx, lane, event);
             self.apply_settlements();
@@ -319,7 +318,7 @@ impl Sender {
 
     /// Returns the batches of closed connections to the router. Returns false if none was closed.
     fn take_lost(&mut self) -> bool {
-        let Some(tokens) = self.cx.lanes.take_lost() else { return false };
+        let Some(tokens) = self.cx.pool.take_lost() else { return false };
         self.router.handle_lost(&mut self.cx, &tokens);
         self.apply_settlements();
         true
@@ -330,9 +329,9 @@ impl Sender {
         if self.cx.backlog.is_unavailable {
             self.cx.wake_by(self.cx.now.after(READ_PAUSE));
         }
-        let at = self.cx.lanes.poll_timeout().into_iter().chain(self.cx.wake_at).min()?;
+        let at = self.cx.pool.poll_timeout().into_iter().chain(self.cx.wake_at).min()?;
         // The lower bound keeps an overdue timer from causing a busy loop.
-        Some(at.since(self.cx.lanes.now()).max(Duration::from_micros(100)))
+        Some(at.since(self.cx.pool.now()).max(Duration::from_micros(100)))
     }
 }
 
@@ -357,11 +356,11 @@ impl Sender {
         let mut reasons = &rejection.reasons[..];
         for mut records in selection.ranges.iter().cloned() {
             while !records.is_empty() {
-                let (words, left) = (reasons.first(), (records.end - records.start) as usize);
-                let equal = reasons.iter().take(left).take_while(|it| Some(*it) == words).count();
+                let (reason, left) = (reasons.first(), (records.end - records.start) as usize);
+                let equal = reasons.iter().take(left).take_while(|it| Some(*it) == reason).count();
                 let end = records.start + if equal == 0 { left } else { equal } as u64;
                 let run = selection.with(Vec::from_iter(std::iter::once(records.start..end)));
-                let note = words.map(|words| (REJECTED_HEADER, words.as_bytes()));
+                let note = reason.map(|reason| (REJECTED_HEADER, reason.as_bytes()));
                 let letter =
                     note.and_then(|it| self.cx.payloads.annotate(&mut self.cx.backlog, &run, it));
                 // The report of a rejected loss report would be rejected too.
@@ -386,9 +385,9 @@ impl Sender {
     }
 
     /// Emits events for the errors and losses since the last call.
-    fn announce(&mut self) {
+    fn emit_events(&mut self) {
         for (topic, error) in std::mem::take(&mut self.cx.errors) {
-            self.announcer.announce_error(self.cx.now, topic, error);
+            self.events.emit_error(self.cx.now, topic, error);
         }
         if let Some(change) = self.cx.cluster_change.take() {
             self.counters.note_cluster_change(change);
@@ -399,7 +398,7 @@ impl Sender {
             }
             // A parked spool lists its losses again when it is reopened.
             if self.handover.add_loss(loss.clone()) {
-                self.announcer.announce_loss(loss);
+                self.events.emit_loss(loss);
             }
         }
     }
@@ -407,14 +406,14 @@ impl Sender {
     /// Publishes the statistics and then the flush watermark, so that a flush sees statistics that
     /// include its records.
     fn report(&mut self) {
-        self.announce();
+        self.emit_events();
         if let Some((arena, destination)) = &self.arena {
             // After a crash, this shows which records of in-memory segments were not lost.
             let Ended { before, doubtful } = self.cx.backlog.own().reader.ended_records();
             arena.current().progress(*destination).store_ended(before, doubtful);
         }
         let (stats, blocked) = (self.stats(), self.router.blocked(&self.cx));
-        let is_outage = !self.cx.lanes.connections().any(|connection| connection.is_open)
+        let is_outage = !self.cx.pool.connections().any(|connection| connection.is_open)
             && !self.router.local_stats().is_some_and(|local| local.is_connected);
         let is_blocked = |topic: &str| {
             !is_outage
@@ -426,7 +425,7 @@ impl Sender {
         let queues = self.cx.backlog.queues().map(|(key, queue)| (&key.topic, queue.bytes));
         let is_failing = |topic: &str| blocked.iter().any(|it| it.topic == topic);
         *self.handover.topic_loads() = TopicLoads::new(queues, is_failing, !is_outage);
-        self.announcer.announce_receivers(&stats.receivers);
+        self.events.emit_receiver_changes(&stats.receivers);
         self.counters.publish(SenderSnapshot { stats, blocked, taken_at: self.cx.now });
         let own = &mut self.cx.backlog.own().reader;
         let (resolved, indexed) = own.batch_watermarks();
@@ -447,7 +446,7 @@ impl Sender {
             adopted_dropped: backlog.adopted_dropped,
             tls_unverified: settings.tls.insecure_skip_verification,
             sasl_cleartext: settings.sasl.insecure_cleartext,
-            ..self.cx.lanes.stats()
+            ..self.cx.pool.stats()
         };
         if let Some(local) = self.router.local_stats() {
             (stats.bytes_wire, stats.receivers) = (local.bytes, vec![local.clone()]);
@@ -476,20 +475,20 @@ impl Sender {
     fn maintain_spools(&mut self) {
         let now = self.cx.now;
         self.repay_overdraft();
-        self.announce();
+        self.emit_events();
         self.remove_drained();
         let is_crowded = self.cx.backlog.own().reader.is_crowded();
         let may_open_more = self.cx.backlog.rotate(|reader| {
             is_crowded.then(|| quota::compact_all(reader));
         });
         self.awaits_adoption &= may_open_more;
-        let delivered = self.cx.lanes.fleet.candidates().map(|it| it.acknowledged.bytes).sum();
+        let delivered = self.cx.pool.balancer.candidates().map(|it| it.acknowledged.bytes).sum();
         let delivered = self.router.local_stats().map_or(delivered, |local| local.bytes);
         let is_urgent = self.handover.is_compaction_wanted();
         let next = self.compactor.run(now, &mut self.cx.backlog, delivered, is_urgent);
         next.into_iter().for_each(|at| self.cx.wake_by(at));
         if self.handover.take_place_wanted() {
-            self.find_place();
+            self.recreate_slot();
         }
         if !self.cx.backlog.own().reader.is_settled() && self.cx.is_due(self.repair_at) {
             self.repair_at = now.after(FAILURE_PAUSE);
@@ -538,7 +537,7 @@ impl Sender {
 
     /// Recreates the slot's directories. If the user ID has changed, the slot moves to a directory
     /// that the new user can write.
-    fn find_place(&mut self) {
+    fn recreate_slot(&mut self) {
         self.repair_at = Moment(0);
         let (own, user) = (self.cx.backlog.own(), file::effective_user());
         if user == self.user {

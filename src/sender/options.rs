@@ -14,7 +14,7 @@ const DEFAULT_GROWTH_MAX: u64 = 4;
 /// A broker detects duplicates only among this many recent batches of a partition.
 const PARTITION_BATCHES_MAX: usize = 5;
 
-pub(super) fn fleet_options(settings: &Settings, in_flight_bytes_total: u64) -> fleet::Options {
+pub(super) fn balancer_options(settings: &Settings, in_flight_bytes_total: u64) -> fleet::Options {
     let (fleet, scheme) = (&settings.fleet, settings.target.scheme);
     // Receivers have no partitions, so a lowered limit applies to the whole lane.
     let configured = fleet.lane_batches_in_flight_max as usize;

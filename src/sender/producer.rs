@@ -6,7 +6,7 @@ use crate::common::ids::Moment;
 use crate::config::Settings;
 use crate::outputs::session::{Acks, Producer};
 use crate::sender::connection::Connection;
-use crate::sender::lanes::Lanes;
+use crate::sender::pool::ConnectionPool;
 
 /// The pause between requests for a producer ID.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -115,20 +115,20 @@ impl ProducerIdManager {
     pub(super) fn poll(
         &mut self,
         now: Moment,
-        lanes: &mut Lanes,
+        pool: &mut ConnectionPool,
         may_ask: impl Fn(&Connection) -> bool,
     ) -> Option<Moment> {
-        let at = self.request_at.filter(|_| lanes.connections().any(&may_ask))?;
+        let at = self.request_at.filter(|_| pool.connections().any(&may_ask))?;
         if at > now {
             return Some(at);
         }
         let pause = if self.state == Idempotence::Pending { PAUSE } else { DENIED_PAUSE };
         self.request_at = Some(now.after(pause));
-        let is_sent = lanes.in_turn().any(|lane| {
-            lanes.connection(lane).is_some_and(&may_ask)
-                && lanes.cluster(lane).is_some_and(|cluster| cluster.ask_producer(now))
+        let is_sent = pool.in_turn().any(|lane| {
+            pool.connection(lane).is_some_and(&may_ask)
+                && pool.cluster(lane).is_some_and(|cluster| cluster.request_producer_id(now))
         });
-        if !is_sent && lanes.note_lack_of_producers() {
+        if !is_sent && pool.record_missing_producer_support() {
             self.state = Idempotence::Disabled;
         }
         self.request_at

@@ -16,7 +16,7 @@ use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame
 /// of bytes was delivered.
 const IDLE_AFTER: Duration = Duration::from_millis(250);
 /// How often urgent compaction is tried while a segment's worth of bytes is delivered.
-const URGENT_LOOKS: u64 = 16;
+const URGENT_ATTEMPTS: u64 = 16;
 
 /// Compacts idle segments while the quota is more than half used, so that delivered records never
 /// cause an eviction or a refusal.
@@ -24,7 +24,7 @@ const URGENT_LOOKS: u64 = 16;
 pub(super) struct Compactor {
     next_at: Moment,
     /// The delivered bytes at the last attempt.
-    looked_at_bytes: u64,
+    last_delivered_bytes: u64,
 }
 
 impl Compactor {
@@ -40,9 +40,11 @@ impl Compactor {
     ) -> Option<Moment> {
         let own = &backlog.own().reader;
         let (is_crowded, segment_bytes) = (own.is_crowded(), own.segment_bytes());
-        let step = if is_urgent { segment_bytes / URGENT_LOOKS } else { segment_bytes };
-        if is_crowded && (now >= self.next_at || delivered_bytes >= self.looked_at_bytes + step) {
-            self.looked_at_bytes = delivered_bytes;
+        let step = if is_urgent { segment_bytes / URGENT_ATTEMPTS } else { segment_bytes };
+        if is_crowded
+            && (now >= self.next_at || delivered_bytes >= self.last_delivered_bytes + step)
+        {
+            self.last_delivered_bytes = delivered_bytes;
             self.next_at =
                 if compact_any(backlog, is_urgent) { now } else { now.after(IDLE_AFTER) };
         }

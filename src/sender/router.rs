@@ -40,7 +40,7 @@ impl Router {
     pub(super) fn maintain(&mut self, cx: &mut Context) {
         match self {
             Self::Balanced(router) => {
-                let next = router.producer.poll(cx.now, &mut cx.lanes, |it| it.is_open);
+                let next = router.producer.poll(cx.now, &mut cx.pool, |it| it.is_open);
                 next.into_iter().for_each(|at| cx.wake_by(at));
             }
             Self::Partitioned(router) => router.maintain(cx),
@@ -71,13 +71,13 @@ impl Router {
     pub(super) fn handle_event(&mut self, cx: &mut Context, lane: LaneId, event: Event) {
         match (event, self) {
             (_, Self::Local(_)) => {}
-            (Event::Alive, _) => cx.lanes.handle_progress(cx.now, lane),
-            (Event::Expiring, _) => cx.lanes.renew(cx.now, lane),
-            (Event::Ready, Self::Balanced(_)) => cx.lanes.open(cx.now, lane),
+            (Event::Alive, _) => cx.pool.handle_progress(cx.now, lane),
+            (Event::Expiring, _) => cx.pool.renew(cx.now, lane),
+            (Event::Ready, Self::Balanced(_)) => cx.pool.open(cx.now, lane),
             // If the session refuses, the lane is closed at its deadline.
             (Event::Ready, Self::Partitioned(router)) => _ = router.request_metadata(cx, lane),
-            (Event::Described(_), Self::Balanced(_)) => {}
-            (Event::Described(cluster), Self::Partitioned(router)) => {
+            (Event::Metadata(_), Self::Balanced(_)) => {}
+            (Event::Metadata(cluster), Self::Partitioned(router)) => {
                 router.handle_metadata(cx, lane, &cluster)
             }
             (Event::Answered { token, answer, throttle }, router) => {
@@ -96,8 +96,8 @@ impl Router {
                 };
                 match answer {
                     Ok(granted) => producer.handle_granted(granted),
-                    Err(words) => {
-                        cx.lanes.note_failure(lane, format!("no producer id: {words}"));
+                    Err(reason) => {
+                        cx.pool.record_failure(lane, format!("no producer id: {reason}"));
                         producer.handle_denied(cx.now);
                     }
                 }
@@ -108,7 +108,7 @@ impl Router {
     /// Called after the last event from one read of a lane.
     pub(super) fn finish_events(&mut self, cx: &mut Context, lane: LaneId) {
         if let Self::Balanced(router) = self {
-            router.finish_exchange(cx, lane);
+            router.finish_read(cx, lane);
         }
     }
 

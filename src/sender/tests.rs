@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::PoisonError;
 
 use self::site::Site;
-use super::world::Stream;
+use super::runtime::Stream;
 use super::*;
 use crate::batch;
 use crate::batch::Builder;
@@ -401,7 +401,7 @@ fn with_partitions(frame: &[u8], version: i16, count: i32) -> Vec<u8> {
     out
 }
 
-impl World for Shared {
+impl Runtime for Shared {
     fn now(&self) -> Moment {
         self.lock().now
     }
@@ -539,7 +539,7 @@ impl Stream for End {
         Ok(true)
     }
 
-    fn took_all(&self) -> bool {
+    fn is_clean_close(&self) -> bool {
         true
     }
 

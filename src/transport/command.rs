@@ -1,8 +1,8 @@
-//! Runs a command and takes what it prints: for tokens that somebody else issues.
+//! Runs a shell command and captures its output, for `sasl.token_command`.
 //!
-//! Blocks its thread, bounded in time and bytes. The child gets none of our descriptors but its
-//! output, an unblocked signal mask, no input, and a process group of its own, which is ended as a
-//! whole.
+//! It blocks the calling thread, with limits on time and output. The child inherits only its output
+//! pipe, has no input and no blocked signals, and runs in its own process group, which is killed as
+//! a whole.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -17,36 +17,33 @@ use mio::unix::pipe::Receiver;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// What a pipe holds: a command that prints more waits for a reader and is ended at the deadline.
+/// The capacity of a pipe. A command that prints more blocks, and is killed at the timeout.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;
-const LOOK: Duration = Duration::from_millis(20);
-/// In looks: 30 s.
-const LOOKS_MAX: u32 = 1_500;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The timeout of 30 s, in polls.
+const POLLS_MAX: u32 = 1_500;
 
-/// Why there is no output. Holds no byte of it.
+/// Why a command failed. The message never contains its output.
 #[derive(Debug, Error)]
 pub enum CommandError {
-    /// It was not started, or the system lost it.
+    /// It could not be started or waited for.
     #[error("the command could not be run: {0}")]
     Io(#[from] io::Error),
-    /// It ended with an error.
     #[error("the command failed: {0}")]
     Failed(ExitStatus),
-    /// It did not end in time, or printed more than 64 KiB.
+    /// It did not exit in time, or printed more than 64 KiB.
     #[error("the command was killed after 30 s")]
     TooLong,
 }
 
-/// What `sh -c command` prints on its standard output.
+/// Returns the standard output of `sh -c command`.
 ///
-/// # Errors
-/// See [`CommandError`]. Where it took too long, nothing that it started is running any more, but
-/// what made a process group of its own.
+/// After a timeout, every process in the command's process group is killed.
 pub(crate) fn output(command: &str) -> Result<Zeroizing<Vec<u8>>, CommandError> {
-    output_within(LOOKS_MAX, command)
+    output_within(POLLS_MAX, command)
 }
 
-fn output_within(looks_max: u32, command: &str) -> Result<Zeroizing<Vec<u8>>, CommandError> {
+fn output_within(polls_max: u32, command: &str) -> Result<Zeroizing<Vec<u8>>, CommandError> {
     let mut child = Command::new("sh")
         .args(["-c", command])
         .stdin(Stdio::null())
@@ -54,12 +51,12 @@ fn output_within(looks_max: u32, command: &str) -> Result<Zeroizing<Vec<u8>>, Co
         .stderr(Stdio::null())
         .process_group(0)
         .spawn()?;
-    let status = wait(looks_max, &mut child)?;
+    let status = wait(polls_max, &mut child)?;
     if !status.success() {
         return Err(CommandError::Failed(status));
     }
     let Some(pipe) = child.stdout.take() else { return Ok(Zeroizing::default()) };
-    // A grandchild may hold the other end: what is there now is all that counts.
+    // A grandchild may keep the pipe open, so only the output so far is read.
     let mut pipe = Receiver::from(pipe);
     pipe.set_nonblocking(true)?;
     let mut bytes = Zeroizing::new(vec![0; OUTPUT_BYTES_MAX]);
@@ -77,33 +74,33 @@ fn output_within(looks_max: u32, command: &str) -> Result<Zeroizing<Vec<u8>>, Co
     Ok(bytes)
 }
 
-fn wait(looks_max: u32, child: &mut Child) -> Result<ExitStatus, CommandError> {
-    for _ in 0..looks_max {
+fn wait(polls_max: u32, child: &mut Child) -> Result<ExitStatus, CommandError> {
+    for _ in 0..polls_max {
         match child.try_wait() {
             Ok(Some(status)) => return Ok(status),
-            Ok(None) => std::thread::sleep(LOOK),
-            // The host has its children reaped: then nobody knows how it ended, and its output must
-            // do.
+            Ok(None) => std::thread::sleep(POLL_INTERVAL),
+            // The host reaps children itself, so the exit status is lost and the output must
+            // suffice.
             Err(error) if error.raw_os_error() == Some(libc::ECHILD) => {
                 return Ok(ExitStatus::from_raw(0));
             }
             Err(error) => return Err(error.into()),
         }
     }
-    end_group(child);
+    kill_group(child);
     // Both fail only if it has ended meanwhile.
     let _ended = child.kill();
     let _reaped = child.wait();
     Err(CommandError::TooLong)
 }
 
-/// Ends what the shell started, too: else a pipeline that hangs would be left behind by each try.
-/// The child is not reaped, so the number is still its group's.
-fn end_group(child: &Child) {
+/// Kills the shell's process group, or each attempt would leave a hanging pipeline behind. The
+/// child is not reaped yet, so its PID still identifies that group.
+fn kill_group(child: &Child) {
     let script = format!("kill -s KILL -- -{}", child.id());
     let mut command = Command::new("sh");
     command.args(["-c", &script]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    // Best effort: without it the shell alone is ended.
+    // Best effort: if this fails, only the shell is killed.
     let _ended = command.status();
 }
 
@@ -137,7 +134,7 @@ mod tests {
             status.map_or(true, |status| status.contains("State:\tZ"))
         };
         assert!((0..500).any(|_| is_over() || {
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
             false
         }));
     }

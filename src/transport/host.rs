@@ -1,40 +1,34 @@
-//! `host`, `host:port`, `[IPv6]:port`: the one reader of places, for the URL, for files, for
-//! ZooKeeper.
+//! Parses `host`, `host:port` and `[IPv6]:port`, for URLs, discovery files and ZooKeeper.
 //!
-//! Knows no resolver. Invariant: what it returns is a legal host name or address with a port that
-//! is not 0.
+//! The result is a syntactically valid host name or address with a non-zero port. Nothing is
+//! resolved.
 
 use std::net::Ipv6Addr;
 
-/// Longest part of a malformed host that a message repeats, in characters.
+/// An error message quotes at most this many characters of a malformed host.
 const SHOWN_MAX: usize = 64;
 
-/// Why a text names no place; the message says what to write.
+/// Why a host is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum HostError {
-    /// Nothing is there.
     #[error("a host is empty; expected host:port,host:port")]
     Empty,
-    /// Not repeated in the message: it may be the `@` behind a password.
+    /// The text is not quoted, because the escape may be the `@` after a password.
     #[error("percent escapes are not allowed in a host name")]
     Escape,
-    /// An opening bracket alone.
     #[error("`{0}` has no closing bracket")]
     NoBracket(String),
-    /// Something else than an IPv6 address stands in brackets.
     #[error("`{0}` has no IPv6 address in its brackets")]
     NoAddress(String),
-    /// Characters that no host name has.
     #[error("`{0}` is not a host name or address")]
     NoName(String),
-    /// Behind the host stands something that is not a port.
     #[error("`{0}` has no valid port (1 to 65535); put IPv6 addresses in brackets")]
     NoPort(String),
 }
 
 pub(crate) use crate::sys::os::host_name as own_name;
 
-/// Reads one place; names become lower case, a missing port is `port_default`.
+/// Parses one host. Names are converted to lower case, and the port defaults to `port_default`.
 pub(crate) fn parse_host(text: &str, port_default: u16) -> Result<(String, u16), HostError> {
     if text.contains('%') {
         return Err(HostError::Escape);
@@ -78,7 +72,7 @@ pub(crate) fn authority(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// Letters, digits, `-`, `_` and `.`, of at most the 253 bytes that DNS allows.
+/// Whether it has 1 to 253 bytes (the DNS limit) of letters, digits, `-`, `_` and `.`.
 fn is_host_name(host: &str) -> bool {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     (1..=253).contains(&host.len()) && host.bytes().all(legal)

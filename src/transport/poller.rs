@@ -44,7 +44,7 @@ impl Waker {
 pub(crate) struct Ready {
     /// The number it was registered under.
     pub index: usize,
-    /// There is something to read, or an end or error to be found by reading.
+    /// Whether a read would return data, the end of the stream or an error.
     pub readable: bool,
 }
 
@@ -104,9 +104,9 @@ pub(crate) struct Poller {
 }
 
 impl Poller {
-    /// A poller with its waker; three file descriptors, close-on-exec.
+    /// Creates a poller, which uses three close-on-exec descriptors.
     pub(crate) fn new() -> io::Result<Self> {
-        // mio logs, and this can be the application's thread, as in `drop`.
+        // mio logs, and this may run on an application thread, so mark it as ours. So does `drop`.
         let (queue, waker) = own_thread::as_ours(Queue::open)?;
         Ok(Self {
             queue: Some(queue),
@@ -118,7 +118,6 @@ impl Poller {
         })
     }
 
-    /// A waker for other threads.
     pub(crate) fn waker(&self) -> Waker {
         self.waker.clone()
     }
@@ -128,8 +127,8 @@ impl Poller {
         std::mem::take(&mut self.is_reopened)
     }
 
-    /// Watches `socket` for reading and writing under `index`. Readiness is edge-triggered: read
-    /// and write until nothing is taken.
+    /// Registers `socket` for reading and writing under `index`. Readiness is edge-triggered, so
+    /// the caller must read and write until the socket would block.
     pub(crate) fn register(&mut self, socket: &Socket, index: usize) -> io::Result<()> {
         socket::register(self.queue()?.poll.registry(), socket.source(), Token(index))?;
         self.sockets.retain(|(stream, _)| stream.strong_count() > 0);
@@ -137,16 +136,17 @@ impl Poller {
         Ok(())
     }
 
-    /// Stops watching `socket`; to be called before it is dropped.
+    /// Deregisters `socket`. Call it before dropping the socket.
     pub(crate) fn deregister(&mut self, socket: &Socket) -> io::Result<()> {
         let number = socket.source().get()?.as_raw_fd();
         self.queue()?.poll.registry().deregister(&mut SourceFd(&number))
     }
 
-    /// Waits until something is ready, somebody wakes us or `timeout` passes, then calls `handle`
-    /// for each ready socket. It may return early.
+    /// Waits for a socket event, a wake-up or `timeout`, then calls `handle` for each ready socket.
+    /// It may return early.
     ///
-    /// If a forked child holds copies of descriptors that the host closes, only `timeout` ends it.
+    /// If the host closes our descriptors while a forked child has copies, only `timeout` ends the
+    /// wait.
     pub(crate) fn wait(
         &mut self,
         timeout: Option<Duration>,

@@ -1,4 +1,4 @@
-//! Reading a small file that may hold a secret: bounded, and wiped from memory when dropped.
+//! Reads a small file that may hold a secret into memory that is wiped when dropped.
 
 use std::fs::File;
 use std::io;
@@ -8,10 +8,10 @@ use std::path::Path;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// A bundle of all public authorities is about 230 KiB.
+/// Leaves room for CA bundles; one with all public CAs has about 230 KiB.
 pub(crate) const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// Why a file was not read. Holds no byte of it.
+/// Why a file could not be read. The message never contains its contents.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("cannot read {path}: {reason}")]
 pub struct Unreadable {
@@ -19,30 +19,29 @@ pub struct Unreadable {
     reason: String,
 }
 
-/// What editors of other systems write before the text, in UTF-8 and both orders of UTF-16.
-const MARK: &[u8] = b"\xef\xbb\xbf";
-const MARKS_OF_UTF16: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
+/// The byte-order marks of UTF-8 and of both orders of UTF-16.
+const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
+const UTF16_BOMS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 
-/// Reads the whole file, without a byte-order mark; blocks as reading a file does.
+/// Reads the whole file, without any byte-order mark. May block.
 ///
-/// # Errors
-/// Where the system refuses, or the file is larger than [`FILE_BYTES_MAX`] or UTF-16.
+/// Fails if the file is unreadable, larger than [`FILE_BYTES_MAX`], or UTF-16.
 pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
     let unreadable = |reason: String| Unreadable { path: path.display().to_string(), reason };
     let refused = |error: io::Error| unreadable(error.to_string());
     let file = File::open(path).map_err(refused)?;
-    // Sized at once: a vector that grows leaves copies of a secret behind.
+    // Allocated at its full size, because a reallocation would leave copies of a secret behind.
     let announced = file.metadata().map_or(0, |metadata| metadata.len()).min(FILE_BYTES_MAX);
     let mut bytes = Zeroizing::new(Vec::with_capacity(announced as usize + 1));
     file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(refused)?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(unreadable(format!("it is larger than {FILE_BYTES_MAX} bytes")));
     }
-    if MARKS_OF_UTF16.iter().any(|mark| bytes.starts_with(mark)) {
+    if UTF16_BOMS.iter().any(|mark| bytes.starts_with(mark)) {
         return Err(unreadable("it is UTF-16; save it as UTF-8".to_owned()));
     }
-    if bytes.starts_with(MARK) {
-        bytes.drain(..MARK.len());
+    if bytes.starts_with(UTF8_BOM) {
+        bytes.drain(..UTF8_BOM.len());
     }
     Ok(bytes)
 }

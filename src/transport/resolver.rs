@@ -1,7 +1,6 @@
-//! Names to addresses, off the loop: a resolver that hangs for half a minute stalls nobody.
+//! Resolves host names on a separate thread, so that a slow DNS server cannot stall the sender.
 //!
-//! Owns at most one short-lived thread, started when there is a name to look up and gone when there
-//! is none. Literal addresses need no thread.
+//! The thread runs only while lookups are pending. Literal IP addresses need no thread.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,39 +14,36 @@ use crate::common::own_thread;
 use crate::sys::mutex::Mutex;
 use crate::transport::poller::Waker;
 
-/// Names waiting at most; one per endpoint is enough, since a second request for the same one takes
-/// its place.
+/// The limit on queued lookups. A new request for an endpoint replaces its queued one.
 const QUEUE_MAX: usize = 1024;
 
-/// What became of one request.
+/// The result of a lookup.
 #[derive(Debug)]
 pub(crate) struct Resolved {
-    /// The endpoint that was asked for.
     pub endpoint: EndpointId,
-    /// The host that was asked for; the endpoint may have another one by now.
+    /// The host that was looked up, which may no longer be the endpoint's host.
     pub host: String,
-    /// And its port.
     pub port: u16,
-    /// All its addresses (A and AAAA), or why there are none.
+    /// All its IPv4 and IPv6 addresses.
     pub addresses: io::Result<Vec<SocketAddr>>,
 }
 
 #[derive(Default)]
-struct Shared {
+struct LookupQueue {
     requests: VecDeque<(EndpointId, String, u16)>,
     answers: Vec<Resolved>,
     is_running: bool,
 }
 
-/// See the module's head.
+/// A queue of lookups and their results.
 pub(crate) struct Resolver {
-    shared: Arc<Mutex<Shared>>,
+    shared: Arc<Mutex<LookupQueue>>,
     waker: Waker,
     proxy: Option<(String, u16)>,
 }
 
 impl Resolver {
-    /// A resolver that wakes `waker` when an answer is there.
+    /// `waker` is woken after each lookup.
     pub(crate) fn new(waker: Waker) -> Self {
         Self { shared: Arc::default(), waker, proxy: None }
     }
@@ -57,8 +53,7 @@ impl Resolver {
         Self { proxy, ..self }
     }
 
-    /// Asks for the addresses of `host`; the answer comes from [`Resolver::answers`]. Never blocks
-    /// on the network.
+    /// Queues a lookup of `host` without blocking. [`Resolver::answers`] returns the result.
     pub(crate) fn request(&self, endpoint: EndpointId, host: &str, port: u16) {
         let mut shared = self.shared.lock();
         if self.proxy.is_none()
@@ -69,7 +64,7 @@ impl Resolver {
             return;
         }
         if let Some(waiting) = shared.requests.iter_mut().find(|(id, ..)| *id == endpoint) {
-            // What it was called before nobody wants to know any more.
+            // The endpoint's previous host is no longer needed.
             *waiting = (endpoint, host.to_owned(), port);
             return;
         }
@@ -96,13 +91,13 @@ impl Resolver {
         }
     }
 
-    /// The answers that came since the last call.
+    /// Returns the lookups that have finished since the last call.
     pub(crate) fn answers(&self) -> Vec<Resolved> {
         std::mem::take(&mut self.shared.lock().answers)
     }
 }
 
-fn resolve_all(shared: &Mutex<Shared>, waker: &Waker, proxy: Option<&(String, u16)>) {
+fn resolve_all(shared: &Mutex<LookupQueue>, waker: &Waker, proxy: Option<&(String, u16)>) {
     loop {
         let request = {
             let mut shared = shared.lock();

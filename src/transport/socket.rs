@@ -1,9 +1,11 @@
 //! One TCP connection, non-blocking, plain or with TLS.
 //!
-//! Owns the socket options that the measured hazards ask for: `TCP_USER_TIMEOUT` (a black hole with
-//! data in flight is otherwise not noticed for minutes), keepalive (a black hole while idle),
-//! `TCP_NODELAY`, close-on-exec, and `MSG_NOSIGNAL` on every write (a plain `writev` to a reset
-//! socket kills the host).
+//! It sets `TCP_NODELAY` and close-on-exec, and guards against three hazards:
+//!
+//! * `TCP_USER_TIMEOUT` detects a black hole while data is in flight, which otherwise takes
+//!   minutes.
+//! * Keepalive detects a black hole while the connection is idle.
+//! * `MSG_NOSIGNAL` keeps a write to a reset socket from killing the host with SIGPIPE.
 
 use std::io;
 use std::io::IoSlice;
@@ -33,8 +35,8 @@ use crate::transport::tls;
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(10);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 const KEEPALIVE_PROBES: u32 = 3;
-/// How long an accepted connection lasts whose peer vanished with an answer on its way: while one
-/// is, the kernel sends no probes, and repeats the answer for a quarter of an hour.
+/// The `TCP_USER_TIMEOUT` of accepted connections. While a response is unacknowledged, the kernel
+/// sends no keepalive probes, and would retransmit to a vanished peer for 15 minutes.
 const ACCEPTED_USER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Bytes that may wait unsent in the kernel before the socket stops being writable.
 const NOT_SENT_LOW_WATER_BYTES: u32 = 1 << 20;
@@ -58,8 +60,8 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    /// Starts to connect; never blocks. Readiness to write says that it is decided, see
-    /// [`Socket::connected`].
+    /// Starts a non-blocking connection attempt. Call [`Socket::connected`] when it becomes
+    /// writable.
     pub(crate) fn connect(address: SocketAddr, options: &SocketOptions) -> io::Result<Self> {
         let socket =
             socket2::Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
@@ -76,8 +78,8 @@ impl Socket {
         Ok(Self::new(stream))
     }
 
-    /// Takes over a connection that a listener accepted: small answers leave at once, and a peer
-    /// that vanished is noticed after about 20 s, whether it is silent or has an answer on its way.
+    /// Wraps an accepted connection. Responses are sent without delay, and a vanished peer is
+    /// detected after about 20 s.
     pub(crate) fn accepted(stream: TcpStream) -> Self {
         tune(&SockRef::from(&stream), ACCEPTED_USER_TIMEOUT);
         Self::new(Descriptor::new(stream))
@@ -110,18 +112,17 @@ impl Socket {
         self.tls.as_mut().map_or(Ok(true), |tls| tls.handshake(self.stream.get()?))
     }
 
-    /// Encrypts all that is sent and received from now on; before the first byte of either.
+    /// Starts TLS. Call it before sending or receiving anything.
     pub(crate) fn encrypt(&mut self, session: tls::Session) {
         self.tls = Some(Box::new(session));
     }
 
-    /// Our own address.
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.stream.get()?.local_addr()
     }
 
-    /// Whether the connection stands, with TLS's handshake where there is one: `Ok(false)` while it
-    /// is undecided, an error when it failed. To be asked again whenever the socket is ready.
+    /// Advances the connection attempt, including any proxy tunnel and TLS handshake. Returns
+    /// `Ok(false)` while that is in progress; call it again at the next socket event.
     pub(crate) fn connected(&mut self) -> io::Result<bool> {
         let stream = self.stream.get()?;
         if let Some(error) = stream.take_error()? {
@@ -134,8 +135,8 @@ impl Socket {
         }
     }
 
-    /// Writes as much of `pieces` as the kernel takes now; `Ok(None)` where it takes nothing. Then
-    /// the next call must begin with the same bytes: TLS may have encrypted them already.
+    /// Returns the number of bytes written, or `Ok(None)` if the write would block. The next call
+    /// must then start with the same bytes, because TLS may have encrypted them already.
     pub(crate) fn send(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<Option<usize>> {
         let stream = self.stream.get()?;
         match &mut self.tls {
@@ -144,8 +145,8 @@ impl Socket {
         }
     }
 
-    /// Reads what is there; `Ok(None)` where nothing is, `Ok(Some(0))` at the peer's end. With TLS
-    /// an end that the peer did not announce is an error.
+    /// Returns the number of bytes read, 0 at the end of the stream, or `Ok(None)` if the read
+    /// would block. With TLS, an end without `close_notify` is an error.
     pub(crate) fn receive(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         let mut stream = self.stream.get()?;
         let Some(tls) = &mut self.tls else { return retry(|| stream.read(buffer)) };
@@ -155,7 +156,7 @@ impl Socket {
             Err(error) => error.kind() == io::ErrorKind::UnexpectedEof,
         };
         // A TLS peer responds to our close_notify, which precedes our FIN, and its own
-        // close_notify precedes its FIN. `took_all` needs the outcome of both FINs, and the socket
+        // close_notify precedes its FIN. `is_clean_close` needs the outcome of both FINs, and the socket
         // becomes readable again when that is known.
         if has_ended && self.is_finished && stream.peer_addr().is_ok() {
             return Ok(None);
@@ -163,7 +164,7 @@ impl Socket {
         received
     }
 
-    /// Writes what TLS has to say of its own, as far as the kernel takes it now.
+    /// Writes buffered TLS records, as far as that is possible without blocking.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
         #[cfg(feature = "http")]
         if self.tunnel.is_some() {
@@ -176,16 +177,16 @@ impl Socket {
         }
     }
 
-    /// Says farewell where the protocol has a word for it; the socket is to be dropped then.
+    /// Sends `close_notify` on a TLS connection. Drop the socket afterwards.
     pub(crate) fn close(&mut self) {
         if let Some(tls) = &mut self.tls {
-            // The connection ends either way; without it the peer takes it for a broken one.
+            // The connection ends either way. After a failure, the peer sees it as truncated.
             let _ended_anyway = self.stream.get().and_then(|stream| tls.close(stream));
         }
     }
 
-    /// Ends our side: nothing more comes, and the peer's last words can still be read. False while
-    /// the kernel does not take TLS's own farewell; then it is to be called again.
+    /// Shuts down the write half, while reading remains possible. Returns false if `close_notify`
+    /// cannot be written yet; call it again then.
     pub(crate) fn finish(&mut self) -> io::Result<bool> {
         let stream = self.stream.get()?;
         if let Some(tls) = &mut self.tls
@@ -198,18 +199,18 @@ impl Socket {
         Ok(true)
     }
 
-    /// Whether both sides have ended in good order: the peer's kernel has acknowledged our end,
-    /// and with it every byte before, and the peer has ended after that.
-    pub(crate) fn took_all(&self) -> bool {
+    /// Whether the connection has closed cleanly: the peer's kernel has acknowledged our FIN, and
+    /// with it every byte, and the peer has sent its own FIN afterwards.
+    pub(crate) fn is_clean_close(&self) -> bool {
         let Ok(stream) = self.stream.get() else { return false };
-        // Linux names no peer of a connection that is closed on both sides. One that the peer
-        // closed first still waits for its acknowledgement, and has a peer.
+        // Linux reports no peer address once both sides have closed. If the peer closed first, our
+        // FIN is still unacknowledged, and the address is reported.
         let has_peer = stream.peer_addr();
         matches!(stream.take_error(), Ok(None))
             && has_peer.is_err_and(|error| error.kind() == io::ErrorKind::NotConnected)
     }
 
-    /// What readiness is watched on.
+    /// Returns the descriptor to register with the poller.
     pub(crate) fn source(&self) -> &Arc<Descriptor<TcpStream>> {
         &self.stream
     }
@@ -242,7 +243,7 @@ fn tune(socket: &socket2::Socket, user_timeout: Duration) {
     let _optional = os::set_user_timeout(socket, user_timeout);
 }
 
-/// `None` where the call would block; interrupted ones are made again.
+/// Repeats an interrupted call. Returns `None` if it would block.
 pub(super) fn retry(mut call: impl FnMut() -> io::Result<usize>) -> io::Result<Option<usize>> {
     loop {
         match call() {

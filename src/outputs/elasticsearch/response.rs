@@ -68,7 +68,7 @@ impl Item {
     }
 }
 
-/// One answer per batch of the request.
+/// Returns one answer for each batch of the request.
 pub(super) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     if !reply.response.is_success() {
         return reply.by_status();
@@ -85,7 +85,7 @@ pub(super) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     let answers = reply.records.iter().map(|count| {
         let errors = (0..*count).zip(&mut items).filter_map(|(index, item)| {
             let (fault, text) = item.classify()?;
-            Some(ItemError { index, fault, words: reply.reason(&text) })
+            Some(ItemError { index, fault, reason: reply.reason(&text) })
         });
         let errors: Vec<_> = errors.collect();
         if errors.is_empty() { Answer::Delivered(None) } else { Answer::Itemized(errors) }
@@ -110,7 +110,7 @@ mod tests {
             panic!("{:?}", answers(&[2, 2]));
         };
         assert!(matches!(errors[..], [ItemError { index: 1, .. }]));
-        assert!(matches!(answers(&[2, 3])[..], [Answer::Later(_), Answer::Later(_)]));
+        assert!(matches!(answers(&[2, 3])[..], [Answer::Retriable(_), Answer::Retriable(_)]));
     }
 
     #[test]

@@ -21,15 +21,15 @@ impl Limit {
         Self { bytes: bytes_max, bytes_max, proven_bytes: 0, cooldown: 0 }
     }
 
-    /// A request with several batches has failed.
-    pub(super) fn note_failure(&mut self, bytes: usize) {
+    /// Lowers the limit after a request with several batches has failed.
+    pub(super) fn record_failure(&mut self, bytes: usize) {
         self.bytes = self.bytes.min(self.proven_bytes.max(bytes / 2));
         self.proven_bytes = self.proven_bytes.min(bytes) * 3 / 4;
         self.cooldown = COOLDOWN;
     }
 
-    /// A request has succeeded, and `is_quick` if that was well within its deadline.
-    pub(super) fn note_success(&mut self, bytes: usize, is_quick: bool) {
+    /// Records a successful request. `is_quick` means that it was well within its deadline.
+    pub(super) fn record_success(&mut self, bytes: usize, is_quick: bool) {
         if is_quick {
             self.proven_bytes = self.proven_bytes.max(bytes);
             self.cooldown = self.cooldown.saturating_sub(1);
@@ -50,9 +50,9 @@ mod tests {
         for request in 0..200 {
             if fails(request, limit.bytes) {
                 failures += 1;
-                limit.note_failure(limit.bytes);
+                limit.record_failure(limit.bytes);
             } else {
-                limit.note_success(limit.bytes, true);
+                limit.record_success(limit.bytes, true);
             }
         }
         (limit.bytes, failures)

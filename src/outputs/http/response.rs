@@ -6,7 +6,7 @@ use httparse::{EMPTY_HEADER, Status};
 
 use crate::outputs::session::{Broken, RetryAfter};
 
-/// Header lines of a response.
+/// The limit on header lines in a response.
 const HEADERS_MAX: usize = 100;
 
 /// A complete response.

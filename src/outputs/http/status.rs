@@ -1,7 +1,7 @@
 //! Classifies a response by its status code.
 
 use crate::outputs::http::Response;
-use crate::outputs::session::{Answer, Fault, Later, Never, Scope, Until};
+use crate::outputs::session::{Answer, Fault, Rejected, Retriable, RetryHint, Scope};
 
 /// Characters of a server's message that are kept.
 const REASON_CHARS_MAX: usize = 400;
@@ -16,7 +16,7 @@ pub(crate) struct Reply<'a> {
 }
 
 impl Reply<'_> {
-    /// A server's text as one bounded line without secrets.
+    /// Formats a server's text as one line of limited length, without secrets.
     pub(crate) fn reason(&self, text: &str) -> String {
         let text = (self.redact)(text);
         let words = text.split(|it: char| it.is_whitespace() || it.is_control());
@@ -24,18 +24,20 @@ impl Reply<'_> {
         chars.skip(1).take(REASON_CHARS_MAX).collect()
     }
 
-    /// The same answer for each batch.
+    /// Returns the same answer for each batch.
     pub(crate) fn each(&self, answer: impl Fn() -> Answer) -> Vec<Answer> {
         self.records.iter().map(|_| answer()).collect()
     }
 
-    /// The response is not one of the protocol that was `expected`.
+    /// Returns the answers for a response that is not in the `expected` protocol.
     pub(crate) fn foreign(&self, expected: &str) -> Vec<Answer> {
         let (status, body) = (self.response.status, String::from_utf8_lossy(&self.response.body));
         let colon = if body.trim().is_empty() { "" } else { ": " };
-        let words =
+        let reason =
             self.reason(&format!("HTTP {status} is not {expected}; check the URL{colon}{body}"));
-        self.each(|| Answer::Later(Later::new(Until::Allowed, Scope::Server, words.clone())))
+        self.each(|| {
+            Answer::Retriable(Retriable::new(RetryHint::Denied, Scope::Server, reason.clone()))
+        })
     }
 
     /// The answers that the status implies, with the body as the reason.
@@ -49,27 +51,31 @@ impl Reply<'_> {
     /// The answers for an error status. `invalid` is the protocol's meaning of 400 and 422.
     pub(crate) fn error(&self, message: &str, invalid: Fault) -> Vec<Answer> {
         let Response { status, ref location, retry_after, .. } = *self.response;
-        let words = self.reason(&match (status, location) {
+        let reason = self.reason(&match (status, location) {
             (300..400, Some(location)) => {
                 format!("HTTP {status}: redirects are not followed; change the URL to {location}")
             }
             _ if message.is_empty() => format!("HTTP {status}"),
             _ => format!("HTTP {status}: {message}"),
         });
-        let never =
-            |fault| Answer::Never(Never { fault, records: Vec::new(), words: words.clone() });
-        let later = |until, scope| {
-            Answer::Later(Later { retry_after, ..Later::new(until, scope, words.clone()) })
+        let rejected = |fault| {
+            Answer::Rejected(Rejected { fault, records: Vec::new(), reason: reason.clone() })
+        };
+        let retriable = |hint, scope| {
+            Answer::Retriable(Retriable {
+                retry_after,
+                ..Retriable::new(hint, scope, reason.clone())
+            })
         };
         self.each(|| match status {
-            400 | 422 => never(invalid),
-            413 => never(Fault::Size),
-            425 | 429 => later(Until::Calm, Scope::Topic),
-            408 | 503 => later(Until::Calm, Scope::Server),
+            400 | 422 => rejected(invalid),
+            413 => rejected(Fault::Size),
+            425 | 429 => retriable(RetryHint::Throttled, Scope::Topic),
+            408 | 503 => retriable(RetryHint::Throttled, Scope::Server),
             // A web application firewall returns 403 for text that it takes for an attack.
-            403 => later(Until::Clear, Scope::Topic),
-            500.. => later(Until::Clear, Scope::Server),
-            _configuration => later(Until::Allowed, Scope::Server),
+            403 => retriable(RetryHint::Unknown, Scope::Topic),
+            500.. => retriable(RetryHint::Unknown, Scope::Server),
+            _configuration => retriable(RetryHint::Denied, Scope::Server),
         })
     }
 }

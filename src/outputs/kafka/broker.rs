@@ -1,11 +1,9 @@
-//! A receiver's side of a connection: it answers as the only broker of a cluster in which every
-//! topic exists with one partition.
+//! The receiver's side of a connection. It acts as the only broker of a cluster in which every
+//! topic exists and has one partition.
 //!
-//! Answers all requests itself but those for records, which it hands out: only the receiver can
-//! store and read.
-//! Knows no sockets, files or clocks; what is random is an argument. Invariants: the answer to a
-//! request is at most [`ENTRIES_MAX`] entries, however many fit into its frame; an answer is
-//! written whole or not at all.
+//! It answers most requests itself, and returns those that need the store to the caller. It does no
+//! I/O, and takes random values as arguments. A response has at most [`ENTRIES_MAX`] entries, and
+//! is written completely or not at all.
 
 use std::sync::Arc;
 
@@ -32,66 +30,64 @@ use crate::outputs::kafka::wire::sasl_handshake;
 use crate::outputs::sasl;
 use crate::outputs::sasl::Users;
 
-/// Most topics, or partitions, that one request may name: an answer is up to 20 times as long as
-/// the question, so this is what bounds it.
+/// The limit on topics or partitions in a request. It bounds the response, which can be 20 times as
+/// long.
 pub(crate) const ENTRIES_MAX: usize = 4096;
 
 /// The node id under which the receiver presents itself.
 const NODE_ID: i32 = 1;
 
-/// Why a frame cannot be answered; the connection is to be closed.
+/// Why a request cannot be answered. The connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BrokerError {
-    /// Not a request that is advertised.
+    /// The request is malformed or unsupported.
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// It names more topics or partitions than [`ENTRIES_MAX`].
     #[error("a request names {0} topics or partitions; the limit is {ENTRIES_MAX}")]
     TooManyEntries(usize),
-    /// SASL where nobody asks for it, or in the wrong order.
+    /// SASL is not enabled, or its requests came in the wrong order.
     #[error("unexpected SASL request")]
     UnexpectedSasl,
-    /// The client wants something before it has said who it is.
     #[error("SASL authentication is required; set sasl.mechanism on the client")]
     Unauthenticated,
-    /// The answer is longer than the protocol can express.
+    /// The response exceeds the protocol's size limits.
     #[error(transparent)]
     Encode(#[from] EncodeError),
 }
 
-/// What became of a frame.
+/// The result of handling a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Handled<'a> {
-    /// The answer was written.
+    /// The response was written.
     Answered,
-    /// The answer was written: the client is not who it says. Close the connection once it is sent.
+    /// Authentication has failed. Close the connection once the response is sent.
     Rejected,
-    /// The response was written: a consumer may not join a group.
+    /// The response was written, and refuses to let a consumer join a group.
     GroupRefused,
-    /// Batches are to be appended; answer with [`encode_produce_response`].
+    /// A Produce request. Respond with [`encode_produce_response`].
     Append(Append<'a>),
-    /// A client wants to know of all topics; answer with [`Broker::encode_topics`].
+    /// A request for all topics. Respond with [`Broker::encode_topics`].
     ListTopics(ReplyTo),
-    /// A consumer wants records; answer with `encode_fetch_response`.
+    /// A Fetch request. Respond with `encode_fetch_response`.
     Fetch(ReplyTo, fetch::Request<'a>),
-    /// A consumer wants to know where records are; answer with `encode_offsets_response`.
+    /// A ListOffsets request. Respond with `encode_offsets_response`.
     ListOffsets(ReplyTo, list_offsets::Request<'a>),
 }
 
 /// A request to append batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Append<'a> {
-    /// What the answer must echo.
+    /// The fields that the response must echo.
     pub reply_to: ReplyTo,
-    /// Whether the client waits for an answer (acks is not 0).
+    /// Whether the client expects a response (`acks` is not 0).
     pub answered: bool,
-    /// Whether `acks` is a value that exists (-1, 0, 1); if not, answer error 21.
+    /// Whether `acks` is -1, 0 or 1. If not, respond with INVALID_REQUIRED_ACKS.
     pub acks_valid: bool,
     /// The batches by topic, borrowed from the frame and not checked.
     pub topics: Vec<produce::TopicData<'a>>,
 }
 
-/// What the answer to a Produce request must echo.
+/// The fields of a request that its response must echo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyTo {
     correlation_id: i32,
@@ -116,56 +112,57 @@ impl ReplyTo {
     }
 }
 
-/// What became of one partition's batch.
+/// The outcome of one partition's batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionReply {
-    /// The partition, as it was asked for.
+    /// The partition index from the request.
     pub index: i32,
     /// The offset of the first record, or why it was not stored.
     pub outcome: Result<u64, ErrorCode>,
 }
 
-/// The broker as one client sees it.
+/// The broker's state for one client connection.
 #[derive(Clone, Debug)]
 pub struct Broker {
     host: String,
     port: u16,
     check_topic: fn(&str) -> bool,
-    gate: Gate,
+    auth: AuthState,
 }
 
-/// How far a client has come in saying who it is.
+/// The authentication state of a client. `Open` means that none is required.
 #[derive(Clone, Debug)]
-enum Gate {
+enum AuthState {
     Open,
-    Shut(Arc<Users>),
-    /// PLAIN was agreed upon.
-    Challenged(Arc<Users>),
-    /// The client has proved who it is.
-    Passed(Arc<Users>),
+    Required(Arc<Users>),
+    /// The SASL handshake has selected PLAIN.
+    MechanismChosen(Arc<Users>),
+    Authenticated(Arc<Users>),
 }
 
 impl Broker {
-    /// A broker that tells clients to use `host` and `port`, and which topic names are legal.
+    /// Creates a broker that advertises `host` and `port`, and validates topic names with
+    /// `check_topic`.
     pub fn new(host: String, port: u16, check_topic: fn(&str) -> bool) -> Self {
-        Self { host, port, check_topic, gate: Gate::Open }
+        Self { host, port, check_topic, auth: AuthState::Open }
     }
 
-    /// The same, for clients that have to authenticate as one of `users` by SASL PLAIN first.
+    /// Requires clients to authenticate as one of `users`, with SASL PLAIN.
     pub fn guarded(self, users: Arc<Users>) -> Self {
-        Self { gate: Gate::Shut(users), ..self }
+        Self { auth: AuthState::Required(users), ..self }
     }
 
     /// Whether the client may write.
     pub fn is_passed(&self) -> bool {
-        matches!(self.gate, Gate::Open | Gate::Passed(_))
+        matches!(self.auth, AuthState::Open | AuthState::Authenticated(_))
     }
 
-    /// Handles one frame, without its size. The answer, if it is due at once, is appended to `out`.
-    /// `producer_id` gives a fresh id of 63 random bits.
+    /// Handles one request frame, without its size prefix, and appends any immediate response to
+    /// `out`. `producer_id` must return a new ID of 63 random bits.
     ///
     /// # Errors
-    /// When the connection must be closed. Nothing was appended to `out` then.
+    ///
+    /// The connection must be closed. Nothing has been appended to `out`.
     pub fn handle<'a>(
         &mut self,
         frame: &'a [u8],
@@ -180,19 +177,19 @@ impl Broker {
         };
         match request {
             Request::SaslHandshake(request) => {
-                let response = self.agree(version, &request)?;
+                let response = self.handle_handshake(version, &request)?;
                 answer(ApiKey::SaslHandshake, out, &mut |writer| response.encode(writer))?;
             }
             Request::SaslAuthenticate(request) => {
-                let is_welcome = self.authenticate(&request)?;
-                let response = verdict(is_welcome);
+                let is_authenticated = self.authenticate(&request)?;
+                let response = verdict(is_authenticated);
                 answer(ApiKey::SaslAuthenticate, out, &mut |writer| {
                     response.encode(version, writer);
                 })?;
-                return Ok(if is_welcome { Handled::Answered } else { Handled::Rejected });
+                return Ok(if is_authenticated { Handled::Answered } else { Handled::Rejected });
             }
             Request::ApiVersions => {
-                let response = server::api_versions_response(!matches!(self.gate, Gate::Open));
+                let response = server::api_versions_response(!matches!(self.auth, AuthState::Open));
                 answer(ApiKey::ApiVersions, out, &mut |writer| response.encode(version, writer))?;
             }
             Request::ApiVersionsUnsupported => {
@@ -248,19 +245,22 @@ impl Broker {
         })
     }
 
-    /// One mechanism is had; with version 0 messages without a header follow: they are not read.
-    fn agree(
+    /// Handles SaslHandshake. Only PLAIN is supported, and not with version 0, whose later messages
+    /// have no Kafka header.
+    fn handle_handshake(
         &mut self,
         version: i16,
         request: &sasl_handshake::Request<'_>,
     ) -> Result<sasl_handshake::Response<'static>, BrokerError> {
-        let users = match &self.gate {
-            Gate::Open => return Err(BrokerError::UnexpectedSasl),
-            Gate::Shut(users) | Gate::Challenged(users) | Gate::Passed(users) => users.clone(),
+        let users = match &self.auth {
+            AuthState::Open => return Err(BrokerError::UnexpectedSasl),
+            AuthState::Required(users)
+            | AuthState::MechanismChosen(users)
+            | AuthState::Authenticated(users) => users.clone(),
         };
         let is_known = request.mechanism == sasl::PLAIN && version > 0;
         if is_known {
-            self.gate = Gate::Challenged(users);
+            self.auth = AuthState::MechanismChosen(users);
         }
         let error = if is_known { ErrorCode::None } else { UNSUPPORTED_SASL_MECHANISM };
         Ok(sasl_handshake::Response { error, mechanisms: vec![sasl::PLAIN] })
@@ -270,14 +270,20 @@ impl Broker {
         &mut self,
         request: &sasl_authenticate::Request<'_>,
     ) -> Result<bool, BrokerError> {
-        let Gate::Challenged(users) = &self.gate else { return Err(BrokerError::UnexpectedSasl) };
+        let AuthState::MechanismChosen(users) = &self.auth else {
+            return Err(BrokerError::UnexpectedSasl);
+        };
         let users = users.clone();
-        let is_welcome = users.check_plain(request.message);
-        self.gate = if is_welcome { Gate::Passed(users) } else { Gate::Shut(users) };
-        Ok(is_welcome)
+        let is_authenticated = users.check_plain(request.message);
+        self.auth = if is_authenticated {
+            AuthState::Authenticated(users)
+        } else {
+            AuthState::Required(users)
+        };
+        Ok(is_authenticated)
     }
 
-    /// Appends the answer that names `topics` to `out`.
+    /// Appends a Metadata response that lists `topics` to `out`.
     ///
     /// # Errors
     /// As [`encode_produce_response`].
@@ -329,10 +335,11 @@ impl Broker {
     }
 }
 
-/// Appends the answer to a Produce request to `out`.
+/// Appends a Produce response to `out`.
 ///
 /// # Errors
-/// When it is longer than the protocol can express; nothing was appended then.
+///
+/// The response exceeds the protocol's size limits. Nothing has been appended.
 pub fn encode_produce_response<'a>(
     reply_to: ReplyTo,
     topics: impl Iterator<Item = (&'a str, &'a [PartitionReply])>,
@@ -357,7 +364,7 @@ pub(crate) fn encode_explained_produce_response<'a>(
     reply_to.encode(ApiKey::Produce, out, |version, writer| response.encode(version, writer))
 }
 
-/// Appends the answer to a Fetch request to `out`, with what `find` says of each partition.
+/// Appends a Fetch response to `out`. `find` supplies the data of each partition.
 ///
 /// # Errors
 /// As [`encode_produce_response`].
@@ -371,8 +378,7 @@ pub(crate) fn encode_fetch_response(
     reply_to.encode(ApiKey::Fetch, out, body)
 }
 
-/// Appends the answer to a ListOffsets request to `out`, with the offset that `find` gives for each
-/// partition and time.
+/// Appends a ListOffsets response to `out`. `find` supplies the offset for each partition and time.
 ///
 /// # Errors
 /// As [`encode_produce_response`].
@@ -433,16 +439,16 @@ fn init_producer_id(
 const UNSUPPORTED_SASL_MECHANISM: ErrorCode = ErrorCode::Other(33);
 const SASL_AUTHENTICATION_FAILED: ErrorCode = ErrorCode::Other(58);
 
-fn verdict(is_welcome: bool) -> sasl_authenticate::Response<'static> {
+fn verdict(is_authenticated: bool) -> sasl_authenticate::Response<'static> {
     let failure = || (SASL_AUTHENTICATION_FAILED, Some("wrong user or password"));
-    let (error, error_message) = if is_welcome { (ErrorCode::None, None) } else { failure() };
+    let (error, error_message) = if is_authenticated { (ErrorCode::None, None) } else { failure() };
     sasl_authenticate::Response { error, error_message, message: b"", session_lifetime_ms: 0 }
 }
 
-/// TRANSACTIONAL_ID_AUTHORIZATION_FAILED: the one that clients take as final.
+/// TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which clients treat as fatal.
 const NO_TRANSACTIONS: ErrorCode = ErrorCode::Other(53);
 
-/// Of topics with so many partitions each.
+/// Checks the total number of topics and partitions, given the partition count of each topic.
 fn check_topics(partitions: impl Iterator<Item = usize>) -> Result<(), BrokerError> {
     check_entries(partitions.map(|partitions| partitions + 1).sum())
 }

@@ -1,8 +1,7 @@
 //! Kafka's error codes, and what each one in a Produce response means for the batch.
 //!
-//! Owns the numbers, the names and the table of fates and actions; the actions are carried out
-//! elsewhere. A code that is not in the table keeps its number. Invariant: an action that
-//! renumbers a batch goes only with the fate "not appended" (I4).
+//! Unlisted codes keep their numbers. An action that renumbers a batch is only ever paired with
+//! [`Fate::NotAppended`] (I4).
 //!
 //! Sources: Java's `TransactionManager.canRetry` and `Sender`, librdkafka's
 //! `rd_kafka_handle_Produce_error`, franz-go's `sink.handleReqRespBatch`.
@@ -11,7 +10,7 @@ use std::fmt;
 
 macro_rules! error_codes {
     ($($variant:ident = $number:literal, $name:literal;)+) => {
-        /// An error code of the protocol, as far as a producer or our receiver meets it.
+        /// The Kafka error codes that a producer or our receiver needs to distinguish.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum ErrorCode {
             $(#[doc = concat!("`", $name, "` (", $number, ").")] $variant,)+
@@ -31,7 +30,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// Kafka's own name of the code; `UNLISTED` for one that is not in the table.
+            /// Returns Kafka's name for the code, or `UNLISTED`.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(ErrorCode::$variant => $name,)+
@@ -106,7 +105,7 @@ impl fmt::Display for ErrorCode {
 }
 
 impl ErrorCode {
-    /// The code, with what it means for who runs the application where its name does not say it.
+    /// Formats the code, with an explanation for operators if its name is not enough.
     pub fn explained(self) -> String {
         let meaning = match self {
             Self::KafkaStorageError => "the server cannot store records; check its disk",
@@ -126,95 +125,89 @@ impl ErrorCode {
     }
 }
 
-/// Whether this attempt appended the batch. An earlier attempt may have, whatever this one says:
-/// the sender tracks that per batch.
+/// Whether this attempt appended the batch. An earlier attempt may have done so regardless, which
+/// the sender tracks per batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fate {
-    /// It certainly has not.
     NotAppended,
-    /// It may have: send the same bytes again.
     PossiblyAppended,
-    /// It has.
     Appended,
 }
 
-/// What to do with a batch, or beyond it, after an answer.
+/// What the producer should do after a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Delivered: release its space.
+    /// Count the batch as delivered.
     Acknowledge,
     /// Send the same bytes to the same partition again, after a backoff.
     RetrySame {
-        /// Ask for metadata first: the leader may be another broker.
+        /// Whether to refresh the metadata first, because the leader may have changed.
         refresh_metadata: bool,
     },
-    /// The service asks for less: the same bytes to the same partition, after ever longer pauses.
+    /// Retry with a longer backoff, because the service is overloaded.
     Throttle,
-    /// The broker or the batch is at fault, the answer does not say which: the same bytes after
-    /// pauses that grow. The batch is given up only where the broker took others for minutes
-    /// meanwhile.
+    /// Retry with a backoff. Either the broker or the batch is at fault, so the batch is dropped
+    /// only if the broker accepts others for minutes meanwhile.
     Suspect,
-    /// Check our own CRC of the batch: if it is right, send the same bytes once more, then look for
-    /// the guilty records; else quarantine at once.
+    /// Verify the stored batch and send it once more. If that fails too, search for invalid
+    /// records.
     VerifyChecksum,
     /// Split it in two and remember the lower limit.
     Split,
-    /// Write the batch again without the records that the answer names.
+    /// Rebuild the batch without the records that the response names.
     DropRecords,
-    /// Write the batch again with the times of the records that the answer names clamped to now.
+    /// Rebuild the batch with other timestamps.
     ClampTimestamps,
-    /// Write the batch again with another codec and remember it for the cluster.
+    /// Rebuild the batch with another codec, and remember that for the cluster.
     ReencodeCodec,
-    /// The sequences are neither the next ones nor remembered: what is in doubt decides.
-    AskEarlier,
-    /// The sequence has a gap: drain, bump the epoch, renumber what was not appended.
+    /// The sequence is out of order. The batches in doubt determine whether this one is stored.
+    ResolveOutOfOrder,
+    /// The broker has forgotten the producer: start a new epoch, and renumber the batches.
     BumpEpoch,
-    /// The producer id is of no use any more: drain, ask for a new one, renumber.
+    /// The producer ID is invalid: request a new one, and renumber the batches.
     NewProducerId,
-    /// Go on without idempotence, and ask for it again later.
+    /// Continue without idempotence, and request it again later.
     DropIdempotence,
-    /// Go on without idempotence in this topic.
+    /// Continue without idempotence for this topic.
     DropTopicIdempotence,
-    /// Ask for the broker's versions anew, on a new connection.
+    /// Negotiate the API versions again, on a new connection.
     Renegotiate,
-    /// Nothing can be written to this topic now: keep its batches, recheck slowly, tell the user.
+    /// The topic cannot be written: keep its batches, probe occasionally and report the error.
     StopTopic,
-    /// Nothing can be written to this target until its configuration changes: tell the user.
+    /// The cluster cannot be written until the configuration changes: report the error.
     StopTarget,
 }
 
-/// Fate and action of a batch.
+/// The meaning of an error code for a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Verdict {
-    /// Whether the broker has the batch.
     pub fate: Fate,
-    /// What to do.
     pub action: Action,
 }
 
-/// What some of the codes depend on.
+/// The facts about a batch and its response on which the meaning of some codes depends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Circumstances {
+pub struct ErrorContext {
     /// Whether the batch that was sent is compressed.
     pub is_compressed: bool,
     /// Whether it has a producer id and sequences.
     pub is_numbered: bool,
-    /// The answer's log start offset; -1 for unknown.
+    /// The response's log start offset; -1 if unknown.
     pub log_start_offset: i64,
 }
 
 impl ErrorCode {
     /// What this code in a Produce response means.
-    pub const fn verdict(self, circumstances: Circumstances) -> Verdict {
+    pub const fn verdict(self, context: ErrorContext) -> Verdict {
         use Action::*;
         use Fate::*;
         const SAME: Action = RetrySame { refresh_metadata: false };
         const SAME_REFRESHED: Action = RetrySame { refresh_metadata: true };
         let (fate, action) = match self {
             ErrorCode::None | ErrorCode::DuplicateSequenceNumber => (Appended, Acknowledge),
-            // With acks=all a batch is appended, then waits for the replicas: where the broker
-            // loses the partition meanwhile, that is the answer, and the next leader may have the
-            // batch.
+            // With acks=all, the leader appends a batch and then waits for its replicas. If it
+            // loses the partition meanwhile, it returns one of these errors, and the next leader
+            // may have the batch.
             ErrorCode::UnknownTopicOrPartition
             | ErrorCode::NotLeaderOrFollower
             | ErrorCode::KafkaStorageError
@@ -228,7 +221,8 @@ impl ErrorCode {
             | ErrorCode::UnknownLeaderEpoch
             | ErrorCode::UnknownTopicId => (NotAppended, SAME_REFRESHED),
             ErrorCode::NotEnoughReplicas => (NotAppended, SAME),
-            // Kafka never answers a batch with 44; Azure Event Hubs does where it is too busy.
+            // Kafka never returns POLICY_VIOLATION for a batch; Azure Event Hubs does when it is
+            // busy.
             ErrorCode::ThrottlingQuotaExceeded | ErrorCode::PolicyViolation => {
                 (NotAppended, Throttle)
             }
@@ -237,13 +231,11 @@ impl ErrorCode {
             ErrorCode::InvalidRecord => (NotAppended, DropRecords),
             ErrorCode::InvalidTimestamp => (NotAppended, ClampTimestamps),
             ErrorCode::UnsupportedCompressionType | ErrorCode::UnsupportedForMessageFormat => {
-                (NotAppended, self.refused_format(circumstances))
+                (NotAppended, self.refused_format(context))
             }
-            ErrorCode::OutOfOrderSequenceNumber => (NotAppended, AskEarlier),
+            ErrorCode::OutOfOrderSequenceNumber => (NotAppended, ResolveOutOfOrder),
             // Without a log start offset the broker cannot tell "forgotten" from "never known".
-            ErrorCode::UnknownProducerId if circumstances.log_start_offset == -1 => {
-                (NotAppended, SAME)
-            }
+            ErrorCode::UnknownProducerId if context.log_start_offset == -1 => (NotAppended, SAME),
             ErrorCode::UnknownProducerId => (NotAppended, BumpEpoch),
             ErrorCode::InvalidProducerEpoch
             | ErrorCode::InvalidProducerIdMapping
@@ -271,12 +263,13 @@ impl ErrorCode {
         Verdict { fate, action }
     }
 
-    /// What to change where the format of a batch is refused: Azure Event Hubs means the codec also
-    /// with 43, a topic of Kafka's old format means the numbers.
-    const fn refused_format(self, circumstances: Circumstances) -> Action {
-        if circumstances.is_compressed {
+    /// Chooses what to change after a batch's format was refused. UNSUPPORTED_FOR_MESSAGE_FORMAT
+    /// means the codec on Azure Event Hubs, and the sequence numbers on a topic with Kafka's old
+    /// format.
+    const fn refused_format(self, context: ErrorContext) -> Action {
+        if context.is_compressed {
             Action::ReencodeCodec
-        } else if matches!(self, Self::UnsupportedForMessageFormat) && circumstances.is_numbered {
+        } else if matches!(self, Self::UnsupportedForMessageFormat) && context.is_numbered {
             Action::DropTopicIdempotence
         } else {
             Action::StopTopic
@@ -290,8 +283,8 @@ mod tests {
     use super::Fate::*;
     use super::*;
 
-    const CALM: Circumstances =
-        Circumstances { is_compressed: true, is_numbered: true, log_start_offset: 0 };
+    const CALM: ErrorContext =
+        ErrorContext { is_compressed: true, is_numbered: true, log_start_offset: 0 };
     const SAME: Action = RetrySame { refresh_metadata: false };
     const SAME_REFRESHED: Action = RetrySame { refresh_metadata: true };
 
@@ -318,7 +311,7 @@ mod tests {
         (35, NotAppended, Renegotiate),
         (43, NotAppended, ReencodeCodec),
         (44, NotAppended, Throttle),
-        (45, NotAppended, AskEarlier),
+        (45, NotAppended, ResolveOutOfOrder),
         (46, Appended, Acknowledge),
         (47, NotAppended, NewProducerId),
         (49, NotAppended, NewProducerId),
@@ -366,14 +359,14 @@ mod tests {
 
     #[test]
     fn an_unknown_producer_without_a_log_start_is_only_a_retry() {
-        let unknown = Circumstances { log_start_offset: -1, ..CALM };
+        let unknown = ErrorContext { log_start_offset: -1, ..CALM };
         assert_eq!(ErrorCode::UnknownProducerId.verdict(unknown).action, SAME);
     }
 
     #[test]
     fn a_format_that_is_refused_is_first_the_codec_then_the_numbers_then_the_topic() {
-        let plain = Circumstances { is_compressed: false, ..CALM };
-        let unnumbered = Circumstances { is_numbered: false, ..plain };
+        let plain = ErrorContext { is_compressed: false, ..CALM };
+        let unnumbered = ErrorContext { is_numbered: false, ..plain };
         let code = ErrorCode::UnsupportedForMessageFormat;
         let actions = [CALM, plain, unnumbered].map(|of| code.verdict(of).action);
         assert_eq!(actions, [ReencodeCodec, DropTopicIdempotence, StopTopic]);

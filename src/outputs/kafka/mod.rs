@@ -1,9 +1,9 @@
-//! Kafka's protocol as a producer and a small receiver need it.
+//! The parts of Kafka's protocol that a producer and a small receiver need.
 //!
-//! [`wire`] owns the bytes of every message; [`server`] which requests our receiver understands;
-//! [`client`] one connection of a producer, [`output`] what it is to the sender. [`errors`] says
-//! what an error code means for a batch, [`murmur2`] which partition a key belongs to. Nothing here
-//! looks into a record batch: it is 61 bytes of header and an opaque body.
+//! [`wire`] encodes and decodes messages. [`client`] is a producer's connection, and [`output`]
+//! adapts it to the sender. [`server`] lists the requests that the receiver supports. [`errors`]
+//! classifies error codes, and [`murmur2`] maps keys to partitions. Record batches are opaque here,
+//! apart from their 61-byte header.
 
 #[cfg(feature = "receiver")]
 pub(crate) mod broker;

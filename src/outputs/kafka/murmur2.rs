@@ -1,8 +1,7 @@
 //! Murmur2 as Kafka's Java client uses it to place keyed records.
 //!
-//! Every client that places keys the Java way agrees on these values, so a key keeps its partition
-//! whoever writes it. Source: Austin Appleby's MurmurHash2 (32 bit) with the seed of Kafka's
-//! `Utils.murmur2`.
+//! A key therefore maps to the same partition as with any Java-compatible client. The algorithm is
+//! Austin Appleby's 32-bit MurmurHash2, with the seed of Kafka's `Utils.murmur2`.
 
 use std::num::NonZeroU32;
 
@@ -12,7 +11,7 @@ const R: u32 = 24;
 
 /// The hash of `key`.
 pub(crate) fn murmur2(key: &[u8]) -> u32 {
-    // Kafka's arrays have 32-bit lengths; of a longer key the length wraps like theirs would.
+    // Java's arrays have 32-bit lengths, so a longer key's length wraps.
     let mut hash = SEED ^ key.len() as u32;
     let (words, tail) = key.as_chunks::<4>();
     for word in words {

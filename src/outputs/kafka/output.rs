@@ -1,7 +1,7 @@
-//! Kafka's protocol as an output: what its answers mean in words that every protocol has.
+//! Adapts the Kafka [`client::Session`] to the sender's protocol-independent [`Session`].
 //!
-//! Two schemes speak it: `kafka://`, where a partition's leader takes its batches, and
-//! `receivers://`, where any receiver takes any batch. [`client::Session`] has the protocol itself.
+//! Two schemes use it: `kafka://`, where a partition's leader takes its batches, and
+//! `receivers://`, where any receiver takes any batch.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,8 +20,8 @@ use crate::outputs::kafka::client::Outcome;
 use crate::outputs::kafka::client::Produced;
 use crate::outputs::kafka::client::SessionOptions;
 use crate::outputs::kafka::errors::Action;
-use crate::outputs::kafka::errors::Circumstances;
 use crate::outputs::kafka::errors::ErrorCode;
+use crate::outputs::kafka::errors::ErrorContext;
 use crate::outputs::kafka::errors::Fate;
 use crate::outputs::kafka::wire::ApiKey;
 use crate::outputs::session::Answer;
@@ -32,28 +32,28 @@ use crate::outputs::session::ClusterSession;
 use crate::outputs::session::Connect;
 use crate::outputs::session::Event;
 use crate::outputs::session::Fault;
-use crate::outputs::session::Later;
 use crate::outputs::session::Leader;
-use crate::outputs::session::Misnumbered;
-use crate::outputs::session::Never;
 use crate::outputs::session::Offer;
 use crate::outputs::session::Opening;
 use crate::outputs::session::Options;
 use crate::outputs::session::Outgoing;
 use crate::outputs::session::Partition;
 use crate::outputs::session::Producer;
+use crate::outputs::session::Rejected;
+use crate::outputs::session::Retriable;
+use crate::outputs::session::RetryHint;
 use crate::outputs::session::Room;
 use crate::outputs::session::Routing;
 use crate::outputs::session::Scheme;
 use crate::outputs::session::Scope;
+use crate::outputs::session::SequenceError;
 use crate::outputs::session::Session;
 use crate::outputs::session::Topic;
 use crate::outputs::session::TopicState;
-use crate::outputs::session::Until;
 use crate::outputs::transmit::Transmit;
 
-/// One cluster: the hosts are bootstrap servers, and each partition has a leader. It may honestly
-/// need 30 s for a lagging replica.
+/// The hosts are the bootstrap servers of one cluster. A lagging replica can legitimately delay an
+/// acknowledgement by 30 s.
 pub(crate) const KAFKA: Scheme = Scheme {
     name: "kafka",
     protocol: "Kafka's protocol",
@@ -67,7 +67,8 @@ pub(crate) const KAFKA: Scheme = Scheme {
     connect: |options| connect(options, BROKER_REQUESTS),
 };
 
-/// Independent receivers, any of which takes any batch. One that needs 10 s for it is ill.
+/// The hosts are independent receivers, and any of them takes any batch. They do not replicate, so
+/// the deadline is shorter.
 pub(crate) const RECEIVERS: Scheme = Scheme {
     name: "receivers",
     routing: Routing::AnyLane,
@@ -86,19 +87,19 @@ const RECEIVER_REQUESTS: usize = 480;
 
 /// Kafka's usual port.
 const PORT: u16 = 9092;
-/// Largest response that is accepted: metadata of a cluster with many thousand partitions.
+/// The size limit of a response, which fits the metadata of many thousands of partitions.
 const RESPONSE_BYTES_MAX: u32 = 16 << 20;
-/// An authentication is renewed after 85 to 95 % of its time, as Kafka's own clients do.
+/// A SASL session is renewed after 85 to 95 % of its lifetime, as in Kafka's own clients.
 const RENEW_PERCENT_MIN: u32 = 85;
 const RENEW_PERCENT_SPAN: u32 = 11;
-/// After so many connections that were closed at their first request, that one is of version 0.
-const UNANSWERED_GREETINGS_MAX: u32 = 2;
+/// ApiVersions is sent as version 0 once this many connections were closed without answering it.
+const FAILED_HANDSHAKES_MAX: u32 = 2;
 
-/// One connection.
-struct Link {
+/// The session of one Kafka connection.
+struct KafkaSession {
     session: client::Session,
     quirks: Arc<Quirks>,
-    /// Of the batches in flight, by their tokens.
+    /// The batches in flight, by token.
     sent: HashMap<u64, Sent>,
 }
 
@@ -106,12 +107,12 @@ struct Link {
 #[derive(Default)]
 struct Quirks {
     /// Consecutive connections that were closed instead of answering their first request.
-    unanswered_greetings: AtomicU32,
+    failed_handshakes: AtomicU32,
     /// It has omitted batches from a response, so it gets one batch per request.
     omits_batches: AtomicBool,
 }
 
-/// What an error code depends on.
+/// The properties of a sent batch that are needed to interpret its error code.
 #[derive(Clone, Copy)]
 struct Sent {
     is_compressed: bool,
@@ -121,12 +122,12 @@ struct Sent {
 fn connect(options: Options, small_requests_max: usize) -> Connect {
     let quirks = Arc::<Quirks>::default();
     Box::new(move |opening| {
-        let link = Link::open(&options, small_requests_max, opening, quirks.clone())?;
+        let link = KafkaSession::open(&options, small_requests_max, opening, quirks.clone())?;
         Ok(Box::new(link))
     })
 }
 
-impl Link {
+impl KafkaSession {
     fn open(
         options: &Options,
         small_requests_max: usize,
@@ -147,19 +148,19 @@ impl Link {
             frame_bytes_max: RESPONSE_BYTES_MAX,
             request_bytes_max: options.request_bytes_max,
             small_requests_max,
-            // Relaxed: one thread has all sessions of a client.
-            greets_plainly: quirks.unanswered_greetings.load(Ordering::Relaxed)
-                >= UNANSWERED_GREETINGS_MAX,
+            // Relaxed: all sessions of a client run on one thread.
+            uses_api_versions_v0: quirks.failed_handshakes.load(Ordering::Relaxed)
+                >= FAILED_HANDSHAKES_MAX,
             authentication,
         };
         let session = client::Session::new(options, now).map_err(broken)?;
         Ok(Self { session, quirks, sent: HashMap::new() })
     }
 
-    fn note_greeted(&self) {
+    fn record_handshake(&self) {
         // Relaxed: as in `open`.
-        if self.quirks.unanswered_greetings.load(Ordering::Relaxed) < UNANSWERED_GREETINGS_MAX {
-            self.quirks.unanswered_greetings.store(0, Ordering::Relaxed);
+        if self.quirks.failed_handshakes.load(Ordering::Relaxed) < FAILED_HANDSHAKES_MAX {
+            self.quirks.failed_handshakes.store(0, Ordering::Relaxed);
         }
     }
 
@@ -171,16 +172,16 @@ impl Link {
             Outcome::Omitted => {
                 // Relaxed: as in `open`.
                 self.quirks.omits_batches.store(true, Ordering::Relaxed);
-                let words = "the Produce response omits a partition of the request".to_owned();
-                Answer::Later(Later::new(Until::Soon, Scope::Topic, words))
+                let reason = "the Produce response omits a partition of the request".to_owned();
+                Answer::Retriable(Retriable::new(RetryHint::Backoff, Scope::Topic, reason))
             }
-            Outcome::Answered(answer) => in_common_words(&answer, sent),
+            Outcome::Answered(answer) => classify(&answer, sent),
         };
         Event::Answered { token, answer, throttle }
     }
 }
 
-impl Session for Link {
+impl Session for KafkaSession {
     fn room(&self, offer: &Offer<'_>) -> Room {
         match self.session.has_room(offer.topic, offer.partition, offer.bytes) {
             true => Room::Free,
@@ -227,10 +228,10 @@ impl Session for Link {
         self.session.handle_timeout(now).map_err(broken)
     }
 
-    fn handle_end(&mut self, _now: Moment, _took_all: bool) -> bool {
+    fn handle_end(&mut self, _now: Moment, _is_clean_close: bool) -> bool {
         if self.session.is_negotiating() {
             // Relaxed: as in `open`.
-            self.quirks.unanswered_greetings.fetch_add(1, Ordering::Relaxed);
+            self.quirks.failed_handshakes.fetch_add(1, Ordering::Relaxed);
         }
         false
     }
@@ -243,20 +244,20 @@ impl Session for Link {
         loop {
             return Some(match self.session.poll_event()? {
                 client::Event::Ready => {
-                    self.note_greeted();
+                    self.record_handshake();
                     Event::Ready
                 }
                 client::Event::HeartbeatAnswered => Event::Alive,
                 client::Event::Expiring => Event::Expiring,
                 client::Event::Produced(produced) => self.answered(produced),
-                client::Event::Metadata(view) => Event::Described(cluster(view)),
+                client::Event::Metadata(view) => Event::Metadata(cluster(view)),
                 client::Event::ProducerId { producer_id, producer_epoch } => {
                     Event::Producer(Ok(Producer { id: producer_id, epoch: producer_epoch }))
                 }
                 client::Event::ProducerIdFailed(
                     refused @ ErrorCode::ClusterAuthorizationFailed,
                 ) => Event::Producer(Err(refused.to_string())),
-                // It is asked for again after a pause.
+                // The sender requests it again after a pause.
                 client::Event::ProducerIdFailed(_) => continue,
             });
         }
@@ -283,12 +284,12 @@ impl Session for Link {
     }
 }
 
-impl ClusterSession for Link {
-    fn ask_topics(&mut self, now: Moment, topics: &[&str], may_create: bool) -> bool {
+impl ClusterSession for KafkaSession {
+    fn request_metadata(&mut self, now: Moment, topics: &[&str], may_create: bool) -> bool {
         self.session.request_metadata(now, topics, may_create).is_ok()
     }
 
-    fn ask_producer(&mut self, now: Moment) -> bool {
+    fn request_producer_id(&mut self, now: Moment) -> bool {
         self.session.request_producer_id(now).is_ok()
     }
 
@@ -302,52 +303,52 @@ fn broken(error: impl ToString) -> Broken {
     Broken(error.to_string())
 }
 
-/// What a broker's answer to a batch means.
-fn in_common_words(answer: &client::Answer, sent: Option<Sent>) -> Answer {
-    let verdict = answer.error.verdict(Circumstances {
+/// Translates a broker's response for one batch into a protocol-independent answer.
+fn classify(answer: &client::Answer, sent: Option<Sent>) -> Answer {
+    let verdict = answer.error.verdict(ErrorContext {
         is_compressed: sent.is_some_and(|sent| sent.is_compressed),
         is_numbered: sent.is_some_and(|sent| sent.is_numbered),
         log_start_offset: answer.log_start_offset,
     });
-    let later = |until| {
+    let retriable = |hint| {
         let is_of_topic = matches!(verdict.action, Action::StopTopic | Action::Throttle)
             || answer.error == ErrorCode::UnknownTopicOrPartition;
         let scope = if is_of_topic { Scope::Topic } else { Scope::Server };
-        Answer::Later(Later {
+        Answer::Retriable(Retriable {
             may_be_stored: verdict.fate != Fate::NotAppended,
             leader: answer.current_leader.clone().map(leader),
-            ..Later::new(until, scope, answer.reason())
+            ..Retriable::new(hint, scope, answer.reason())
         })
     };
-    let never = |fault| {
-        let words = answer.reason();
+    let rejected = |fault| {
+        let reason = answer.reason();
         let records = answer.record_errors.iter().map(|record| match &record.message {
             Some(message) => (record.index, format!("{}: {message}", answer.error)),
-            None => (record.index, words.clone()),
+            None => (record.index, reason.clone()),
         });
-        Answer::Never(Never { fault, records: records.collect(), words })
+        Answer::Rejected(Rejected { fault, records: records.collect(), reason })
     };
     match verdict.action {
         Action::Acknowledge => {
             Answer::Delivered(Some(answer.base_offset).filter(|offset| *offset >= 0))
         }
-        Action::RetrySame { refresh_metadata: false } => later(Until::Soon),
-        Action::RetrySame { refresh_metadata: true } => later(Until::Asked),
-        Action::Throttle => later(Until::Calm),
-        Action::Suspect => later(Until::Clear),
-        // The versions are asked for on a new connection.
-        Action::Renegotiate => later(Until::Reconnected),
-        Action::StopTopic | Action::StopTarget => later(Until::Allowed),
-        Action::VerifyChecksum => never(Fault::Checksum),
-        Action::Split => never(Fault::Size),
-        Action::DropRecords => never(Fault::Records),
-        Action::ClampTimestamps => never(Fault::Times),
-        Action::ReencodeCodec => never(Fault::Codec),
-        Action::AskEarlier => Answer::Renumber(Misnumbered::OutOfOrder),
-        Action::BumpEpoch => Answer::Renumber(Misnumbered::Forgotten),
-        Action::NewProducerId => Answer::Renumber(Misnumbered::Producer),
-        Action::DropIdempotence => Answer::Renumber(Misnumbered::Forbidden),
-        Action::DropTopicIdempotence => Answer::Renumber(Misnumbered::Topic),
+        Action::RetrySame { refresh_metadata: false } => retriable(RetryHint::Backoff),
+        Action::RetrySame { refresh_metadata: true } => retriable(RetryHint::RefreshMetadata),
+        Action::Throttle => retriable(RetryHint::Throttled),
+        Action::Suspect => retriable(RetryHint::Unknown),
+        // A new connection negotiates the versions again.
+        Action::Renegotiate => retriable(RetryHint::Reconnect),
+        Action::StopTopic | Action::StopTarget => retriable(RetryHint::Denied),
+        Action::VerifyChecksum => rejected(Fault::Checksum),
+        Action::Split => rejected(Fault::Size),
+        Action::DropRecords => rejected(Fault::Records),
+        Action::ClampTimestamps => rejected(Fault::Times),
+        Action::ReencodeCodec => rejected(Fault::Codec),
+        Action::ResolveOutOfOrder => Answer::Renumber(SequenceError::OutOfOrder),
+        Action::BumpEpoch => Answer::Renumber(SequenceError::Forgotten),
+        Action::NewProducerId => Answer::Renumber(SequenceError::Producer),
+        Action::DropIdempotence => Answer::Renumber(SequenceError::Forbidden),
+        Action::DropTopicIdempotence => Answer::Renumber(SequenceError::Topic),
     }
 }
 
@@ -362,12 +363,12 @@ fn cluster(view: client::ClusterView) -> Cluster {
 fn topic(view: client::TopicView) -> Topic {
     let state = match view.error {
         ErrorCode::None => TopicState::Open,
-        ErrorCode::LeaderNotAvailable => TopicState::Made,
+        ErrorCode::LeaderNotAvailable => TopicState::Creating,
         code @ ErrorCode::UnknownTopicOrPartition => TopicState::Missing(code.explained()),
         code => TopicState::Refused(code.explained()),
     };
     let partitions = view.partitions.iter().map(|partition| {
-        // A replica that is away does not hinder writing.
+        // An unavailable replica does not prevent writing.
         let is_led = matches!(partition.error.number(), 0 | REPLICA_NOT_AVAILABLE);
         Partition {
             index: partition.index,

@@ -1,8 +1,7 @@
-//! The requests that our receiver understands, from one frame's bytes.
+//! Decodes the requests that our receiver supports.
 //!
-//! Owns the list that it advertises: entirely without flexible versions, and with FindCoordinator
-//! only because librdkafka writes uncompressed batches without it. Knows nothing of batches or
-//! answers.
+//! It advertises no flexible versions. FindCoordinator is included because librdkafka does not
+//! compress batches without it.
 
 use thiserror::Error;
 
@@ -22,7 +21,7 @@ use crate::outputs::kafka::wire::produce;
 use crate::outputs::kafka::wire::sasl_authenticate;
 use crate::outputs::kafka::wire::sasl_handshake;
 
-/// What the receiver advertises, by which it also judges requests.
+/// The API versions that the receiver advertises and accepts.
 pub const SUPPORTED: [ApiRange; 8] = [
     range(ApiKey::Produce, 3, 8),
     range(ApiKey::Fetch, 4, 11),
@@ -34,27 +33,27 @@ pub const SUPPORTED: [ApiRange; 8] = [
     range(ApiKey::InitProducerId, 0, 1),
 ];
 
-/// What it advertises beside that where clients have to authenticate.
+/// The additional APIs if clients must authenticate.
 pub(crate) const SASL: [ApiRange; 2] =
     [range(ApiKey::SaslHandshake, 0, 1), range(ApiKey::SaslAuthenticate, 0, 1)];
 
 /// A request that a client sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request<'a> {
-    /// Which requests are understood: answer [`api_versions_response`].
+    /// Asks for the supported APIs. Respond with [`api_versions_response`].
     ApiVersions,
-    /// The same in a version that is too high, as current clients open with: answer
-    /// [`api_versions_unsupported`]; then they ask again in a version that is understood.
+    /// ApiVersions in a version that is too new, as current clients first send it. Respond with
+    /// [`api_versions_unsupported`], and they retry with a supported version.
     ApiVersionsUnsupported,
-    /// Brokers, topics and partitions.
+    /// Asks for brokers, topics and partitions.
     Metadata(metadata::Request<'a>),
-    /// A producer id.
+    /// Asks for a producer ID.
     InitProducerId(init_producer_id::Request<'a>),
     /// Batches to append.
     Produce(produce::Request<'a>),
-    /// Which mechanism the client will authenticate with.
+    /// Selects a SASL mechanism.
     SaslHandshake(sasl_handshake::Request<'a>),
-    /// One step of that.
+    /// One step of the SASL exchange.
     SaslAuthenticate(sasl_authenticate::Request<'a>),
     /// A consumer wants to join a group. The body is not read.
     JoinGroup,
@@ -62,17 +61,17 @@ pub enum Request<'a> {
     FindCoordinator(find_coordinator::Request<'a>),
     /// Batches to read.
     Fetch(fetch::Request<'a>),
-    /// Where partitions begin and end.
+    /// Asks for the offsets of partitions at given times.
     ListOffsets(list_offsets::Request<'a>),
 }
 
-/// Why a frame is not a request of ours; the connection is to be closed.
+/// Why a request could not be decoded. The connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RequestError {
-    /// The bytes are not a request.
+    /// The request is malformed.
     #[error("malformed request: {0}")]
     Malformed(#[from] WireError),
-    /// A request that is not advertised.
+    /// Its API or version is not supported.
     #[error("api {api_key} version {api_version} is not supported")]
     Unsupported {
         /// Number of the API.
@@ -83,8 +82,8 @@ pub enum RequestError {
 }
 
 impl<'a> Request<'a> {
-    /// Reads one frame, without its size. What is returned points into `frame`. Requests of
-    /// [`SASL`] are read in any case; whether they are welcome is not known here.
+    /// Decodes one frame, without its size prefix. The result borrows from `frame`. [`SASL`]
+    /// requests are always decoded, and the caller decides whether to allow them.
     pub fn decode(frame: &'a [u8]) -> Result<(RequestHeader<'a>, Self), RequestError> {
         let mut reader = Reader::new(frame);
         let header = RequestHeader::decode(&mut reader)?;
@@ -137,15 +136,15 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The answer to [`Request::ApiVersions`], with or without SASL.
+/// Returns the response to [`Request::ApiVersions`].
 pub fn api_versions_response(has_sasl: bool) -> api_versions::Response {
     let sasl = if has_sasl { &SASL[..] } else { &[] };
     let apis = [&SUPPORTED[..], sasl].concat();
     api_versions::Response { error: ErrorCode::None, apis, throttle_ms: 0 }
 }
 
-/// The answer to [`Request::ApiVersionsUnsupported`]: error 35 with this API's own range, which
-/// [`api_versions::Response::encode`] writes in the layout of version 0.
+/// Returns the response to [`Request::ApiVersionsUnsupported`]: UNSUPPORTED_VERSION with this API's
+/// own range, which [`api_versions::Response::encode`] writes in the layout of version 0.
 pub fn api_versions_unsupported() -> api_versions::Response {
     let own = ApiKey::ApiVersions.number();
     api_versions::Response {

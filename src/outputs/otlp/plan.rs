@@ -12,7 +12,7 @@ pub(super) const INSTANCE_ID: &str = "service.instance.id";
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     Attribute,
-    /// Reserved for logdrive.
+    /// Omitted, because the name is reserved for logdrive.
     Nowhere,
     ScopeName,
     /// The resource, by index in [`ORIGIN`].
@@ -39,13 +39,13 @@ pub(super) struct Plan {
     pub(super) has_instance: bool,
 }
 
-/// Which names have a meaning.
+/// Which attribute names are recognized as aliases of standard fields.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Naming {
     #[default]
     AllAliases,
     Unambiguous,
-    /// None: the attributes come from OTLP.
+    /// No aliases apply, because the attributes come from OTLP.
     Relayed,
 }
 

@@ -41,7 +41,7 @@ struct Run {
     open: Option<Open>,
     /// Its fields before the first child.
     head: Vec<u8>,
-    /// The same for the next record.
+    /// The corresponding fields for the next record.
     next: Vec<u8>,
 }
 

@@ -9,9 +9,9 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use serde_json::Value;
 
 use crate::outputs::http::{Reply, Response};
-use crate::outputs::session::{Answer, Fault, Never};
+use crate::outputs::session::{Answer, Fault, Rejected};
 
-/// One answer per batch of the request.
+/// Returns one answer for each batch of the request.
 pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     let Response { status, body, content_type, .. } = reply.response;
     // Web frameworks label any reply as HTML, including `OK`. Markup or prose makes it a page.
@@ -28,20 +28,21 @@ pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
         return reply.error(&String::from_utf8_lossy(message), Fault::Unretriable);
     }
     let partial = partial_success(body).filter(|(count, text)| *count > 0 || !text.is_empty());
-    let Some((mut left, message)) = partial else { return reply.by_status() };
+    let Some((mut left, text)) = partial else { return reply.by_status() };
     let total: u32 = reply.records.iter().sum();
-    let words = reply.reason(&format!("rejected {left} of {total} records: {message}"));
+    let reason = reply.reason(&format!("rejected {left} of {total} records: {text}"));
     if left >= total.into() {
         let fault = Fault::Unretriable;
-        return reply
-            .each(|| Answer::Never(Never { fault, records: Vec::new(), words: words.clone() }));
+        return reply.each(|| {
+            Answer::Rejected(Rejected { fault, records: Vec::new(), reason: reason.clone() })
+        });
     }
     let answers = reply.records.iter().enumerate().map(|(index, count)| {
         let rejected = left.min((*count).into());
         left -= rejected;
         match rejected {
             0 if index > 0 => Answer::Delivered(None),
-            _ => Answer::Partial { rejected: rejected as u32, words: words.clone() },
+            _ => Answer::Partial { rejected: rejected as u32, reason: reason.clone() },
         }
     });
     answers.collect()
@@ -112,7 +113,7 @@ mod tests {
     #[test]
     fn a_web_page_neither_delivers_nor_rejects() {
         for status in [200, 400] {
-            assert!(matches!(answers(status, b"\n<html>Sign in</html>")[0], Answer::Later(_)));
+            assert!(matches!(answers(status, b"\n<html>Sign in</html>")[0], Answer::Retriable(_)));
         }
         assert!(matches!(answers(200, b"OK")[0], Answer::Delivered(_)));
         assert_eq!(answers(400, b"\x08\x03\x12\x03b\nd")[0].reason(), Some("HTTP 400: b d"));

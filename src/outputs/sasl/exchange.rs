@@ -1,4 +1,4 @@
-//! The client's side: what to say first, and what to say to each answer.
+//! The client's side of a SASL exchange.
 
 use zeroize::Zeroizing;
 
@@ -11,29 +11,16 @@ use crate::outputs::sasl::scram::Hash;
 #[cfg(feature = "tls")]
 use crate::outputs::sasl::scram::Scram;
 
-/// Who we are, and how we prove it.
+/// A SASL mechanism and its credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credentials {
-    /// RFC 4616: the password itself. Only safe where the connection is encrypted.
-    Plain {
-        /// The user.
-        username: String,
-        /// The password.
-        password: Secret,
-    },
-    /// RFC 5802 and 7677: a proof that we know the password, for which the server must know it too.
+    /// RFC 4616: sends the password itself, so it is only safe with TLS.
+    Plain { username: String, password: Secret },
+    /// RFC 5802 and 7677: both sides prove that they know the password, without sending it.
     #[cfg(feature = "tls")]
-    Scram {
-        /// Which hash.
-        hash: Hash,
-        /// The user.
-        username: String,
-        /// The password.
-        password: Secret,
-    },
-    /// RFC 7628: a token that somebody else issued. Only safe where the connection is encrypted.
+    Scram { hash: Hash, username: String, password: Secret },
+    /// RFC 7628: sends a token from an identity provider, so it is only safe with TLS.
     OauthBearer {
-        /// The token.
         token: Secret,
         /// Extensions, each as `name=value`.
         extensions: Vec<String>,
@@ -41,7 +28,7 @@ pub enum Credentials {
 }
 
 impl Credentials {
-    /// The mechanism, as Kafka spells it.
+    /// Returns Kafka's name for the mechanism.
     pub fn mechanism(&self) -> &'static str {
         match self {
             Credentials::Plain { .. } => PLAIN,
@@ -52,22 +39,20 @@ impl Credentials {
     }
 }
 
-/// What to do next.
+/// The next step of an exchange.
 #[derive(PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Send this.
     Send(Zeroizing<Vec<u8>>),
-    /// Nothing: both sides are content.
     Done,
 }
 
-/// One authentication. Has no `Debug` that shows anything.
+/// The state of one authentication. Its `Debug` output shows no contents.
 pub(crate) struct Exchange(State);
 
 enum State {
-    /// Whatever comes with success is the end.
-    LastWord,
-    /// A message behind the token is the server's reason for refusing it.
+    /// Any successful response completes the exchange.
+    AwaitingResult,
+    /// The token was sent. A non-empty response is the server's reason for refusing it.
     Token,
     #[cfg(feature = "tls")]
     Scram(Box<Scram>),
@@ -80,7 +65,7 @@ impl std::fmt::Debug for Exchange {
 }
 
 impl Exchange {
-    /// Begins with the first message. `nonce` is fresh random bytes.
+    /// Starts an exchange and returns its first message. `nonce` must be fresh random bytes.
     pub(crate) fn start(
         credentials: &Credentials,
         nonce: &[u8; NONCE_BYTES],
@@ -88,7 +73,7 @@ impl Exchange {
         match credentials {
             Credentials::Plain { username, password } => {
                 let message = joined(&[b"\0", username.as_bytes(), b"\0", password.expose()]);
-                (Self(State::LastWord), message)
+                (Self(State::AwaitingResult), message)
             }
             #[cfg(feature = "tls")]
             Credentials::Scram { hash, username, password } => {
@@ -110,14 +95,15 @@ impl Exchange {
         }
     }
 
-    /// Goes on with what the server said.
+    /// Processes the server's message.
     pub(crate) fn answer(&mut self, message: &[u8]) -> Result<Step, SaslError> {
         match &mut self.0 {
-            State::LastWord => Ok(Step::Done),
+            State::AwaitingResult => Ok(Step::Done),
             State::Token if message.is_empty() => Ok(Step::Done),
             State::Token => {
-                // RFC 7628 3.2.3: to be acknowledged, then the server fails the authentication.
-                self.0 = State::LastWord;
+                // RFC 7628, 3.2.3: the client acknowledges the error, and the server then fails the
+                // exchange.
+                self.0 = State::AwaitingResult;
                 Ok(Step::Send(joined(&[b"\x01"])))
             }
             #[cfg(feature = "tls")]
@@ -126,7 +112,7 @@ impl Exchange {
     }
 }
 
-/// In one allocation: a vector that grows leaves copies behind.
+/// Concatenates secrets in one allocation, because a reallocation would leave copies behind.
 pub(in crate::outputs) fn joined(pieces: &[&[u8]]) -> Zeroizing<Vec<u8>> {
     let bytes = pieces.iter().map(|piece| piece.len()).sum();
     let mut message = Zeroizing::new(Vec::with_capacity(bytes));

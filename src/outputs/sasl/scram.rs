@@ -1,7 +1,7 @@
 //! SCRAM-SHA-256 and SCRAM-SHA-512 for clients (RFC 5802, RFC 7677), without channel binding.
 //!
-//! As Kafka does, names and passwords are taken as UTF-8 without SASLprep. Invariants: the server's
-//! signature is checked before the exchange counts as done; the salted password is wiped.
+//! As in Kafka, names and passwords are UTF-8 without SASLprep. The exchange succeeds only after
+//! the server's signature is verified. The salted password is wiped.
 
 use std::num::NonZeroU32;
 
@@ -18,26 +18,24 @@ use crate::outputs::sasl::Secret;
 use crate::outputs::sasl::Step;
 use crate::outputs::sasl::exchange::joined;
 
-/// Fewer are too easily guessed from a recorded exchange (RFC 7677); Kafka allows no fewer either.
+/// Fewer iterations make a recorded exchange too easy to crack (RFC 7677). Kafka has the same
+/// limit.
 const ITERATIONS_MIN: u32 = 4_096;
-/// More would hold up the sender's thread for more than about 50 ms; Kafka allows 16,384.
+/// More would block the sender's thread for over 50 ms or so. Kafka allows 16,384.
 const ITERATIONS_MAX: u32 = 65_536;
-/// A server's message is some hundred bytes.
+/// A server's message normally has a few hundred bytes.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
 /// `n,,` in base 64: no channel binding.
 const NO_BINDING: &str = "biws";
 
-/// Which hash function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hash {
-    /// SHA-256.
     Sha256,
-    /// SHA-512.
     Sha512,
 }
 
 impl Hash {
-    /// The mechanism, as Kafka spells it.
+    /// Returns Kafka's name for the mechanism.
     pub const fn mechanism(self) -> &'static str {
         match self {
             Hash::Sha256 => "SCRAM-SHA-256",
@@ -67,7 +65,7 @@ impl Hash {
     }
 }
 
-/// See the module's head.
+/// The client's state in one SCRAM exchange.
 pub(super) struct Scram {
     hash: Hash,
     password: Secret,
@@ -158,7 +156,7 @@ fn attribute<'a>(text: &'a str, name: &str) -> Result<&'a str, SaslError> {
 }
 
 fn decoded(text: &str) -> Result<Vec<u8>, SaslError> {
-    // The server's last message may have extensions behind a comma.
+    // The server's last message may have extensions after a comma.
     let text = text.split(',').next().unwrap_or_default();
     STANDARD.decode(text).map_err(|_| SaslError::Malformed("invalid base64"))
 }

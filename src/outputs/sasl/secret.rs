@@ -1,15 +1,14 @@
-//! Bytes that nobody may see.
+//! A container for passwords and tokens.
 
 use std::fmt;
 
 use zeroize::Zeroizing;
 
-/// A password or token. Has no `Display`, its `Debug` says nothing, and dropping it wipes it.
+/// A password or token. It has no `Display`, `Debug` hides its contents, and dropping it wipes it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Zeroizing<Vec<u8>>);
 
 impl Secret {
-    /// Takes the bytes over.
     pub fn new(bytes: Zeroizing<Vec<u8>>) -> Self {
         Self(bytes)
     }
@@ -18,7 +17,7 @@ impl Secret {
         Self(Zeroizing::new(bytes.to_vec()))
     }
 
-    /// The bytes; to be written to a connection and nowhere else.
+    /// Returns the bytes, which must never be logged or stored.
     pub fn expose(&self) -> &[u8] {
         &self.0
     }

@@ -1,8 +1,7 @@
-//! Who may write to our receiver, and the check of SASL PLAIN.
+//! The users who may write to our receiver, and their SASL PLAIN check.
 //!
-//! Keeps no password: only a keyed digest of each, whose key is made at random when the users are
-//! read. Invariant: the time that a check takes does not depend on the password, nor on whether
-//! there is such a user.
+//! Only a keyed digest of each password is kept, under a random key. The time that a check takes
+//! depends neither on the password nor on whether the user exists.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -12,30 +11,26 @@ use thiserror::Error;
 
 const LINE_BYTES_MAX: usize = 1 << 10;
 
-/// Why a file of users was refused; never repeats a line of it.
+/// Why a user file is invalid. The message never quotes the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum UsersError {
-    /// A line is not `name:password`.
     #[error(
         "line {0} of the user file: expected NAME:PASSWORD, both non-empty, at most 1024 bytes"
     )]
     Line(usize),
-    /// A user stands there twice.
     #[error("line {0} of the user file: duplicate user name")]
     Twice(usize),
-    /// There is none.
     #[error("the user file is empty: add a NAME:PASSWORD line")]
     None,
-    /// The system has no random bytes.
     #[error("cannot get random bytes from the operating system")]
     NoRandom,
 }
 
-/// See the module's head.
+/// The password digest of each user.
 pub struct Users {
     key: hmac::Key,
     digests: HashMap<Vec<u8>, hmac::Tag>,
-    nobody: hmac::Tag,
+    dummy_digest: hmac::Tag,
 }
 
 impl fmt::Debug for Users {
@@ -45,11 +40,8 @@ impl fmt::Debug for Users {
 }
 
 impl Users {
-    /// Reads lines of `name:password`; the password may hold colons. Empty lines and those that
-    /// begin with `#` are left out.
-    ///
-    /// # Errors
-    /// [`UsersError`] with the line's number.
+    /// Parses lines of `name:password`, where the password may contain colons. Empty lines and
+    /// those that begin with `#` are skipped.
     pub fn parse(text: &[u8]) -> Result<Self, UsersError> {
         let random = ring::rand::SystemRandom::new();
         let key =
@@ -74,13 +66,13 @@ impl Users {
         if digests.is_empty() {
             return Err(UsersError::None);
         }
-        // What no password can be: an empty one is never accepted.
-        let nobody = hmac::sign(&key, b"");
-        Ok(Self { key, digests, nobody })
+        // Unknown users are checked against this digest, so that they take as long as known ones.
+        let dummy_digest = hmac::sign(&key, b"");
+        Ok(Self { key, digests, dummy_digest })
     }
 
-    /// Checks a message of SASL PLAIN: an identity to act as (empty, or the name again), a name and
-    /// a password, with NULs between them.
+    /// Checks a SASL PLAIN message: an authorization identity (empty or the user name), the user
+    /// name and the password, separated by NULs.
     pub fn check_plain(&self, message: &[u8]) -> bool {
         let mut parts = message.splitn(3, |byte| *byte == 0);
         let (Some(acts_as), Some(name), Some(password)) =
@@ -89,7 +81,7 @@ impl Users {
             return false;
         };
         let known = self.digests.get(name);
-        let expected = known.unwrap_or(&self.nobody);
+        let expected = known.unwrap_or(&self.dummy_digest);
         let is_right = hmac::verify(&self.key, password, expected.as_ref()).is_ok();
         is_right && known.is_some() && (acts_as.is_empty() || acts_as == name)
     }

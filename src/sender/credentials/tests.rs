@@ -23,11 +23,11 @@ fn secret_of(watch: &Watch) -> Vec<u8> {
 }
 
 /// Looks once more, and waits until that is over.
-fn look(poller: &mut Poller, watch: &mut Watch, now: Moment) -> bool {
-    let mut is_news = watch.poll(now);
+fn reload(poller: &mut Poller, watch: &mut Watch, now: Moment) -> bool {
+    let mut has_changed = watch.poll(now);
     poller.wait(Some(Duration::from_secs(30)), |_| {}).unwrap();
-    is_news |= watch.poll(now);
-    is_news
+    has_changed |= watch.poll(now);
+    has_changed
 }
 
 #[test]
@@ -42,12 +42,12 @@ fn a_password_is_the_first_line_and_is_read_again() {
     assert_eq!(secret_of(&watch), b"one");
     assert!(!watch.poll(Moment(0)), "it has just been read");
     let later = |seconds: u64| Moment(seconds * 1_000_000_000);
-    assert!(!look(&mut poller, &mut watch, later(30)), "nothing changed");
+    assert!(!reload(&mut poller, &mut watch, later(30)), "nothing changed");
     fs::write(&path, "two").unwrap();
-    assert!(look(&mut poller, &mut watch, later(60)));
+    assert!(reload(&mut poller, &mut watch, later(60)));
     assert_eq!((secret_of(&watch), watch.generation), (b"two".to_vec(), 1));
     fs::remove_file(&path).unwrap();
-    assert!(!look(&mut poller, &mut watch, later(90)));
+    assert!(!reload(&mut poller, &mut watch, later(90)));
     assert_eq!((secret_of(&watch), watch.failures), (b"two".to_vec(), 1), "used on");
     assert!(watch.last_failure.contains("cannot read"), "{}", watch.last_failure);
     assert!(!format!("{:?}", watch.keyring()).contains("two"));
@@ -63,7 +63,7 @@ fn a_token_of_a_command_comes_later_and_a_file_at_once() {
         watch(&format!("sasl.mechanism=OAUTHBEARER&sasl.token_command=cat {name}"));
     let mut by_command = by_command.unwrap();
     assert!(by_command.keyring().is_none());
-    assert!(look(&mut poller, &mut by_command, Moment(1)));
+    assert!(reload(&mut poller, &mut by_command, Moment(1)));
     assert_eq!(secret_of(&by_command), b"a.b.c");
     let (_, by_file) = watch(&format!("sasl.mechanism=OAUTHBEARER&sasl.token_file={name}"));
     assert_eq!(secret_of(&by_file.unwrap()), b"a.b.c");

@@ -1,4 +1,4 @@
-//! Rate limits for resolving the names of endpoints.
+//! Endpoints, and the rate limits for resolving their names.
 //!
 //! A name is resolved before each connection attempt, but at most once per [`RESOLVE_INTERVAL_MIN`]
 //! (librdkafka's `broker.address.ttl`), and with a backoff after failures. Each endpoint has at
@@ -13,9 +13,19 @@ use crate::common::ids::EndpointId;
 use crate::common::ids::Moment;
 use crate::sender::backoff::Backoff;
 use crate::sender::backoff::Limits;
-use crate::sender::fleet::Endpoint;
 
 pub(crate) const ENDPOINTS_MAX: usize = 1024;
+
+/// A host name and port. Each address that it resolves to is a server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Endpoint {
+    /// The driver's ID for it, which must be unique.
+    pub id: EndpointId,
+    /// Host name or literal address.
+    pub host: String,
+    /// TCP port.
+    pub port: u16,
+}
 
 /// Why a list of endpoints was rejected. The load balancer keeps its previous list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -44,62 +54,62 @@ pub(super) fn check(endpoints: &[Endpoint]) -> Result<(), EndpointsError> {
 
 /// One endpoint and the state of its resolution.
 #[derive(Clone, Debug)]
-pub(super) struct Name {
+pub(super) struct EndpointState {
     pub(super) endpoint: Endpoint,
     pub(super) backoff: Backoff,
     not_before: Moment,
     /// When the pending lookup started, if there is one.
-    asked_at: Option<Moment>,
+    lookup_started_at: Option<Moment>,
     /// The number of its servers that are not removed.
     pub(super) addresses: usize,
 }
 
-impl Name {
+impl EndpointState {
     pub(super) fn new(now: Moment, endpoint: &Endpoint) -> Self {
         Self {
             endpoint: endpoint.clone(),
             backoff: Backoff::default(),
             not_before: now,
-            asked_at: None,
+            lookup_started_at: None,
             addresses: 0,
         }
     }
 
     /// Resets the state if the host or port has changed. Returns whether it has.
     pub(super) fn update(&mut self, now: Moment, endpoint: &Endpoint) -> bool {
-        let is_news = self.endpoint != *endpoint;
-        if is_news {
+        let has_changed = self.endpoint != *endpoint;
+        if has_changed {
             *self = Self::new(now, endpoint);
         }
-        is_news
+        has_changed
     }
 
     /// Marks a lookup as pending and returns true, unless one is pending or the rate limit applies.
-    pub(super) fn ask(&mut self, now: Moment) -> bool {
-        let ask = self.asked_at.is_none() && now >= self.not_before;
-        if ask {
-            self.asked_at = Some(now);
+    pub(super) fn start_lookup(&mut self, now: Moment) -> bool {
+        let start_lookup = self.lookup_started_at.is_none() && now >= self.not_before;
+        if start_lookup {
+            self.lookup_started_at = Some(now);
         }
-        ask
+        start_lookup
     }
 
     /// Returns how long a lane waits for the pending lookup.
     pub(super) fn wait_until(&self) -> Option<Moment> {
-        self.asked_at.map(|asked_at| asked_at.after(RESOLVE_WAIT_MAX))
+        self.lookup_started_at.map(|lookup_started_at| lookup_started_at.after(RESOLVE_WAIT_MAX))
     }
 
     /// Returns when to retry the lookup of an endpoint without addresses. For other endpoints,
     /// connecting lanes trigger the lookups.
     pub(super) fn timer(&self) -> Option<Moment> {
-        (self.addresses == 0 && self.asked_at.is_none()).then_some(self.not_before)
+        (self.addresses == 0 && self.lookup_started_at.is_none()).then_some(self.not_before)
     }
 
     /// Ends the pending lookup. Returns false, and leaves it pending, if `asked` is an outdated
     /// host.
-    pub(super) fn answered(&mut self, asked: &Endpoint) -> bool {
+    pub(super) fn finish_lookup(&mut self, asked: &Endpoint) -> bool {
         let is_ours = self.endpoint == *asked;
         if is_ours {
-            self.asked_at = None;
+            self.lookup_started_at = None;
         }
         is_ours
     }

@@ -10,14 +10,13 @@ use std::time::Duration;
 use crate::common::ids::EndpointId;
 use crate::common::ids::Moment;
 use crate::sender::backoff::Backoff;
-use crate::sender::fleet::Batch;
 use crate::sender::fleet::CloseReason;
 use crate::sender::fleet::Options;
-use crate::sender::fleet::candidate::Target;
 use crate::sender::fleet::meter::Latency;
-use crate::sender::fleet::meter::Recent;
+use crate::sender::fleet::meter::RecentLoad;
 use crate::sender::fleet::meter::Totals;
-use crate::sender::fleet::quota::Quota;
+use crate::sender::fleet::rebind_limit::RebindLimit;
+use crate::sender::fleet::server::Target;
 
 /// In Kafka mode, a lane without a batch for this long is *quiet*. A large cluster has many of
 /// them.
@@ -28,6 +27,17 @@ const BASE_ROUND_TRIP_MS: u128 = 7;
 /// Heartbeats on a quiet lane only keep it open. Azure's load balancers drop an idle connection
 /// after 4 minutes, and brokers after 10.
 const QUIET_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(180);
+
+/// The identity and size of a batch in flight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Batch {
+    /// The driver's ID for this attempt, which must be unique among those in flight on a lane.
+    pub token: u64,
+    /// Bytes on the wire.
+    pub bytes: u32,
+    /// The number of records.
+    pub records: u32,
+}
 
 /// The state of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -80,15 +90,15 @@ pub(super) struct Lane {
     /// address can lead to both healthy and failed servers.
     pub(super) backoff: Backoff,
     pub(super) not_before: Moment,
-    pub(super) bound_at: Moment,
+    pub(super) connect_started_at: Moment,
     pub(super) last_activity: Moment,
     last_batch_at: Option<Moment>,
     pub(super) heartbeat_at: Option<Moment>,
     /// The server throttles the lane until this time, so deadlines start no earlier.
-    silent_until: Moment,
-    pub(super) quota: Quota,
+    muted_until: Moment,
+    pub(super) rebind_limit: RebindLimit,
     /// Set from the start of a planned drain until the lane is ready again.
-    pub(super) is_moving: bool,
+    pub(super) is_rebinding: bool,
     /// Whether it becomes idle when its connection closes.
     pub(super) is_retiring: bool,
     pub(super) latency: Latency,
@@ -96,7 +106,7 @@ pub(super) struct Lane {
     pub(super) proven_rate: f64,
     /// Added to the acknowledgement deadline of the batches in flight.
     pub(super) extra_deadline: Duration,
-    pub(super) recent: Recent,
+    pub(super) recent: RecentLoad,
     pub(super) totals: Totals,
     pub(super) rebinds: u64,
     pub(super) failures: u64,
@@ -112,18 +122,18 @@ impl Lane {
             in_flight_bytes: 0,
             backoff: Backoff::default(),
             not_before: now,
-            bound_at: now,
+            connect_started_at: now,
             last_activity: now,
             last_batch_at: None,
             heartbeat_at: None,
-            silent_until: now,
-            quota: Quota::default(),
-            is_moving: false,
+            muted_until: now,
+            rebind_limit: RebindLimit::default(),
+            is_rebinding: false,
             is_retiring: false,
             latency: Latency::default(),
             proven_rate: 0.0,
             extra_deadline: Duration::ZERO,
-            recent: Recent::new(now),
+            recent: RecentLoad::new(now),
             totals: Totals::default(),
             rebinds: 0,
             failures: 0,
@@ -153,12 +163,12 @@ impl Lane {
     }
 
     /// Whether it is connecting or ready, and so counts towards its server's lanes.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(super) fn is_attached(&self) -> bool {
         self.is_connecting() || self.phase == Phase::Ready
     }
 
     /// Whether it needs a server, now or as soon as its connection has closed.
-    pub(super) fn is_unbound(&self) -> bool {
+    pub(super) fn needs_server(&self) -> bool {
         matches!(self.phase, Phase::Backoff | Phase::Resolving { .. } | Phase::Closing { .. })
     }
 
@@ -177,11 +187,11 @@ impl Lane {
     }
 
     pub(super) fn take(&mut self, now: Moment, batch: Batch) {
-        self.in_flight.push_back(InFlight { batch, since: now.max(self.silent_until) });
+        self.in_flight.push_back(InFlight { batch, since: now.max(self.muted_until) });
         self.in_flight_bytes += u64::from(batch.bytes);
         self.last_activity = now;
         self.last_batch_at = Some(now);
-        self.quota.spend(batch.bytes, batch.records);
+        self.rebind_limit.spend(batch.bytes, batch.records);
         self.recent.add(now, batch.bytes);
     }
 
@@ -194,8 +204,8 @@ impl Lane {
     }
 
     /// Postpones all deadlines, because the server throttles the lane until `until`.
-    pub(super) fn be_silent(&mut self, until: Moment) {
-        self.silent_until = until;
+    pub(super) fn mute(&mut self, until: Moment) {
+        self.muted_until = until;
         self.last_activity = self.last_activity.max(until);
         let waiting = self.in_flight.iter_mut().map(|entry| &mut entry.since);
         waiting.chain(&mut self.heartbeat_at).for_each(|since| *since = until.max(*since));
@@ -203,9 +213,9 @@ impl Lane {
 
     /// Resets the state that belongs to a connection.
     pub(super) fn begin(&mut self, now: Moment) {
-        self.bound_at = now;
+        self.connect_started_at = now;
         self.heartbeat_at = None;
-        self.silent_until = now;
+        self.muted_until = now;
         self.latency = Latency::default();
         self.proven_rate = 0.0;
     }
@@ -228,7 +238,9 @@ impl Lane {
             Phase::Connecting { deadline } | Phase::Handshaking { deadline } => {
                 [Some(deadline), None, None]
             }
-            Phase::Ready => [acknowledgement, self.quota.until(), self.heartbeat_timer(options)],
+            Phase::Ready => {
+                [acknowledgement, self.rebind_limit.until(), self.heartbeat_timer(options)]
+            }
             Phase::Draining { .. } => [acknowledgement, None, None],
         }
     }
@@ -257,16 +269,16 @@ mod tests {
     #[test]
     fn a_quiet_lane_to_a_broker_is_only_kept_open() {
         let cluster = Options { one_lane_per_endpoint: true, ..Options::default() };
-        let beat = cluster.heartbeat_interval;
+        let heartbeat = cluster.heartbeat_interval;
         let start = Moment(0);
         let mut lane = Lane::new(start);
         lane.phase = Phase::Ready;
         assert_eq!(lane.heartbeat_timer(&cluster), Some(start.after(QUIET_HEARTBEAT_INTERVAL)));
-        assert_eq!(lane.heartbeat_timer(&Options::default()), Some(start.after(beat)));
+        assert_eq!(lane.heartbeat_timer(&Options::default()), Some(start.after(heartbeat)));
         lane.take(start, Batch { token: 1, bytes: 1, records: 1 });
         assert_eq!(lane.heartbeat_timer(&cluster), None, "the batch's answer is due");
         lane.release(1).unwrap();
-        assert_eq!(lane.heartbeat_timer(&cluster), Some(start.after(beat)));
+        assert_eq!(lane.heartbeat_timer(&cluster), Some(start.after(heartbeat)));
         let later = start.after(QUIET_AFTER);
         lane.progress(later);
         assert_eq!(lane.heartbeat_timer(&cluster), Some(later.after(QUIET_HEARTBEAT_INTERVAL)));

@@ -24,7 +24,7 @@ impl Totals {
 }
 
 /// The upper bounds of the histogram's buckets. One more bucket holds the longer latencies.
-const ANSWERED_WITHIN: [Duration; 7] = [
+const BUCKET_BOUNDS: [Duration; 7] = [
     Duration::from_millis(1),
     Duration::from_millis(5),
     Duration::from_millis(20),
@@ -36,17 +36,17 @@ const ANSWERED_WITHIN: [Duration; 7] = [
 
 /// A cumulative histogram of acknowledgement latencies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Answers {
+pub struct AckHistogram {
     /// The number of batches in each bucket: up to 1, 5, 20, 100 and 500 ms, 2 and 10 s, and
     /// longer.
-    pub batches: [u64; ANSWERED_WITHIN.len() + 1],
+    pub batches: [u64; BUCKET_BOUNDS.len() + 1],
     /// The sum of all latencies.
     pub time: Duration,
 }
 
-impl Answers {
+impl AckHistogram {
     pub(super) fn add(&mut self, took: Duration) {
-        self.batches[ANSWERED_WITHIN.partition_point(|bound| *bound < took)] += 1;
+        self.batches[BUCKET_BOUNDS.partition_point(|bound| *bound < took)] += 1;
         self.time += took;
     }
 }
@@ -80,12 +80,12 @@ impl Latency {
 
 /// An exponentially decaying sum of assigned bytes; see [`RECENT_HALF_LIFE`].
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Recent {
+pub(super) struct RecentLoad {
     bytes: f64,
     at: Moment,
 }
 
-impl Recent {
+impl RecentLoad {
     pub(super) fn new(now: Moment) -> Self {
         Self { bytes: 0.0, at: now }
     }
@@ -122,8 +122,8 @@ mod tests {
 
     #[test]
     fn the_classes_of_answers_are_named_after_their_bounds() {
-        let bounds = ANSWERED_WITHIN.iter().map(|bound| bound.as_secs_f64().to_string());
-        let names: Vec<String> = bounds.chain(["+Inf".to_owned()]).collect();
-        assert_eq!(names, ANSWER_SECONDS);
+        let bounds = BUCKET_BOUNDS.iter().map(|bound| bound.as_secs_f64().to_string());
+        let endpoints_by_id: Vec<String> = bounds.chain(["+Inf".to_owned()]).collect();
+        assert_eq!(endpoints_by_id, ANSWER_SECONDS);
     }
 }

@@ -21,7 +21,7 @@
 //!   [`Fleet::poll_timeout`] returns; extra calls are harmless.
 //! * Commands: [`Fleet::set_endpoints`], [`Fleet::assign`] and [`Fleet::shutdown`].
 //! * After an event or command, call `poll_action` until it returns `None`, then `poll_timeout`.
-//! * Getters for statistics: [`Fleet::lanes`] and [`Fleet::candidates`].
+//! * Getters for statistics: [`Fleet::lanes`] and [`Fleet::servers`].
 //!
 //! The driver must eventually answer each [`Action`]:
 //!
@@ -43,223 +43,1136 @@
 //!   oversized batch.
 //! * A lane closes for a rebind only when nothing is in flight, so no batch is left in doubt.
 //! * `poll_timeout` is always later than the last `now`, so a driver cannot spin.
-//! * Memory is bounded by [`endpoint::ENDPOINTS_MAX`], [`CANDIDATES_MAX`] and the windows.
+//! * Memory is bounded by [`endpoint::ENDPOINTS_MAX`], [`SERVERS_MAX`] and the windows.
 
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::common::ids::EndpointId;
-use crate::common::ids::LaneId;
+use fastrand::Rng;
 
-mod balance;
-mod bind;
-mod candidate;
+use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::sender::backoff::Limits;
+use crate::sender::fleet::endpoint::EndpointState;
+use crate::sender::fleet::lane::{InFlight, Lane, Phase};
+use crate::sender::fleet::meter::AckHistogram;
+use crate::sender::fleet::rebind_limit::RebindLimit;
+use crate::sender::fleet::server::{Server, ServerState};
+use crate::sender::fleet::view::ServerView;
+
+mod action;
 mod endpoint;
-#[allow(clippy::module_inception, reason = "the file is named after its one type")]
-mod fleet;
 mod lane;
 mod meter;
-mod quota;
+mod options;
+mod rebind_limit;
+mod server;
 #[cfg(test)]
 mod tests;
+mod view;
 mod window;
 
-pub(crate) use candidate::Target;
+pub use action::Action;
+pub(crate) use action::CloseReason;
+pub use endpoint::Endpoint;
 pub(crate) use endpoint::EndpointsError;
-pub use fleet::Fleet;
-pub(crate) use fleet::LaneView;
+pub use lane::Batch;
 pub(crate) use lane::LaneState;
+pub use options::Options;
+pub(crate) use server::Target;
+pub(crate) use view::LaneView;
 
 /// The most servers over all endpoints; further addresses are ignored. This includes up to 64
 /// removed servers, whose totals and backoff are remembered.
-pub(crate) const CANDIDATES_MAX: usize = 1024;
+pub(crate) const SERVERS_MAX: usize = 1024;
 
-/// Larger lane counts in [`Options`] are clamped to this.
-pub(crate) const LANES_MAX: usize = 1024;
+/// How many removed servers are remembered.
+const REMOVED_KEPT_MAX: usize = 64;
+/// The lowest automatic number of lanes. A second lane keeps a single server busy while the first
+/// waits for its window or rebinds.
+const AUTOMATIC_LANES_MIN: usize = 2;
+/// After each such period without a call of `scale_out`, one extra lane per server is removed.
+const SCALE_IN_AFTER: Duration = Duration::from_secs(30);
+/// At most one lane in this many rebinds at a time.
+const REBINDING_SHARE: usize = 4;
+/// Servers whose latencies differ by less than this factor count as equally fast.
+const LATENCY_TOLERANCE: u32 = 2;
+/// Differences below this latency are scheduling noise.
+const LATENCY_FLOOR: Duration = Duration::from_millis(5);
+/// A lane's smallest share of `in_flight_bytes_total`: one full request.
+const SHARE_BYTES_MIN: u64 = 1 << 20;
 
-/// The settings of a load balancer. Limits of zero are raised to one, and durations to 1 ms.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// The number of lanes. 0 means one per server, at least two and at most `lanes_max`.
-    pub lanes: usize,
-    /// The limit on the automatic number of lanes.
-    pub lanes_max: usize,
-    /// Kafka mode: each endpoint has exactly one lane, which is pinned to it. `lanes`, `lanes_max`
-    /// and `rebind_*` are unused, since a rebind would return to the same broker.
-    pub one_lane_per_endpoint: bool,
-    /// The limit from `Connect` to `handle_ready`, which includes the TLS and protocol handshakes.
-    pub connect_timeout: Duration,
-    /// How many lanes may be connecting or handshaking at the same time.
-    pub concurrent_connects_max: usize,
-    /// The upper bound of the first delay after a failure. It doubles with each further failure.
-    pub backoff_min: Duration,
-    /// The upper bound of all delays after a failure.
-    pub backoff_max: Duration,
-    /// A lane whose oldest batch waits this long for its acknowledgement is closed.
-    pub acknowledgement_deadline: Duration,
-    /// A lane rebinds after this many bytes. Each `rebind_*` limit varies by ±15 % per connection.
-    pub rebind_bytes: Option<u64>,
-    /// A lane rebinds after this many records.
-    pub rebind_records: Option<u64>,
-    /// A lane rebinds after this time.
-    pub rebind_interval: Option<Duration>,
-    /// A lane that is idle for this long sends a heartbeat.
-    pub heartbeat_interval: Duration,
-    /// Unacknowledged batches per lane.
-    pub in_flight_batches_max: usize,
-    /// Unacknowledged bytes per lane; a single larger batch passes when the lane is empty.
-    pub in_flight_bytes_max: u64,
-    /// The factor by which `in_flight_bytes_max` may grow on a lane with a long round trip.
-    pub in_flight_growth_max: u64,
-    /// Unacknowledged bytes of all lanes, divided evenly among them.
-    pub in_flight_bytes_total: u64,
+/// The lanes of one sender and the servers that they can connect to.
+///
+/// `now` never decreases. Every event ends with `advance`, which handles all timers up to `now`.
+/// Only `set_phase` changes `Server::lanes`.
+#[derive(Debug)]
+pub struct Fleet {
+    options: Options,
+    now: Moment,
+    random: Rng,
+    endpoints_by_id: BTreeMap<EndpointId, EndpointState>,
+    servers: BTreeMap<Target, Server>,
+    lanes: Vec<Lane>,
+    actions: VecDeque<Action>,
+    is_shutting_down: bool,
+    answers: AckHistogram,
+    /// Lanes beyond the automatic number, and when the backlog last needed them.
+    extra_lanes: (usize, Moment),
+    /// No lane is added before this time.
+    scales_out_at: Moment,
 }
 
-impl Default for Options {
-    /// The defaults of the `receivers://` output.
-    fn default() -> Self {
+impl Fleet {
+    /// Creates a load balancer without endpoints. `seed` drives jitter and tie-breaking. It must
+    /// differ between processes, or they all reconnect at the same time.
+    pub fn new(now: Moment, options: Options, seed: u64) -> Self {
         Self {
-            lanes: 0,
-            lanes_max: 16,
-            one_lane_per_endpoint: false,
-            connect_timeout: Duration::from_secs(3),
-            concurrent_connects_max: 8,
-            backoff_min: Duration::from_millis(100),
-            backoff_max: Duration::from_secs(10),
-            acknowledgement_deadline: Duration::from_secs(10),
-            rebind_bytes: None,
-            rebind_records: None,
-            rebind_interval: None,
-            heartbeat_interval: Duration::from_secs(5),
-            in_flight_batches_max: 5,
-            in_flight_bytes_max: 4 << 20,
-            in_flight_growth_max: 1,
-            in_flight_bytes_total: u64::MAX,
+            options: options.bounded(),
+            now,
+            random: Rng::with_seed(seed),
+            endpoints_by_id: BTreeMap::new(),
+            servers: BTreeMap::new(),
+            lanes: Vec::new(),
+            actions: VecDeque::new(),
+            is_shutting_down: false,
+            answers: AckHistogram::default(),
+            extra_lanes: (0, now),
+            scales_out_at: now,
         }
     }
-}
 
-impl Options {
-    /// Clamps the options to valid ranges, so that no timer is due at the moment it is set.
-    fn bounded(self) -> Self {
-        let at_least = |duration: Duration| duration.max(Duration::from_millis(1));
-        let moves = !self.one_lane_per_endpoint;
-        Self {
-            lanes: self.lanes.min(LANES_MAX),
-            lanes_max: self.lanes_max.clamp(1, LANES_MAX),
-            connect_timeout: at_least(self.connect_timeout),
-            concurrent_connects_max: self.concurrent_connects_max.max(1),
-            backoff_min: at_least(self.backoff_min),
-            backoff_max: at_least(self.backoff_max),
-            acknowledgement_deadline: at_least(self.acknowledgement_deadline),
-            rebind_bytes: self.rebind_bytes.filter(|_| moves),
-            rebind_records: self.rebind_records.filter(|_| moves),
-            rebind_interval: self.rebind_interval.filter(|_| moves).map(at_least),
-            heartbeat_interval: at_least(self.heartbeat_interval),
-            in_flight_batches_max: self.in_flight_batches_max.max(1),
-            ..self
-        }
+    /// Drains and closes all lanes permanently. The shutdown is complete when [`Fleet::is_idle`].
+    pub fn shutdown(&mut self, now: Moment) {
+        self.observe(now);
+        self.is_shutting_down = true;
+        self.adjust_lane_count();
+        self.advance();
     }
-}
 
-/// A host name and port. Each address that it resolves to is a server.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Endpoint {
-    /// The driver's ID for it, which must be unique.
-    pub id: EndpointId,
-    /// Host name or literal address.
-    pub host: String,
-    /// TCP port.
-    pub port: u16,
-}
+    /// Reports that the TCP connection is established. The TLS and protocol handshakes follow.
+    pub fn handle_connected(&mut self, now: Moment, lane: LaneId) {
+        self.observe(now);
+        if let Some(index) = self.lane_index(lane)
+            && let Phase::Connecting { deadline } = self.lanes[index].phase
+        {
+            self.set_phase(index, Phase::Handshaking { deadline });
+        }
+        self.advance();
+    }
 
-/// The identity and size of a batch in flight.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Batch {
-    /// The driver's ID for this attempt, which must be unique among those in flight on a lane.
-    pub token: u64,
-    /// Bytes on the wire.
-    pub bytes: u32,
-    /// The number of records.
-    pub records: u32,
-}
+    /// Reports that the handshakes are complete, so the lane can take batches.
+    pub fn handle_ready(&mut self, now: Moment, lane: LaneId) {
+        self.observe(now);
+        if let Some(index) = self.lane_index(lane)
+            && self.lanes[index].is_connecting()
+        {
+            self.lanes[index].is_rebinding = false;
+            self.lanes[index].rebind_limit =
+                RebindLimit::draw(self.now, &self.options, &mut self.random);
+            self.lanes[index].progress(self.now);
+            self.level_recent_load(index);
+            self.set_phase(index, Phase::Ready);
+        }
+        self.advance();
+    }
 
-/// An instruction for the driver.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// Close the lane's connection, then call `handle_closed`. Batches stay in flight until then.
-    /// If `reason.is_clean()`, nothing is in flight and the connection should close gracefully.
-    Close {
-        /// The lane.
-        lane: LaneId,
-        /// Why it is closed.
-        reason: CloseReason,
-    },
-    /// Open a connection. The load balancer enforces `connect_timeout`.
-    Connect {
-        /// The lane.
-        lane: LaneId,
-        /// The server to connect to.
-        target: Target,
-    },
-    /// Send a request that the server answers, and report the response with `handle_progress`. If
-    /// the protocol has no such request, call `handle_progress` at once.
-    Heartbeat {
-        /// The lane.
-        lane: LaneId,
-    },
-    /// Resolve the host of [`Fleet::endpoint`], without blocking the sender's thread.
-    Resolve(EndpointId),
-}
+    /// Reports that the connection attempt or a handshake has failed, and the socket is closed.
+    pub fn handle_connecting_failed(&mut self, now: Moment, lane: LaneId) {
+        self.observe(now);
+        if let Some(index) = self.lane_index(lane)
+            && self.lanes[index].is_connecting()
+        {
+            self.record_failure(index, true);
+            self.detach(index);
+        }
+        self.advance();
+    }
 
-impl Action {
-    /// Returns the lane that the action applies to, if any.
-    pub fn lane(&self) -> Option<LaneId> {
-        match self {
-            Self::Close { lane, .. } | Self::Connect { lane, .. } | Self::Heartbeat { lane } => {
-                Some(*lane)
+    /// Reports that the connection is closed, whether or not after an [`Action::Close`]. `clean`
+    /// means a graceful close. Returns the tokens that were in flight, oldest first; their outcome
+    /// is unknown.
+    #[must_use = "the batches that were in flight have to be sent again"]
+    pub fn handle_closed(&mut self, now: Moment, lane: LaneId, clean: bool) -> Vec<u64> {
+        self.observe(now);
+        let mut tokens = Vec::new();
+        if let Some(index) = self.lane_index(lane) {
+            match self.lanes[index].phase {
+                Phase::Idle | Phase::Backoff | Phase::Resolving { .. } => {}
+                Phase::Closing { .. } => tokens = self.detach(index),
+                Phase::Connecting { .. } | Phase::Handshaking { .. } => {
+                    self.record_failure(index, true);
+                    tokens = self.detach(index);
+                }
+                Phase::Ready | Phase::Draining { .. } => {
+                    // A healthy server may close an idle connection.
+                    let is_failure = !clean || !self.lanes[index].in_flight.is_empty();
+                    self.record_failure(index, is_failure);
+                    tokens = self.detach(index);
+                }
             }
-            Self::Resolve(_) => None,
+        }
+        self.advance();
+        tokens
+    }
+
+    /// Reports an acknowledgement. Returns false, and does nothing, if the batch is not in flight.
+    pub fn handle_acknowledged(&mut self, now: Moment, lane: LaneId, token: u64) -> bool {
+        self.observe(now);
+        let now = self.now;
+        let Some((index, entry)) = self.release(lane, token) else { return false };
+        let InFlight { batch, since } = entry;
+        let lane = &mut self.lanes[index];
+        lane.backoff.reset();
+        lane.latency.sample(now, now.since(since));
+        lane.proven_rate =
+            lane.proven_rate.max(f64::from(batch.bytes) / now.since(since).as_secs_f64());
+        lane.totals.add(batch.records, batch.bytes);
+        lane.progress(now);
+        self.answers.add(now.since(since));
+        let deadline = self.options.acknowledgement_deadline;
+        if let Some(server) = self.server_of(index) {
+            server.acknowledge(now, batch.records, batch.bytes, since, deadline);
+        }
+        self.advance();
+        true
+    }
+
+    /// Reports that a batch was refused or not sent, while the connection stays open. Returns
+    /// false, and does nothing, if the batch is not in flight on this lane.
+    pub fn handle_returned(&mut self, now: Moment, lane: LaneId, token: u64) -> bool {
+        self.observe(now);
+        let Some((index, _)) = self.release(lane, token) else { return false };
+        self.lanes[index].last_activity = self.now;
+        self.advance();
+        true
+    }
+
+    /// Reports that the server has sent data.
+    pub fn handle_progress(&mut self, now: Moment, lane: LaneId) {
+        self.observe(now);
+        if let Some(index) = self.lane_index(lane) {
+            self.lanes[index].progress(self.now);
+        }
+        self.advance();
+    }
+
+    /// Reports that the server throttles the lane. Its deadlines do not start before `until`.
+    pub fn handle_silence(&mut self, now: Moment, lane: LaneId, until: Moment) {
+        self.observe(now);
+        if let Some(index) = self.lane_index(lane) {
+            self.lanes[index].mute(until);
+        }
+        self.advance();
+    }
+
+    /// Handles the timers that are due.
+    pub fn handle_timeout(&mut self, now: Moment) {
+        self.observe(now);
+        self.scale_in();
+        self.advance();
+    }
+
+    /// Returns the next action for the driver.
+    pub fn poll_action(&mut self) -> Option<Action> {
+        self.actions.pop_front()
+    }
+
+    /// When to call [`Fleet::handle_timeout`]; `None` if only an event can change anything.
+    pub fn poll_timeout(&self) -> Option<Moment> {
+        let lanes = self.lanes.iter().flat_map(|lane| lane.timer(&self.options)).flatten();
+        let servers = self.servers.values().map(|server| server.available_at);
+        let endpoints_by_id = self.endpoints_by_id.values().filter_map(EndpointState::timer);
+        // An overdue timer was either handled or is waiting for an event.
+        lanes.chain(servers).chain(endpoints_by_id).filter(|moment| *moment > self.now).min()
+    }
+
+    fn observe(&mut self, now: Moment) {
+        self.now = self.now.max(now);
+    }
+
+    /// Handles every deadline and state change that is due.
+    fn advance(&mut self) {
+        for index in 0..self.lanes.len() {
+            self.check_deadlines(index);
+        }
+        // A drain that starts here ends with `handle_closed`, which calls this again.
+        self.advance_connecting();
+        self.advance_rebinding();
+    }
+
+    fn close(&mut self, index: usize, reason: CloseReason) {
+        if !reason.is_clean() {
+            self.record_failure(index, true);
+        }
+        if reason == CloseReason::Rebind {
+            self.lanes[index].rebinds += 1;
+        }
+        self.set_phase(index, Phase::Closing { reason });
+        self.actions.push_back(Action::Close { lane: Self::lane_id(index), reason });
+    }
+
+    fn set_phase(&mut self, index: usize, phase: Phase) {
+        let was_attached = self.lanes[index].is_attached();
+        self.lanes[index].phase = phase;
+        let is_attached = self.lanes[index].is_attached();
+        if let Some(server) = self.server_of(index) {
+            server.lanes += usize::from(is_attached);
+            server.lanes -= usize::from(was_attached);
         }
     }
-}
 
-/// Why the load balancer closes a lane.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum CloseReason {
-    /// The oldest batch was not acknowledged in time. The batches in flight are in doubt.
-    AcknowledgementDeadline,
-    /// The lane did not become ready within `connect_timeout`.
-    ConnectDeadline,
-    /// The endpoint or address was removed, or fewer lanes are needed.
-    EndpointRemoved,
-    /// A heartbeat got no response within the acknowledgement deadline.
-    HeartbeatMissed,
-    /// The lane reconnects, possibly to another server.
-    Rebind,
-    /// [`Fleet::shutdown`] was called.
-    Shutdown,
-}
+    fn server_of(&mut self, index: usize) -> Option<&mut Server> {
+        self.servers.get_mut(&self.lanes[index].target?)
+    }
 
-impl CloseReason {
-    /// Returns the message for the statistics.
-    pub fn text(self) -> &'static str {
-        match self {
-            Self::AcknowledgementDeadline => {
-                "timed out waiting for an acknowledgement (acknowledgement.deadline)"
+    fn lane_id(index: usize) -> LaneId {
+        LaneId(u32::try_from(index).expect("lanes are bounded far below u32::MAX"))
+    }
+
+    fn lane_index(&self, lane: LaneId) -> Option<usize> {
+        usize::try_from(lane.0).ok().filter(|index| *index < self.lanes.len())
+    }
+
+    fn backoff_limits(&self) -> Limits {
+        Limits { shortest: self.options.backoff_min, longest: self.options.backoff_max }
+    }
+
+    /// Returns the backoff limits for `target`. While other servers are healthy, the delay is at
+    /// most the rebind interval, so that a recovered server gets its share back within that time.
+    /// While all are down, the full delay protects them from a reconnect storm.
+    fn retry_limits(&self, target: Option<Target>) -> Limits {
+        let limits = self.backoff_limits();
+        let others_serve = self.servers.iter().any(|(other, server)| {
+            Some(*other) != target && server.state(self.now) == ServerState::Active
+        });
+        match self.options.rebind_interval {
+            Some(period) if others_serve => {
+                Limits { longest: limits.longest.min(period), ..limits }
             }
-            Self::ConnectDeadline => "timed out while connecting (connect.timeout)",
-            Self::EndpointRemoved => "the address was removed from DNS or discovery",
-            Self::HeartbeatMissed => "no response to a heartbeat",
-            Self::Rebind => "reconnecting to rebalance load",
-            Self::Shutdown => "the client was closed",
+            Some(_) | None => limits,
         }
     }
 
-    /// Whether the lane has drained, so that no batch is in doubt.
-    pub fn is_clean(self) -> bool {
-        match self {
-            Self::EndpointRemoved | Self::Rebind | Self::Shutdown => true,
-            Self::AcknowledgementDeadline | Self::ConnectDeadline | Self::HeartbeatMissed => false,
+    fn check_deadlines(&mut self, index: usize) {
+        let lane = &self.lanes[index];
+        let is_late = lane.oldest_age(self.now)
+            >= self.options.acknowledgement_deadline + lane.extra_deadline
+            && !lane.in_flight.is_empty();
+        match lane.phase {
+            Phase::Idle | Phase::Backoff | Phase::Resolving { .. } | Phase::Closing { .. } => {}
+            Phase::Connecting { deadline } | Phase::Handshaking { deadline } => {
+                if self.now >= deadline {
+                    self.close(index, CloseReason::ConnectDeadline);
+                }
+            }
+            Phase::Ready | Phase::Draining { .. } if is_late => {
+                self.close(index, CloseReason::AcknowledgementDeadline);
+            }
+            Phase::Ready => {
+                if lane.heartbeat_timer(&self.options).is_some_and(|due| self.now >= due) {
+                    self.heartbeat(index);
+                }
+            }
+            Phase::Draining { .. } => {}
         }
     }
+
+    fn heartbeat(&mut self, index: usize) {
+        if self.lanes[index].heartbeat_at.is_some() {
+            self.close(index, CloseReason::HeartbeatMissed);
+        } else {
+            self.lanes[index].heartbeat_at = Some(self.now);
+            self.actions.push_back(Action::Heartbeat { lane: Self::lane_id(index) });
+        }
+    }
+
+    /// Records a lane's failure and starts its backoff. With `eject`, its server is ejected too.
+    fn record_failure(&mut self, index: usize, eject: bool) {
+        let limits = self.retry_limits(self.lanes[index].target);
+        let lane = &mut self.lanes[index];
+        lane.failures += 1;
+        lane.is_rebinding = false;
+        lane.not_before = self.now.after(lane.backoff.next_delay(limits, &mut self.random));
+        let target = lane.target.filter(|_| eject);
+        let connect_started_at = lane.connect_started_at;
+        if let Some(server) = target.and_then(|target| self.servers.get_mut(&target)) {
+            server.eject(self.now, connect_started_at, limits, &mut self.random);
+        }
+    }
+
+    /// Detaches the lane from its server, and returns the tokens that were in flight.
+    fn detach(&mut self, index: usize) -> Vec<u64> {
+        // Pending actions for the closed connection must not apply to the next one.
+        let lane = Self::lane_id(index);
+        self.actions.retain(|action| action.lane() != Some(lane));
+        let phase = if self.lanes[index].is_retiring { Phase::Idle } else { Phase::Backoff };
+        self.set_phase(index, phase);
+        let entries = std::mem::take(&mut self.lanes[index].in_flight);
+        if let Some(server) = self.server_of(index) {
+            entries.iter().for_each(|entry| server.release(entry.batch.bytes));
+        }
+        let lane = &mut self.lanes[index];
+        lane.in_flight_bytes = 0;
+        lane.is_retiring = false;
+        lane.target = None;
+        entries.iter().map(|entry| entry.batch.token).collect()
+    }
+
+    fn release(&mut self, lane: LaneId, token: u64) -> Option<(usize, InFlight)> {
+        let index = self.lane_index(lane)?;
+        let entry = self.lanes[index].release(token)?;
+        if let Some(server) = self.server_of(index) {
+            server.release(entry.batch.bytes);
+        }
+        Some((index, entry))
+    }
+}
+
+impl Fleet {
+    /// Returns all lanes, in order of ID.
+    pub fn lanes(&self) -> impl Iterator<Item = LaneView> {
+        self.lanes.iter().enumerate().map(|(index, lane)| LaneView {
+            id: Self::lane_id(index),
+            state: lane.state(),
+            target: lane.target,
+            in_flight_batches: lane.in_flight.len(),
+            in_flight_bytes: lane.in_flight_bytes,
+            latency: lane.latency.smoothed(),
+            acknowledged: lane.totals,
+            rebinds: lane.rebinds,
+            failures: lane.failures,
+        })
+    }
+
+    /// Returns all servers in order of endpoint and address, including recently removed ones.
+    pub fn candidates(&self) -> impl Iterator<Item = ServerView> {
+        self.servers.iter().map(|(target, server)| ServerView {
+            target: *target,
+            state: server.state(self.now),
+            lanes: server.lanes,
+            in_flight_batches: server.in_flight_batches,
+            in_flight_bytes: server.in_flight_bytes,
+            latency: server.latency.smoothed(),
+            acknowledged: server.totals,
+            failures: server.failures,
+        })
+    }
+
+    /// Returns the histogram of acknowledgement latencies.
+    pub fn answers(&self) -> AckHistogram {
+        self.answers
+    }
+
+    /// The lowest acknowledgement latency of the lane's connection.
+    pub fn round_trip(&self, lane: LaneId) -> Option<Duration> {
+        self.lanes[self.lane_index(lane)?].latency.lowest
+    }
+
+    /// The size of a batch that the lane is known to deliver well within the deadline.
+    pub(crate) fn proven_bytes(&self, lane: LaneId) -> usize {
+        let rate = self.lane_index(lane).map_or(0.0, |index| self.lanes[index].proven_rate);
+        (rate * (self.options.acknowledgement_deadline / 4).as_secs_f64()) as usize
+    }
+
+    /// Gives the lane's newest batch, and those that queue behind it, `extra` time for the
+    /// acknowledgement. Returns the extension that is now in effect.
+    pub(crate) fn extend_deadline(&mut self, lane: LaneId, extra: Duration) -> Duration {
+        let Some(index) = self.lane_index(lane) else { return extra };
+        let lane = &mut self.lanes[index];
+        let is_alone = lane.in_flight.len() <= 1;
+        lane.extra_deadline = if is_alone { extra } else { extra.max(lane.extra_deadline) };
+        lane.extra_deadline
+    }
+
+    /// How long the lane's oldest batch has been in flight.
+    pub(crate) fn oldest_age(&self, now: Moment, lane: LaneId) -> Duration {
+        self.lane_index(lane).map_or(Duration::ZERO, |index| self.lanes[index].oldest_age(now))
+    }
+
+    /// Whether all lanes are idle, which completes a [`Fleet::shutdown`].
+    pub fn is_idle(&self) -> bool {
+        self.lanes.iter().all(|lane| lane.state() == LaneState::Idle)
+    }
+}
+
+/// Endpoints and their servers.
+///
+/// `EndpointState::addresses` counts the endpoint's servers that are not removed. A server is forgotten only
+/// when no lane uses it, and a failed lookup removes nothing.
+impl Fleet {
+    /// Replaces the endpoints. Lanes to unchanged endpoints stay connected, and the others drain.
+    pub fn set_endpoints(
+        &mut self,
+        now: Moment,
+        endpoints: &[Endpoint],
+    ) -> Result<(), EndpointsError> {
+        endpoint::check(endpoints)?;
+        self.observe(now);
+        let kept: BTreeSet<EndpointId> = endpoints.iter().map(|endpoint| endpoint.id).collect();
+        let gone: Vec<EndpointId> =
+            self.endpoints_by_id.keys().copied().filter(|id| !kept.contains(id)).collect();
+        for id in gone {
+            self.endpoints_by_id.remove(&id);
+            self.keep_addresses(id, &BTreeSet::new());
+        }
+        for endpoint in endpoints {
+            let name = self
+                .endpoints_by_id
+                .entry(endpoint.id)
+                .or_insert_with(|| EndpointState::new(self.now, endpoint));
+            if name.update(self.now, endpoint) {
+                self.keep_addresses(endpoint.id, &BTreeSet::new());
+            }
+        }
+        self.adjust_lane_count();
+        self.advance();
+        Ok(())
+    }
+
+    /// Returns the current host and port of an endpoint, or `None` if it was removed.
+    pub fn endpoint(&self, id: EndpointId) -> Option<&Endpoint> {
+        self.endpoints_by_id.get(&id).map(|name| &name.endpoint)
+    }
+
+    /// Applies the result of a lookup. An empty result counts as a failure, so the known addresses
+    /// stay. The result is ignored if the endpoint's host or port has changed meanwhile.
+    pub fn handle_resolved(&mut self, now: Moment, asked: &Endpoint, addresses: &[SocketAddr]) {
+        if addresses.is_empty() {
+            return self.handle_resolve_failed(now, asked);
+        }
+        self.observe(now);
+        if let Some(name) = self.endpoints_by_id.get_mut(&asked.id)
+            && name.finish_lookup(asked)
+        {
+            let endpoint = asked.id;
+            name.succeeded(self.now);
+            let addresses: BTreeSet<SocketAddr> =
+                addresses.iter().copied().take(SERVERS_MAX).collect();
+            self.keep_addresses(endpoint, &addresses);
+            self.add_addresses(endpoint, &addresses);
+            self.adjust_lane_count();
+        }
+        self.advance();
+    }
+
+    /// Schedules another lookup after a failed one. The known addresses stay.
+    pub fn handle_resolve_failed(&mut self, now: Moment, asked: &Endpoint) {
+        self.observe(now);
+        let limits = self.backoff_limits();
+        if let Some(name) = self.endpoints_by_id.get_mut(&asked.id)
+            && name.finish_lookup(asked)
+        {
+            name.failed(self.now, limits, &mut self.random);
+        }
+        self.advance();
+    }
+
+    /// Whether the endpoint cannot be resolved, or each of its addresses has failed since its last
+    /// acknowledgement.
+    pub(crate) fn is_failing(&self, id: EndpointId) -> bool {
+        let Some(name) = self.endpoints_by_id.get(&id) else { return false };
+        let mut own = self.servers.iter().filter(|(target, _)| target.endpoint == id);
+        (name.addresses > 0 || name.backoff.has_failed())
+            && own.all(|(_, server)| server.state(self.now) != ServerState::Active)
+    }
+
+    /// Returns the number of servers that are not removed.
+    fn addresses(&self) -> usize {
+        self.endpoints_by_id.values().map(|name| name.addresses).sum()
+    }
+
+    /// Removes the endpoint's addresses that are not among `kept`.
+    fn keep_addresses(&mut self, endpoint: EndpointId, kept: &BTreeSet<SocketAddr>) {
+        for (target, server) in &mut self.servers {
+            if target.endpoint == endpoint && !kept.contains(&target.address) {
+                server.removed_at.get_or_insert(self.now);
+            }
+        }
+        self.count_addresses(endpoint);
+        self.forget_removed();
+    }
+
+    fn add_addresses(&mut self, endpoint: EndpointId, addresses: &BTreeSet<SocketAddr>) {
+        for address in addresses {
+            let target = Target { endpoint, address: *address };
+            if self.servers.len() < SERVERS_MAX || self.servers.contains_key(&target) {
+                let server = self.servers.entry(target).or_insert_with(|| Server::new(self.now));
+                server.removed_at = None;
+            }
+        }
+        self.count_addresses(endpoint);
+    }
+
+    fn count_addresses(&mut self, endpoint: EndpointId) {
+        if let Some(name) = self.endpoints_by_id.get_mut(&endpoint) {
+            name.addresses = self
+                .servers
+                .iter()
+                .filter(|(target, server)| {
+                    target.endpoint == endpoint && server.removed_at.is_none()
+                })
+                .count();
+        }
+    }
+
+    /// Forgets the oldest removed servers beyond [`REMOVED_KEPT_MAX`], unless a lane still uses
+    /// them.
+    fn forget_removed(&mut self) {
+        let is_used = |target| self.lanes.iter().any(|lane| lane.target == Some(target));
+        let mut removed: Vec<(Moment, Target)> = self
+            .servers
+            .iter()
+            .filter(|(target, _)| !is_used(**target))
+            .filter_map(|(target, server)| Some((server.removed_at?, *target)))
+            .collect();
+        removed.sort_unstable();
+        for (_, target) in removed.iter().rev().skip(REMOVED_KEPT_MAX) {
+            self.servers.remove(target);
+        }
+    }
+}
+
+/// The number of lanes.
+///
+/// Idle lanes are reused before new ones are added, so their number never exceeds the peak demand.
+impl Fleet {
+    /// Adds or retires lanes after a change of the endpoints or addresses, or at shutdown.
+    fn adjust_lane_count(&mut self) {
+        if self.options.one_lane_per_endpoint {
+            self.adjust_pinned();
+        } else {
+            self.adjust_shared();
+        }
+    }
+
+    /// Returns the target number of lanes if they are not pinned to endpoints.
+    fn shared_lanes_wanted(&self) -> usize {
+        if self.is_shutting_down || self.endpoints_by_id.is_empty() {
+            return 0;
+        }
+        match self.options.lanes {
+            0 => (self.addresses().max(AUTOMATIC_LANES_MIN) + self.extra_lanes.0)
+                .min(self.options.lanes_max.max(1)),
+            fixed => fixed,
+        }
+    }
+
+    /// Doubles the automatic number of lanes, up to `lanes_max`, if the servers are healthy and
+    /// their windows have room. Called when the backlog does not fit in the current requests.
+    pub fn scale_out(&mut self, now: Moment) {
+        self.observe(now);
+        let is_connected = |lane: &Lane| lane.is_rebinding || lane.phase == Phase::Ready;
+        let connected = self.lanes.iter().filter(|lane| is_connected(lane)).count();
+        let is_opening = self.lanes.iter().any(|lane| lane.is_connecting() && !lane.is_rebinding);
+        let has_room = self.servers.values().any(|it| it.lanes > 0 && it.has_room());
+        let wanted = self.shared_lanes_wanted();
+        self.extra_lanes.1 = self.now;
+        // The same number for each address keeps the balance.
+        let addresses = self.addresses().max(1);
+        let more = connected.max(addresses).min(self.options.lanes_max.saturating_sub(wanted));
+        if self.options.lanes == 0 && has_room && !is_opening && self.now >= self.scales_out_at {
+            self.extra_lanes.0 += more - more % addresses;
+            self.adjust_lane_count();
+            self.advance();
+        }
+    }
+
+    /// Halves the extra lanes and adds none for a while. Called when a server is overloaded.
+    pub(crate) fn throttle(&mut self, now: Moment) {
+        self.observe(now);
+        if self.extra_lanes.0 > 0 {
+            let addresses = self.addresses().max(1);
+            self.extra_lanes.0 = self.extra_lanes.0 / 2 / addresses * addresses;
+            self.scales_out_at = self.now.after(SCALE_IN_AFTER);
+            self.adjust_lane_count();
+            self.advance();
+        }
+    }
+
+    fn scale_in(&mut self) {
+        let (extra, needed_at) = self.extra_lanes;
+        if extra > 0 && self.now.since(needed_at) >= SCALE_IN_AFTER {
+            self.extra_lanes = (extra.saturating_sub(self.addresses()), self.now);
+            self.adjust_lane_count();
+        }
+    }
+
+    fn adjust_shared(&mut self) {
+        let wanted = self.shared_lanes_wanted();
+        let current = self.lanes.iter().filter(|lane| lane.is_wanted()).count();
+        for _ in current..wanted {
+            self.activate_lane(None);
+        }
+        for _ in wanted..current {
+            // Disconnected lanes are retired first, then those whose server was removed.
+            let surplus = (0..self.lanes.len())
+                .filter(|index| self.lanes[*index].is_wanted())
+                .max_by_key(|index| {
+                    let lane = &self.lanes[*index];
+                    let is_removed = self.is_on_removed_target(lane);
+                    (!lane.is_attached(), is_removed, self.lanes_on(lane.target), *index)
+                });
+            if let Some(index) = surplus {
+                self.retire(index);
+            }
+        }
+    }
+
+    fn adjust_pinned(&mut self) {
+        let mut missing: BTreeSet<EndpointId> = BTreeSet::new();
+        if !self.is_shutting_down {
+            missing.extend(self.endpoints_by_id.keys());
+        }
+        for index in 0..self.lanes.len() {
+            let lane = &self.lanes[index];
+            let is_kept = lane.pinned.is_some_and(|endpoint| missing.contains(&endpoint));
+            match lane.pinned {
+                Some(endpoint) if lane.is_wanted() && is_kept => {
+                    missing.remove(&endpoint);
+                }
+                Some(_) | None => self.retire(index),
+            }
+        }
+        for endpoint in missing {
+            self.activate_lane(Some(endpoint));
+        }
+    }
+
+    fn activate_lane(&mut self, pinned: Option<EndpointId>) {
+        let idle = self.lanes.iter().position(|lane| lane.phase == Phase::Idle);
+        let retiring = || self.lanes.iter().position(|lane| lane.is_retiring);
+        let index = idle.or_else(retiring).unwrap_or_else(|| {
+            self.lanes.push(Lane::new(self.now));
+            self.lanes.len() - 1
+        });
+        let lane = &mut self.lanes[index];
+        lane.pinned = pinned;
+        lane.is_retiring = false;
+        if lane.phase == Phase::Idle {
+            self.set_phase(index, Phase::Backoff);
+        }
+    }
+
+    fn retire(&mut self, index: usize) {
+        let reason = if self.is_shutting_down {
+            CloseReason::Shutdown
+        } else {
+            CloseReason::EndpointRemoved
+        };
+        self.lanes[index].is_rebinding = false;
+        match self.lanes[index].phase {
+            Phase::Idle => {}
+            Phase::Backoff | Phase::Resolving { .. } => self.set_phase(index, Phase::Idle),
+            Phase::Connecting { .. } | Phase::Handshaking { .. } => {
+                self.lanes[index].is_retiring = true;
+                self.close(index, reason);
+            }
+            Phase::Ready => {
+                self.lanes[index].is_retiring = true;
+                self.set_phase(index, Phase::Draining { reason });
+            }
+            Phase::Draining { .. } | Phase::Closing { .. } => self.lanes[index].is_retiring = true,
+        }
+    }
+}
+
+/// Connecting a lane: refresh the addresses, then choose a server.
+///
+/// The server with the fewest lanes is chosen. Ties are broken by picking two at random and taking
+/// the one with less recent load (Mitzenmacher, "The Power of Two Choices in Randomized Load
+/// Balancing", 2001). Always taking the least loaded would send a lane of every producer to a new
+/// server at once, and keep those producers synchronized.
+///
+/// No server gets more than `ceil(lanes / addresses)` lanes, so the lanes of a failed server wait
+/// for it instead of crowding the others. At most `concurrent_connects_max` lanes connect at a
+/// time.
+impl Fleet {
+    /// Advances each disconnected lane through backoff, name lookup and the choice of a server.
+    fn advance_connecting(&mut self) {
+        self.resolve_unknown_endpoints();
+        for index in 0..self.lanes.len() {
+            let lane = &self.lanes[index];
+            if lane.phase == Phase::Backoff
+                && self.now >= lane.not_before
+                && self.may_connect(index)
+            {
+                let pinned = lane.pinned;
+                self.request_lookups(pinned);
+                let until = self.lookup_deadline(pinned).unwrap_or(self.now);
+                self.set_phase(index, Phase::Resolving { until });
+            }
+            let lane = &self.lanes[index];
+            if let Phase::Resolving { until } = lane.phase
+                && (self.now >= until || self.lookup_deadline(lane.pinned).is_none())
+            {
+                match self.choose(index) {
+                    Some(target) => self.connect(index, target),
+                    None => {
+                        self.lanes[index].is_rebinding = false;
+                        self.set_phase(index, Phase::Backoff);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Requests lookups for the endpoints that a lane may use, subject to their rate limits.
+    fn request_lookups(&mut self, pinned: Option<EndpointId>) {
+        for (id, name) in &mut self.endpoints_by_id {
+            if pinned.is_none_or(|endpoint| endpoint == *id) && name.start_lookup(self.now) {
+                self.actions.push_back(Action::Resolve(*id));
+            }
+        }
+    }
+
+    /// Returns the servers that can take another lane.
+    fn eligible_servers(
+        &self,
+        pinned: Option<EndpointId>,
+    ) -> impl Iterator<Item = (&Target, &Server)> {
+        let lanes_max = match pinned {
+            Some(_) => 1,
+            None => self.shared_lanes_wanted().div_ceil(self.addresses().max(1)),
+        };
+        self.servers.iter().filter(move |(target, server)| {
+            pinned.is_none_or(|endpoint| endpoint == target.endpoint)
+                && server.is_eligible(self.now, lanes_max)
+        })
+    }
+
+    fn resolve_unknown_endpoints(&mut self) {
+        if self.is_shutting_down {
+            return;
+        }
+        for (id, name) in &mut self.endpoints_by_id {
+            if name.addresses == 0 && name.start_lookup(self.now) {
+                self.actions.push_back(Action::Resolve(*id));
+            }
+        }
+    }
+
+    /// Returns how long to wait for pending lookups, or `None` if there are none.
+    fn lookup_deadline(&self, pinned: Option<EndpointId>) -> Option<Moment> {
+        self.endpoints_by_id
+            .iter()
+            .filter(|(id, _)| pinned.is_none_or(|endpoint| endpoint == **id))
+            .filter_map(|(_, name)| name.wait_until())
+            .max()
+    }
+
+    fn may_connect(&self, index: usize) -> bool {
+        let connecting = self.lanes.iter().filter(|lane| lane.is_connecting()).count();
+        connecting < self.options.concurrent_connects_max
+            && self.eligible_servers(self.lanes[index].pinned).next().is_some()
+    }
+
+    fn choose(&mut self, index: usize) -> Option<Target> {
+        if !self.may_connect(index) {
+            return None;
+        }
+        let pinned = self.lanes[index].pinned;
+        let fewest = self.eligible_servers(pinned).map(|(_, server)| server.lanes).min()?;
+        let mut equals: Vec<(Target, f64)> = self
+            .eligible_servers(pinned)
+            .filter(|(_, server)| server.lanes == fewest)
+            .map(|(target, server)| (*target, server.recent.bytes(self.now)))
+            .collect();
+        let first = equals.swap_remove(self.random.usize(..equals.len()));
+        if equals.is_empty() {
+            return Some(first.0);
+        }
+        let second = equals[self.random.usize(..equals.len())];
+        Some(if second.1 < first.1 { second.0 } else { first.0 })
+    }
+
+    fn connect(&mut self, index: usize, target: Target) {
+        let lane = &mut self.lanes[index];
+        lane.target = Some(target);
+        lane.begin(self.now);
+        let deadline = self.now.after(self.options.connect_timeout);
+        self.set_phase(index, Phase::Connecting { deadline });
+        self.actions.push_back(Action::Connect { lane: Self::lane_id(index), target });
+    }
+}
+
+/// Rebinding: moving a lane to another server.
+///
+/// A lane drains for these reasons, in order of priority: its server was removed; it has reached
+/// its limit of bytes, records or time; an eligible server has at least two lanes fewer.
+///
+/// At most `max(1, lanes / 4)` lanes are rebinding at a time, counted from the start of the drain
+/// until they are ready again. The last ready lane of several drains only if its server was
+/// removed.
+impl Fleet {
+    /// Rebinds a lane as soon as the limit on concurrent rebinds allows, for example because its
+    /// credentials were replaced or will expire.
+    pub fn renew(&mut self, now: Moment, lane: LaneId) {
+        self.observe(now);
+        if let Some(index) = self.lane_index(lane)
+            && self.lanes[index].phase == Phase::Ready
+        {
+            self.lanes[index].rebind_limit.exhaust(self.now);
+        }
+        self.advance();
+    }
+
+    /// Starts to drain a lane at once, regardless of the limit on concurrent rebinds.
+    pub fn drain(&mut self, now: Moment, lane: LaneId) {
+        self.observe(now);
+        if let Some(index) = self.lane_index(lane)
+            && self.lanes[index].phase == Phase::Ready
+        {
+            self.start_draining(index, CloseReason::Rebind);
+        }
+        self.advance();
+    }
+
+    /// Returns the lanes that take no more batches and wait for their last responses.
+    pub fn draining(&self) -> impl Iterator<Item = LaneId> {
+        let lanes = self.lanes.iter().enumerate();
+        lanes
+            .filter(|(_, lane)| matches!(lane.phase, Phase::Draining { .. }))
+            .map(|(index, _)| Self::lane_id(index))
+    }
+
+    /// Starts as many drains as the limit allows, then closes the lanes that have drained.
+    fn advance_rebinding(&mut self) {
+        while self.may_rebind_another() {
+            let Some(index) = self.lane_to_rebind() else { break };
+            let reason = if self.is_on_removed_target(&self.lanes[index]) {
+                CloseReason::EndpointRemoved
+            } else {
+                CloseReason::Rebind
+            };
+            self.start_draining(index, reason);
+        }
+        for index in 0..self.lanes.len() {
+            if let Phase::Draining { reason } = self.lanes[index].phase
+                && self.lanes[index].in_flight.is_empty()
+            {
+                self.close(index, reason);
+            }
+        }
+    }
+
+    fn start_draining(&mut self, index: usize, reason: CloseReason) {
+        self.lanes[index].is_rebinding = true;
+        self.set_phase(index, Phase::Draining { reason });
+        // The lookup runs while the lane drains.
+        self.request_lookups(self.lanes[index].pinned);
+    }
+
+    fn may_rebind_another(&self) -> bool {
+        let wanted = self.lanes.iter().filter(|lane| lane.is_wanted()).count();
+        let moving = self.lanes.iter().filter(|lane| lane.is_rebinding).count();
+        moving < (wanted / REBINDING_SHARE).max(1)
+    }
+
+    fn lane_to_rebind(&self) -> Option<usize> {
+        let ready = || {
+            self.lanes
+                .iter()
+                .enumerate()
+                .filter(|(_, lane)| lane.phase == Phase::Ready && lane.is_wanted())
+        };
+        if let Some((index, _)) = ready().find(|(_, lane)| self.is_on_removed_target(lane)) {
+            return Some(index);
+        }
+        let is_alone = self.lanes.iter().filter(|lane| lane.is_wanted()).count() == 1;
+        if ready().count() < 2 && !is_alone {
+            return None;
+        }
+        if let Some((index, _)) = ready().find(|(_, lane)| lane.rebind_limit.is_spent(self.now)) {
+            return Some(index);
+        }
+        // A lane that is about to connect will correct the imbalance.
+        if self.lanes.iter().any(|lane| lane.is_wanted() && lane.needs_server()) {
+            return None;
+        }
+        ready().find(|(_, lane)| self.is_crowded(lane)).map(|(index, _)| index)
+    }
+
+    fn is_on_removed_target(&self, lane: &Lane) -> bool {
+        lane.target.is_some_and(|target| {
+            self.servers.get(&target).is_none_or(|server| server.removed_at.is_some())
+        })
+    }
+
+    /// Whether an eligible server has at least two lanes fewer than this lane's.
+    fn is_crowded(&self, lane: &Lane) -> bool {
+        let own_lanes = self.lanes_on(lane.target);
+        lane.pinned.is_none()
+            && own_lanes >= 2
+            && self.eligible_servers(None).any(|(_, server)| server.lanes + 2 <= own_lanes)
+    }
+
+    fn lanes_on(&self, target: Option<Target>) -> usize {
+        target.and_then(|target| self.servers.get(&target)).map_or(0, |found| found.lanes)
+    }
+}
+
+/// Assigning batches to lanes.
+///
+/// A batch goes to the lane with the lowest cost:
+///
+/// ```text
+/// cost     = (server's bytes in flight + lane's bytes in flight + bytes) * slowness
+/// slowness = max(1, latency / (2 * max(best latency of all, 5 ms)))
+/// latency  = max(smoothed acknowledgement latency, age of the oldest unacknowledged batch)
+/// ```
+///
+/// This is Finagle's Peak EWMA (cost = smoothed latency * pending) with a tolerance. Without it, a
+/// server that is 1 % faster would get all of a light load. Lanes are few, so all are compared.
+/// Only our own load counts, which is never stale, so clients do not herd. Ties go to the server
+/// and then the lane with the fewest recent bytes, and then are broken randomly. Equal servers
+/// therefore get equal shares after a few batches.
+///
+/// A lane is skipped if it is not ready, or if its window or its server's is full. A *stalled*
+/// lane, whose oldest batch is older than half the acknowledgement deadline, is skipped unless all
+/// are stalled. Batches are never queued here.
+impl Fleet {
+    /// Reserves the best lane for a batch, which then counts as in flight. Returns `None` if no
+    /// lane can take it; try again after the next event.
+    ///
+    /// If `endpoints` is set, only their lanes are considered. `accepts` returns whether a lane's
+    /// connection has room.
+    pub fn assign(
+        &mut self,
+        now: Moment,
+        batch: Batch,
+        endpoints: Option<&[EndpointId]>,
+        accepts: impl Fn(LaneId) -> bool,
+    ) -> Option<LaneId> {
+        self.observe(now);
+        let index = self.best_lane(batch.bytes, endpoints, accepts)?;
+        self.lanes[index].take(self.now, batch);
+        let now = self.now;
+        if let Some(server) = self.server_of(index) {
+            server.take(now, batch.bytes);
+        }
+        // The batch may have exhausted the lane's rebind limit.
+        self.advance();
+        Some(Self::lane_id(index))
+    }
+
+    /// Corrects the size of the lane's newest batch, which was merged or split after `assign`.
+    pub fn resize(&mut self, lane: LaneId, batch: Batch) {
+        let Some(index) = self.lane_index(lane) else { return };
+        let lane = &mut self.lanes[index];
+        let newest = lane.in_flight.back_mut().filter(|it| it.batch.token == batch.token);
+        let Some(newest) = newest else { return };
+        let estimate = std::mem::replace(&mut newest.batch, batch);
+        let resized = |total: u64| total - u64::from(estimate.bytes) + u64::from(batch.bytes);
+        lane.in_flight_bytes = resized(lane.in_flight_bytes);
+        if let Some(server) = self.server_of(index) {
+            server.in_flight_bytes = resized(server.in_flight_bytes);
+        }
+    }
+
+    fn has_room(&self, lane: &Lane, bytes: u32) -> bool {
+        let share = || {
+            let busy = self.lanes.iter().filter(|lane| lane.target.is_some()).count();
+            self.options.in_flight_bytes_total / busy.max(1) as u64
+        };
+        lane.has_room(&self.options, bytes)
+            && (lane.in_flight_bytes < SHARE_BYTES_MIN || lane.in_flight_bytes < share())
+    }
+
+    /// Returns the lanes whose windows have room for a batch of `bytes`.
+    pub fn lanes_with_room(&self, bytes: u32) -> impl Iterator<Item = LaneId> {
+        let ready = self.lanes.iter().enumerate().filter(move |(_, lane)| {
+            let server = lane.target.and_then(|target| self.servers.get(&target));
+            lane.phase == Phase::Ready
+                && self.has_room(lane, bytes)
+                && server.is_some_and(Server::has_room)
+        });
+        ready.map(|(index, _)| Self::lane_id(index))
+    }
+
+    /// Raises the recent load of a newly ready lane to that of the least loaded other lane.
+    /// Otherwise it would win every tie until it had caught up.
+    fn level_recent_load(&mut self, index: usize) {
+        let now = self.now;
+        let others = || {
+            let lanes = self.lanes.iter().enumerate();
+            lanes.filter(|(other, lane)| *other != index && lane.phase == Phase::Ready)
+        };
+        let least = |values: &mut dyn Iterator<Item = f64>| values.reduce(f64::min).unwrap_or(0.0);
+        let lane_floor = least(&mut others().map(|(_, lane)| lane.recent.bytes(now)));
+        let own = self.lanes[index].target;
+        let server_floor = least(
+            &mut others()
+                .filter(|(_, lane)| lane.target != own)
+                .filter_map(|(_, lane)| self.servers.get(&lane.target?))
+                .map(|server| server.recent.bytes(now)),
+        );
+        self.lanes[index].recent.raise(now, lane_floor);
+        if let Some(server) = self.server_of(index) {
+            server.recent.raise(now, server_floor);
+        }
+    }
+
+    fn best_lane(
+        &mut self,
+        bytes: u32,
+        endpoints: Option<&[EndpointId]>,
+        accepts: impl Fn(LaneId) -> bool,
+    ) -> Option<usize> {
+        let now = self.now;
+        let mut random = self.random.clone();
+        let stalled_after = self.options.acknowledgement_deadline / 2;
+        let ready = || {
+            self.lanes.iter().enumerate().filter_map(|(index, lane)| {
+                let target = lane.target.filter(|target| {
+                    lane.phase == Phase::Ready
+                        && endpoints.is_none_or(|allowed| allowed.contains(&target.endpoint))
+                })?;
+                Some((index, lane, self.servers.get(&target)?))
+            })
+        };
+        let is_stalled = |lane: &Lane| lane.oldest_age(now) > stalled_after;
+        let skip_stalled = ready().any(|(_, lane, _)| !is_stalled(lane));
+        let best_latency = ready()
+            .filter(|(_, lane, _)| !is_stalled(lane))
+            .filter_map(|(_, lane, _)| lane.latency.aged(now))
+            .min()
+            .unwrap_or_default();
+        let mut best: Option<(usize, [f64; 3])> = None;
+        let mut equals = 0;
+        for (index, lane, server) in ready() {
+            let has_room = self.has_room(lane, bytes) && server.has_room();
+            if !has_room || (skip_stalled && is_stalled(lane)) || !accepts(Self::lane_id(index)) {
+                continue;
+            }
+            let key = [
+                cost(now, bytes, lane, server, best_latency),
+                server.recent.bytes(now),
+                lane.recent.bytes(now),
+            ];
+            let order = best.map_or(Ordering::Less, |(_, least)| {
+                key.partial_cmp(&least).unwrap_or(Ordering::Equal)
+            });
+            equals = match order {
+                Ordering::Less => 1,
+                Ordering::Equal => equals + 1,
+                Ordering::Greater => continue,
+            };
+            // Reservoir sampling chooses each of n equal lanes with probability 1/n.
+            if random.usize(..equals) == 0 {
+                best = Some((index, key));
+            }
+        }
+        self.random = random;
+        best.map(|(index, _)| index)
+    }
+}
+
+fn cost(now: Moment, bytes: u32, lane: &Lane, server: &Server, best: Duration) -> f64 {
+    let in_flight = server.in_flight_bytes + lane.in_flight_bytes + u64::from(bytes);
+    let latency = lane.latency.aged(now).unwrap_or_default().max(lane.oldest_age(now));
+    let tolerated = LATENCY_TOLERANCE * best.max(LATENCY_FLOOR);
+    // At least one byte, so that slowness counts for empty batches too.
+    in_flight.max(1) as f64 * (latency.as_secs_f64() / tolerated.as_secs_f64()).max(1.0)
 }

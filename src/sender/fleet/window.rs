@@ -29,7 +29,7 @@ impl Window {
         batches == 0 || !self.is_probing && bytes < self.bytes
     }
 
-    pub(super) fn note_in_flight(&mut self, bytes: u64) {
+    pub(super) fn record_in_flight(&mut self, bytes: u64) {
         self.peak_bytes = self.peak_bytes.max(bytes);
     }
 

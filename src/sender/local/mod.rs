@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::ids::Moment;
-use crate::sender::announce::ServerError;
 use crate::sender::backlog::OWN;
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::batch::Selection;
 use crate::sender::context::Context;
+use crate::sender::events::ServerError;
 use crate::spool::{DropReason, Resolution};
 use crate::stats::ReceiverStats;
 use crate::sys::standard_stream::{PinnedStream, StandardStream};
@@ -93,7 +93,7 @@ impl LocalRouter {
         };
         if self.writer.is_none() {
             let (place, pinned) = (self.place.clone(), self.pinned.clone());
-            match Writer::start(place, pinned, &cx.settings, cx.lanes.waker()) {
+            match Writer::start(place, pinned, &cx.settings, cx.pool.waker()) {
                 Ok(writer) => self.writer = Some(writer),
                 Err(error) => return self.fail(cx, format!("cannot start a thread: {error}")),
             }

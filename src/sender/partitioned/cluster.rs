@@ -20,7 +20,7 @@ const BOOTSTRAP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How the cluster ID in a metadata response relates to the known one.
 #[derive(PartialEq, Eq)]
-pub(super) enum Identity {
+pub(super) enum ClusterMatch {
     Same,
     /// The URL leads to another cluster now.
     Replaced,
@@ -71,7 +71,7 @@ impl Cluster {
         {
             self.backoff.reset();
         }
-        cx.lanes.connections().any(|it| it.is_open)
+        cx.pool.connections().any(|it| it.is_open)
             && cx.is_due(expires_at.unwrap_or_default().max(self.request_at))
     }
 
@@ -82,7 +82,7 @@ impl Cluster {
 
     /// Whether a connection can be asked for a producer ID. One to a host of the URL is closed once
     /// the brokers are known, possibly before it has answered.
-    pub(super) fn may_ask_producer(&self, connection: &Connection) -> bool {
+    pub(super) fn may_request_producer_id(&self, connection: &Connection) -> bool {
         connection.is_open && (!is_host(connection.target.endpoint) || self.brokers.is_empty())
     }
 
@@ -92,16 +92,16 @@ impl Cluster {
         cx: &mut Context,
         lane: LaneId,
         new: &session::Cluster,
-    ) -> Identity {
-        let mut identity = Identity::Same;
+    ) -> ClusterMatch {
+        let mut identity = ClusterMatch::Same;
         if self.id.as_ref().zip(new.id.as_ref()).is_some_and(|(known, new)| known != new) {
             let is_from_url =
-                cx.lanes.connection(lane).is_some_and(|it| is_host(it.target.endpoint));
-            if !is_from_url || cx.lanes.connections().any(|it| it.is_open) {
-                cx.lanes.fail(cx.now, lane, &ConnectionError::OtherCluster);
-                return Identity::Foreign;
+                cx.pool.connection(lane).is_some_and(|it| is_host(it.target.endpoint));
+            if !is_from_url || cx.pool.connections().any(|it| it.is_open) {
+                cx.pool.fail(cx.now, lane, &ConnectionError::OtherCluster);
+                return ClusterMatch::Foreign;
             }
-            identity = Identity::Replaced;
+            identity = ClusterMatch::Replaced;
         }
         self.id = new.id.clone().or(self.id.take());
         (self.received_at, self.bootstrap_at) = (Some(cx.now), None);
@@ -124,18 +124,18 @@ impl Cluster {
 
     /// Returns true if no broker is reachable and more should be tried now.
     pub(super) fn must_bootstrap(&mut self, cx: &mut Context) -> bool {
-        if self.brokers.is_empty() || cx.lanes.connections().any(|it| it.is_open) {
+        if self.brokers.is_empty() || cx.pool.connections().any(|it| it.is_open) {
             self.bootstrap_at = None;
             return false;
         }
         let at = *self.bootstrap_at.get_or_insert(cx.now.after(BOOTSTRAP_INTERVAL));
-        let has_hosts = cx.lanes.endpoints().iter().any(|known| is_host(known.id));
+        let has_hosts = cx.pool.endpoints().iter().any(|known| is_host(known.id));
         let is_due = (self.spares < self.brokers.len() || !has_hosts) && cx.is_due(at);
         if is_due {
             self.spares = self.brokers.len().min(self.spares + 1);
             self.bootstrap_at = Some(cx.now.after(BOOTSTRAP_INTERVAL));
             cx.wake_by(cx.now.after(BOOTSTRAP_INTERVAL));
-            cx.lanes.try_hosts_again(cx.now);
+            cx.pool.restore_hosts(cx.now);
         }
         is_due
     }
@@ -148,12 +148,12 @@ impl Cluster {
         let first = self.first_spare.checked_rem(others.len()).unwrap_or_default();
         chosen
             .extend(others.iter().cycle().skip(first).take(self.spares.min(others.len())).cloned());
-        let known = cx.lanes.endpoints();
+        let known = cx.pool.endpoints();
         if self.bootstrap_at.is_some() {
             chosen.extend(known.iter().filter(|known| is_host(known.id)).cloned());
         }
         if !chosen.is_empty() && chosen != known {
-            cx.lanes.replace_endpoints(cx.now, chosen);
+            cx.pool.replace_endpoints(cx.now, chosen);
         }
     }
 }

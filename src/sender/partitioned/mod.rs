@@ -15,7 +15,9 @@ use std::time::Duration;
 use crate::batch::{HEADER_BYTES, Header, Times};
 use crate::common::ids::{EndpointId, LaneId, Moment};
 use crate::config::Settings;
-use crate::outputs::session::{self, Answer, Later, Misnumbered, Offer, TopicState, Until};
+use crate::outputs::session::{
+    self, Answer, Offer, Retriable, RetryHint, SequenceError, TopicState,
+};
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Batch, Encoding, Selection};
 use crate::sender::context::{Context, Rejection};
@@ -26,8 +28,8 @@ use crate::sender::producer::{Idempotence, ProducerIdManager};
 use crate::sender::retry::{self, DENIED_PAUSE, NO_TIME, Verdict};
 use crate::spool::{DropReason, QueueClass, Resolution};
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
-use cluster::{Cluster, Identity};
-use partition::{Partition, Turn};
+use cluster::{Cluster, ClusterMatch};
+use partition::{NextBatch, Partition};
 use topic::{TimeRule, Topic};
 
 /// How long metadata is requested for a topic after its last record (Java's
@@ -43,7 +45,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(2);
 const SLOW_AFTER: Duration = Duration::from_millis(100);
 /// A connection is replaced after this many "not the leader" responses that contradict the
 /// metadata, because its address may have led to a different broker.
-const MISDIRECTIONS_MAX: u32 = 3;
+const NOT_LEADER_MAX: u32 = 3;
 /// Frames or parts of frames per batch.
 const RANGES_MAX: usize = 1024;
 /// The round-trip time that five default batches cover at 2 Gbit/s. If a topic has too few
@@ -137,7 +139,7 @@ impl PartitionedRouter {
             self.checks_origins = true;
         }
         let next =
-            self.producer.poll(cx.now, &mut cx.lanes, |it| self.cluster.may_ask_producer(it));
+            self.producer.poll(cx.now, &mut cx.pool, |it| self.cluster.may_request_producer_id(it));
         next.into_iter().for_each(|at| cx.wake_by(at));
         if self.cluster.must_bootstrap(cx) {
             self.connect(cx);
@@ -145,9 +147,9 @@ impl PartitionedRouter {
         if self.cluster.is_due(cx, self.needs_metadata) {
             self.cluster.handle_requested(cx);
             // Prefer responsive brokers.
-            let mut lanes: Vec<LaneId> = cx.lanes.in_turn().collect();
-            lanes.retain(|lane| cx.lanes.connection(*lane).is_some_and(|it| it.is_open));
-            lanes.sort_by_key(|lane| cx.lanes.fleet.oldest_age(cx.now, *lane) >= SILENCE_MAX);
+            let mut lanes: Vec<LaneId> = cx.pool.in_turn().collect();
+            lanes.retain(|lane| cx.pool.connection(*lane).is_some_and(|it| it.is_open));
+            lanes.sort_by_key(|lane| cx.pool.balancer.oldest_age(cx.now, *lane) >= SILENCE_MAX);
             lanes.into_iter().any(|lane| self.request_metadata(cx, lane));
         }
     }
@@ -157,13 +159,13 @@ impl PartitionedRouter {
         let wanted = || self.topics.values().filter(|topic| is_wanted(topic, cx.now));
         let names: Vec<&str> = wanted().map(|topic| &*topic.name).collect();
         let may_create = cx.settings.session.topic_auto_create
-            && cx.lanes.connection(lane).is_some_and(|connection| connection.is_open);
+            && cx.pool.connection(lane).is_some_and(|connection| connection.is_open);
         let missing =
             wanted().filter(|topic| may_create && topic.has_records && topic.is_missing());
         let missing: Vec<&str> = missing.map(|topic| &*topic.name).collect();
-        cx.lanes.cluster(lane).is_some_and(|cluster| {
-            cluster.ask_topics(cx.now, &names, false)
-                && (missing.is_empty() || cluster.ask_topics(cx.now, &missing, true))
+        cx.pool.cluster(lane).is_some_and(|cluster| {
+            cluster.request_metadata(cx.now, &names, false)
+                && (missing.is_empty() || cluster.request_metadata(cx.now, &missing, true))
         })
     }
 
@@ -175,9 +177,9 @@ impl PartitionedRouter {
     ) {
         let known_id = self.cluster.id.clone().unwrap_or_default();
         match self.cluster.identify(cx, lane, new) {
-            Identity::Same => {}
-            Identity::Foreign => return,
-            Identity::Replaced => {
+            ClusterMatch::Same => {}
+            ClusterMatch::Foreign => return,
+            ClusterMatch::Replaced => {
                 let new_id = new.id.as_deref().unwrap_or_default();
                 let reason = format!("the URL now leads to cluster {new_id}, not {known_id}");
                 new.topics.iter().for_each(|it| cx.report_error(lane, &it.name, &reason, true));
@@ -197,16 +199,16 @@ impl PartitionedRouter {
             if topic.is_missing() && !was_missing {
                 self.cluster.refresh_at_once();
             }
-            if let Some((TopicState::Missing(words) | TopicState::Refused(words), since)) =
+            if let Some((TopicState::Missing(reason) | TopicState::Refused(reason), since)) =
                 &topic.refusal
                 && topic.has_records
                 && cx.now.since(*since) >= CREATION_TIME
             {
-                cx.report_error(lane, &topic.name, words, true);
+                cx.report_error(lane, &topic.name, reason, true);
             }
         }
         self.checks_origins = true;
-        cx.lanes.open(cx.now, lane);
+        cx.pool.open(cx.now, lane);
         self.connect(cx);
     }
 
@@ -288,12 +290,13 @@ impl PartitionedRouter {
 
     fn find_leaders(&mut self, cx: &mut Context) {
         self.leaders.clear();
-        for view in Vec::from_iter(cx.lanes.fleet.lanes().filter(|it| it.state == LaneState::Ready))
+        for view in
+            Vec::from_iter(cx.pool.balancer.lanes().filter(|it| it.state == LaneState::Ready))
         {
             let Some(target) = view.target else { continue };
             let responded_at = self.responded_at.get(&view.id).copied().unwrap_or_default();
             let silence =
-                cx.lanes.fleet.oldest_age(cx.now, view.id).min(cx.now.since(responded_at));
+                cx.pool.balancer.oldest_age(cx.now, view.id).min(cx.now.since(responded_at));
             let is_silent = view.in_flight_batches > 0
                 && cx.is_due(cx.now.after(SILENCE_MAX.saturating_sub(silence)));
             self.leaders.push(Leader {
@@ -310,7 +313,7 @@ impl PartitionedRouter {
     /// delay the keyed records of the others.
     fn find_yielding(&mut self, cx: &mut Context) {
         let ages: Vec<Duration> =
-            self.leaders.iter().map(|it| cx.lanes.fleet.oldest_age(cx.now, it.lane)).collect();
+            self.leaders.iter().map(|it| cx.pool.balancer.oldest_age(cx.now, it.lane)).collect();
         let has_work = |leader: &Leader| {
             let topics = self.topics.values().filter(|topic| topic.has_unread);
             topics
@@ -354,12 +357,13 @@ impl PartitionedRouter {
             if let Some(lane) =
                 partition.lane().filter(|it| leader.is_some_and(|new| new.lane != *it))
                 && cx.is_due(
-                    cx.now
-                        .after(SILENCE_MAX.saturating_sub(cx.lanes.fleet.oldest_age(cx.now, lane))),
+                    cx.now.after(
+                        SILENCE_MAX.saturating_sub(cx.pool.balancer.oldest_age(cx.now, lane)),
+                    ),
                 )
             {
-                cx.lanes.note_failure(lane, "no response, and the leader has changed".to_owned());
-                cx.lanes.close(cx.now, lane, false);
+                cx.pool.record_failure(lane, "no response, and the leader has changed".to_owned());
+                cx.pool.close(cx.now, lane, false);
             }
         }
         if is_idle {
@@ -370,8 +374,8 @@ impl PartitionedRouter {
         }
         self.needs_metadata |= !is_led || topic.count.is_none();
         match &topic.refusal {
-            Some((TopicState::Missing(words) | TopicState::Refused(words), _)) => {
-                set_failure(&mut topic.failure, cx.now, words);
+            Some((TopicState::Missing(reason) | TopicState::Refused(reason), _)) => {
+                set_failure(&mut topic.failure, cx.now, reason);
             }
             _ if !is_led => {
                 set_failure(&mut topic.failure, cx.now, "no leader of the topic is reachable")
@@ -387,7 +391,12 @@ impl PartitionedRouter {
     }
 
     /// Returns the index of the partition's leader and the batch to send, if the leader has room.
-    fn turn_of(&self, cx: &Context, topic: &Topic, partition: &Partition) -> Option<(usize, Turn)> {
+    fn next_batch_of(
+        &self,
+        cx: &Context,
+        topic: &Topic,
+        partition: &Partition,
+    ) -> Option<(usize, NextBatch)> {
         let is_open = |it: &Leader| Some(it.endpoint) == partition.leader && !it.is_full;
         let leader = self.leaders.iter().position(is_open)?;
         let window = cx.settings.fleet.lane_batches_in_flight_max as usize;
@@ -404,13 +413,13 @@ impl PartitionedRouter {
         let (mut has_sent, mut skipped) = (false, None);
         for index in Vec::from_iter(with_records) {
             let partition = &topic.partitions[&index];
-            let Some((leader, turn)) = self.turn_of(cx, topic, partition) else { continue };
+            let Some((leader, turn)) = self.next_batch_of(cx, topic, partition) else { continue };
             let bytes = match turn {
-                Turn::New if partition.queued.is_empty() => continue,
-                Turn::New => partition.queued.iter().take(RANGES_MAX).map(|it| it.bytes).sum(),
-                Turn::Waiting(_) => partition.bytes_in_flight(),
+                NextBatch::New if partition.queued.is_empty() => continue,
+                NextBatch::New => partition.queued.iter().take(RANGES_MAX).map(|it| it.bytes).sum(),
+                NextBatch::Waiting(_) => partition.bytes_in_flight(),
             };
-            if turn == Turn::New && may_grow(cx, topic, partition, bytes) {
+            if turn == NextBatch::New && may_grow(cx, topic, partition, bytes) {
                 skipped.get_or_insert(index);
                 continue;
             }
@@ -420,8 +429,8 @@ impl PartitionedRouter {
                 continue;
             };
             let (batch, unpacked) = match turn {
-                Turn::Waiting(batch) => (batch, Vec::new()),
-                Turn::New => form_keyed(cx, topic, index, reserved.0),
+                NextBatch::Waiting(batch) => (batch, Vec::new()),
+                NextBatch::New => form_keyed(cx, topic, index, reserved.0),
             };
             has_sent |= self.send(cx, topic, (index, batch), &unpacked, reserved);
         }
@@ -435,7 +444,7 @@ impl PartitionedRouter {
         let Some(queued_bytes) = cx.backlog.queued_bytes(&queue) else { return false };
         let mut best: BTreeMap<usize, ((usize, u64), i32)> = BTreeMap::new();
         for partition in topic.partitions.values() {
-            if let Some((leader, Turn::New)) = self.turn_of(cx, topic, partition) {
+            if let Some((leader, NextBatch::New)) = self.next_batch_of(cx, topic, partition) {
                 let candidate = ((partition.bytes_in_flight(), partition.used_at), partition.index);
                 best.entry(leader).and_modify(|it| *it = candidate.min(*it)).or_insert(candidate);
             }
@@ -488,7 +497,7 @@ impl PartitionedRouter {
             places.iter().map(|(leader, index)| (self.leaders[*leader].endpoint, *index)).unzip();
         let reservation = cx.reservation(bytes);
         let (lane, place) =
-            cx.lanes.assign_leader(cx.now, reservation, &offer, &leaders, &partitions)?;
+            cx.pool.assign_leader(cx.now, reservation, &offer, &leaders, &partitions)?;
         Some(((lane, reservation.token), partitions[place]))
     }
 
@@ -516,7 +525,7 @@ impl PartitionedRouter {
             cx.wake_by(cx.now.after(RETRY.shortest));
         }
         let Some(payload) = payload else {
-            cx.lanes.handle_returned(cx.now, lane, token);
+            cx.pool.handle_returned(cx.now, lane, token);
             return false;
         };
         partition.set_in_flight(batch, lane, token);
@@ -579,16 +588,16 @@ fn fill_window(cx: &mut Context, topics: &mut [&mut Topic]) {
 /// The compressed bytes up to which frames are combined into a batch for this lane.
 fn batch_bytes(cx: &Context, topic: &Topic, lane: LaneId) -> usize {
     let partitions = topic.count.map_or(1, |count| count.get() as usize);
-    let round_trip = cx.lanes.fleet.round_trip(lane).unwrap_or_default();
+    let round_trip = cx.pool.balancer.round_trip(lane).unwrap_or_default();
     let growth = round_trip.div_duration_f64(ROUND_TRIP_PER_PARTITION) as usize / partitions;
     let wanted = growth.clamp(1, GROWTH_MAX) * cx.settings.batch.bytes as usize;
-    let proven = cx.lanes.fleet.proven_bytes(lane).max(UNPROVEN_BYTES_MAX);
+    let proven = cx.pool.balancer.proven_bytes(lane).max(UNPROVEN_BYTES_MAX);
     wanted.min(proven).min(cx.bytes_max(&topic.name)).saturating_sub(HEADER_BYTES)
 }
 
 fn new_batch(cx: &Context, topic: &Topic, selection: Selection, first_ms: i64) -> Batch {
     let times =
-        topic.time_rule.map_or(Times::Kept, |_| topic.times_for(first_ms, cx.lanes.wall_ms()));
+        topic.time_rule.map_or(Times::Kept, |_| topic.times_for(first_ms, cx.pool.wall_ms()));
     Batch { encoding: Encoding { codec: None, times }, ..Batch::new(selection) }
 }
 
@@ -651,7 +660,7 @@ fn build(
             }
             Err(BuildError::Range(_)) => {
                 if has_numbers {
-                    partition.unnumber(cx, index);
+                    partition.clear_sequence(cx, index);
                 } else {
                     let lost = partition.extract(index, |_| true);
                     cx.settle(lost, None, Resolution::Dropped(DropReason::Unreadable));
@@ -673,7 +682,7 @@ impl PartitionedRouter {
         for token in tokens {
             let Some((name, index)) = self.in_flight.remove(token) else { continue };
             let partition = self.topic(&name).partition(index);
-            if let Some(batch) = partition.land(*token) {
+            if let Some(batch) = partition.finish_attempt(*token) {
                 partition.batch(batch).batch.losses += 1;
                 partition.handle_failure(batch, true, false);
             }
@@ -692,23 +701,23 @@ impl PartitionedRouter {
         let Some((name, index)) = self.in_flight.remove(&token) else { return };
         let Some(topic) = self.topics.get_mut(&name) else { return };
         let partition = topic.partition(index);
-        let Some(batch) = partition.land(token) else { return };
+        let Some(batch) = partition.finish_attempt(token) else { return };
         self.responded_at.insert(lane, cx.now);
         self.yielding.remove(&lane);
         let pending = partition.batch(batch);
         cx.report_answer(lane, &pending.batch, &answer);
         let is_in_doubt = pending.is_in_doubt();
-        let verdict = cx.judge(lane, &mut pending.batch, answer, is_in_doubt);
+        let verdict = cx.decide_retry(lane, &mut pending.batch, answer, is_in_doubt);
         let (offset, resolution) = match verdict {
             Verdict::Delivered(offset) => (offset, Resolution::Delivered),
             Verdict::Unconfirmed => (None, Resolution::Unconfirmed),
             failure => {
-                cx.lanes.handle_returned(cx.now, lane, token);
+                cx.pool.handle_returned(cx.now, lane, token);
                 self.checks_origins = true;
                 return self.handle_failure(cx, lane, (&name, index, batch), failure);
             }
         };
-        cx.lanes.handle_acknowledged(cx.now, lane, token);
+        cx.pool.handle_acknowledged(cx.now, lane, token);
         self.regressions +=
             u64::from(partition.handle_stored(cx, (batch, lane), offset, resolution));
         self.producer.handle_written(cx.now);
@@ -724,9 +733,13 @@ impl PartitionedRouter {
     ) {
         let Some(topic) = self.topics.get_mut(name) else { return };
         let partition = topic.partition(index);
-        if let Verdict::Retry(pause, later) = verdict {
-            partition.handle_failure(batch, later.may_be_stored, later.until == Until::Asked);
-            return self.retry(cx, lane, (name, index), pause, &later);
+        if let Verdict::Retry(pause, retriable) = verdict {
+            partition.handle_failure(
+                batch,
+                retriable.may_be_stored,
+                retriable.hint == RetryHint::RefreshMetadata,
+            );
+            return self.retry(cx, lane, (name, index), pause, &retriable);
         }
         partition.handle_failure(batch, false, false);
         // A pipelined batch is first retried alone (rule 3), where it gets the same response.
@@ -740,14 +753,14 @@ impl PartitionedRouter {
                 if let Times::All(time_ms) = encoding.times
                     && refused.times != encoding.times
                 {
-                    let age_ms = cx.lanes.wall_ms().saturating_sub(sent.first_ms);
+                    let age_ms = cx.pool.wall_ms().saturating_sub(sent.first_ms);
                     topic.time_rule =
                         Some(TimeRule { learned_at: cx.now, age_ms, omits: time_ms == NO_TIME });
                 }
             }
             Verdict::Split(count) => partition.split(cx, batch, count),
             Verdict::Reject(reason, records) => {
-                let batch = partition.unnumber(cx, batch);
+                let batch = partition.clear_sequence(cx, batch);
                 let rejected = partition.extract(batch, |record| records.contains_key(&record));
                 let reasons = records.into_values().collect();
                 cx.reject(
@@ -756,16 +769,18 @@ impl PartitionedRouter {
                     Rejection { partition: index, reasons, is_proven: true },
                 );
             }
-            Verdict::Renumber(Misnumbered::OutOfOrder) => partition.handle_out_of_order(cx, batch),
+            Verdict::Renumber(SequenceError::OutOfOrder) => {
+                partition.handle_out_of_order(cx, batch)
+            }
             Verdict::Renumber(cause) => {
                 let producer_id = partition.batch(batch).sequence().map(|it| it.producer_id);
-                partition.give_up_numbers(cx);
+                partition.abandon_sequences(cx);
                 partition.retry_at = cx.now.after(RETRY.shortest);
                 match cause {
-                    Misnumbered::OutOfOrder | Misnumbered::Forgotten => {}
-                    Misnumbered::Producer => self.producer.replace(producer_id),
-                    Misnumbered::Forbidden => self.producer.handle_denied(cx.now),
-                    Misnumbered::Topic => {
+                    SequenceError::OutOfOrder | SequenceError::Forgotten => {}
+                    SequenceError::Producer => self.producer.replace(producer_id),
+                    SequenceError::Forbidden => self.producer.handle_denied(cx.now),
+                    SequenceError::Topic => {
                         // The codecs may have been refused only because the batch was numbered.
                         partition.rewrite(cx, batch, Encoding::default());
                         cx.payloads.refused_codecs.clear();
@@ -784,46 +799,47 @@ impl PartitionedRouter {
         lane: LaneId,
         (name, index): (&Arc<str>, i32),
         pause: Duration,
-        later: &Later,
+        retriable: &Retriable,
     ) {
         let Some(topic) = self.topics.get_mut(name) else { return };
         let keyed = topic.queue(QueueClass::Keyed);
-        if later.until == Until::Allowed {
+        if retriable.hint == RetryHint::Denied {
             topic.probe_at = Some(cx.now.after(pause));
-            set_failure(&mut topic.failure, cx.now, &later.words);
+            set_failure(&mut topic.failure, cx.now, &retriable.reason);
         }
         let partition = topic.partition(index);
-        set_failure(&mut partition.failure, cx.now, &later.words);
+        set_failure(&mut partition.failure, cx.now, &retriable.reason);
         partition.retry_at = partition.retry_at.max(cx.now.after(pause));
-        match later.until {
-            Until::Soon | Until::Calm => {}
-            Until::Clear => self.cluster.invalidate(),
-            Until::Reconnected => cx.lanes.close(cx.now, lane, true),
-            Until::Allowed => {
+        match retriable.hint {
+            RetryHint::Backoff | RetryHint::Throttled => {}
+            RetryHint::Unknown => self.cluster.invalidate(),
+            RetryHint::Reconnect => cx.pool.close(cx.now, lane, true),
+            RetryHint::Denied => {
                 self.cluster.invalidate();
                 // A denial can last for days, and should not keep spools open.
                 partition.is_settled().then(|| partition.release_all(cx, &keyed));
             }
-            Until::Asked => {
+            RetryHint::RefreshMetadata => {
                 self.cluster.invalidate();
-                let endpoint = cx.lanes.connection(lane).map(|it| it.target.endpoint);
-                partition.misdirections +=
+                let endpoint = cx.pool.connection(lane).map(|it| it.target.endpoint);
+                partition.not_leader_count +=
                     u32::from(partition.lane().is_none() && partition.leader == endpoint);
-                if partition.misdirections >= MISDIRECTIONS_MAX {
+                if partition.not_leader_count >= NOT_LEADER_MAX {
                     // The leader epoch may be wrong too.
                     partition.set_leader(endpoint, -1);
-                    partition.misdirections = 0;
-                    cx.lanes.fleet.drain(cx.now, lane);
+                    partition.not_leader_count = 0;
+                    cx.pool.balancer.drain(cx.now, lane);
                 }
             }
         }
-        if let Some(hint) = later.leader.as_ref().filter(|it| it.epoch > partition.leader_epoch) {
-            let leader = Some(broker_endpoint(hint.id));
+        if let Some(new) = retriable.leader.as_ref().filter(|it| it.epoch > partition.leader_epoch)
+        {
+            let leader = Some(broker_endpoint(new.id));
             if leader != partition.leader {
                 partition.retry_at = cx.now;
             }
-            partition.set_leader(leader, hint.epoch);
-            hint.broker.iter().for_each(|broker| self.cluster.add_broker(broker));
+            partition.set_leader(leader, new.epoch);
+            new.broker.iter().for_each(|broker| self.cluster.add_broker(broker));
             self.connect(cx);
         }
     }

@@ -37,7 +37,7 @@ const KNOWN_FOR: Duration = Duration::from_secs(1);
 const RECORD_AGE_MS_MAX: i64 = 10 * 60 * 1000;
 
 /// Consecutive keyed records of a frame that wait for a batch.
-pub(super) struct Piece {
+pub(super) struct KeyedRun {
     pub(super) spool: SpoolId,
     pub(super) records: Range<u64>,
     /// Its share of the frame's compressed bytes.
@@ -47,7 +47,7 @@ pub(super) struct Piece {
 
 /// The sequence numbers of a batch and the other state in its send log entry.
 #[derive(Clone, Copy)]
-struct Numbers {
+struct SavedSequence {
     sequence: Sequence,
     origin: Origin,
     entry: Option<EntryId>,
@@ -57,17 +57,17 @@ struct Numbers {
 
 pub(super) struct PartitionBatch {
     pub(super) batch: Batch,
-    numbers: Option<Numbers>,
+    numbers: Option<SavedSequence>,
     /// The lane and the token of the attempt in flight.
     flight: Option<(LaneId, u64)>,
     /// If an attempt may have been appended: the end sequence of the smallest such attempt that
     /// covers this batch. That is beyond its own end if it was split off a larger one.
-    doubt: Option<i32>,
+    in_doubt_end: Option<i32>,
     /// The broker has answered OUT_OF_ORDER_SEQUENCE, and the responses to later batches must show
     /// whether this one is stored.
     is_out_of_order: bool,
     /// The last response was that the broker is not the leader.
-    was_misdirected: bool,
+    was_not_leader: bool,
 }
 
 impl PartitionBatch {
@@ -76,9 +76,9 @@ impl PartitionBatch {
             batch,
             numbers: None,
             flight: None,
-            doubt: None,
+            in_doubt_end: None,
             is_out_of_order: false,
-            was_misdirected: false,
+            was_not_leader: false,
         }
     }
 
@@ -87,7 +87,7 @@ impl PartitionBatch {
     }
 
     pub(super) fn is_in_doubt(&self) -> bool {
-        self.doubt.is_some()
+        self.in_doubt_end.is_some()
     }
 
     fn end_sequence(&self) -> Option<i32> {
@@ -133,7 +133,7 @@ impl PartitionBatch {
 
 /// What a partition can send now.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum NextBatch {
     /// The existing batch with this index.
     Waiting(usize),
     New,
@@ -149,7 +149,7 @@ pub(super) struct Partition {
     /// In send order. The numbered batches of each producer have consecutive sequences.
     batches: VecDeque<PartitionBatch>,
     /// Keyed records that follow the batches, and whether more may be added at present.
-    pub(super) queued: VecDeque<Piece>,
+    pub(super) queued: VecDeque<KeyedRun>,
     pub(super) is_accepting: bool,
     /// The first keyed record that was skipped while the partition was not accepting records.
     pub(super) behind: Option<Position>,
@@ -162,7 +162,7 @@ pub(super) struct Partition {
     next_offset: i64,
     pub(super) retry_at: Moment,
     /// The number of consecutive "not the leader" responses.
-    pub(super) misdirections: u32,
+    pub(super) not_leader_count: u32,
     /// When the partition began to fail, and the latest error.
     pub(super) failure: Option<(Moment, String)>,
     /// Orders the partitions by when they last got a batch.
@@ -178,7 +178,7 @@ impl Partition {
     pub(super) fn set_leader(&mut self, leader: Option<EndpointId>, epoch: i32) {
         if (leader, epoch) != (self.leader, self.leader_epoch) {
             (self.leader, self.leader_epoch, self.known) = (leader, epoch, None);
-            self.misdirections = 0;
+            self.not_leader_count = 0;
         }
     }
 
@@ -217,9 +217,9 @@ impl Partition {
         lane: LaneId,
         state: Idempotence,
         window: usize,
-    ) -> Option<Turn> {
+    ) -> Option<NextBatch> {
         let index = self.batches.iter().position(|it| it.flight.is_none() && !it.is_out_of_order);
-        let turn = index.map_or(Turn::New, Turn::Waiting);
+        let turn = index.map_or(NextBatch::New, NextBatch::Waiting);
         let has_numbers = index.is_some_and(|index| self.batches[index].numbers.is_some());
         let earlier = index.unwrap_or(self.batches.len());
         let may_send = match (self.lane(), state) {
@@ -284,13 +284,13 @@ impl Partition {
         let offset_min = self.next_offset.saturating_add(earlier.map(i64::from).sum());
         let evidence = Evidence::Whole;
         self.batches[index].numbers =
-            Some(Numbers { sequence, origin, entry: None, offset_min, evidence });
+            Some(SavedSequence { sequence, origin, entry: None, offset_min, evidence });
         self.batches[index].save(self.index, backlog);
         true
     }
 
     pub(super) fn set_in_flight(&mut self, index: usize, lane: LaneId, token: u64) {
-        (self.batches[index].flight, self.batches[index].was_misdirected) =
+        (self.batches[index].flight, self.batches[index].was_not_leader) =
             (Some((lane, token)), false);
     }
 
@@ -311,8 +311,8 @@ impl Partition {
         let encoding = Encoding::from_stored(saved.rewrite, saved.time_ms);
         let mut batch = PartitionBatch::new(Batch { encoding, ..Batch::new(selection) });
         batch.numbers =
-            Some(Numbers { sequence, origin, entry: Some(entry), offset_min, evidence });
-        batch.doubt = batch.end_sequence();
+            Some(SavedSequence { sequence, origin, entry: Some(entry), offset_min, evidence });
+        batch.in_doubt_end = batch.end_sequence();
         self.batches.insert(index.unwrap_or(self.batches.len()), batch);
     }
 
@@ -331,7 +331,7 @@ impl Partition {
 /// Responses.
 impl Partition {
     /// Ends an attempt, and returns the index of its batch.
-    pub(super) fn land(&mut self, token: u64) -> Option<usize> {
+    pub(super) fn finish_attempt(&mut self, token: u64) -> Option<usize> {
         let index = self.batches.iter().position(|it| it.flight.is_some_and(|it| it.1 == token))?;
         self.batches[index].flight = None;
         Some(index)
@@ -347,11 +347,11 @@ impl Partition {
         &mut self,
         index: usize,
         may_be_stored: bool,
-        is_misdirected: bool,
+        is_not_leader: bool,
     ) {
         let batch = &mut self.batches[index];
-        batch.doubt = if may_be_stored { batch.end_sequence() } else { batch.doubt };
-        batch.was_misdirected = is_misdirected;
+        batch.in_doubt_end = if may_be_stored { batch.end_sequence() } else { batch.in_doubt_end };
+        batch.was_not_leader = is_not_leader;
         self.known = None;
     }
 
@@ -374,12 +374,12 @@ impl Partition {
         }
         let is_own = self.next.is_some_and(|next| stored.has_producer_of(next));
         let is_recent =
-            cx.lanes.wall_ms().saturating_sub(stored.batch.sent.max_ms) < RECORD_AGE_MS_MAX;
+            cx.pool.wall_ms().saturating_sub(stored.batch.sent.max_ms) < RECORD_AGE_MS_MAX;
         self.known = (is_own && is_recent).then_some((lane, cx.now));
-        (self.failure, self.misdirections) = (None, 0);
+        (self.failure, self.not_leader_count) = (None, 0);
         if let Some(numbers) = stored.numbers {
             let is_contiguous = offset.is_none_or(|offset| offset >= numbers.offset_min);
-            self.pass(cx, index, numbers.sequence, is_contiguous);
+            self.infer_earlier_stored(cx, index, numbers.sequence, is_contiguous);
         }
         cx.settle(stored.batch.selection, stored.numbers.and_then(|it| it.entry), resolution);
         is_regression
@@ -390,11 +390,17 @@ impl Partition {
     /// A broker that knows the producer appends without gaps, so the earlier batches of that
     /// producer are stored too. That does not hold if the offsets leave no room for them, or if the
     /// broker has just refused them because it was not the leader.
-    fn pass(&mut self, cx: &mut Context, count: usize, stored: Sequence, is_contiguous: bool) {
+    fn infer_earlier_stored(
+        &mut self,
+        cx: &mut Context,
+        count: usize,
+        stored: Sequence,
+        is_contiguous: bool,
+    ) {
         let mut is_proven = is_contiguous;
         for it in self.batches.range(..count).filter(|it| it.has_producer_of(stored)) {
             is_proven &=
-                it.evidence().is_some_and(|it| it != Evidence::Overtaken) && !it.was_misdirected;
+                it.evidence().is_some_and(|it| it != Evidence::Overtaken) && !it.was_not_leader;
         }
         let mut proven = 0;
         for earlier in self.batches.range_mut(..count).filter(|it| it.has_producer_of(stored)) {
@@ -421,20 +427,20 @@ impl Partition {
     /// is stored, and the following batches in doubt are sent to find out which.
     pub(super) fn handle_out_of_order(&mut self, cx: &mut Context, index: usize) {
         let batch = &self.batches[index];
-        let Some((sequence, doubt)) = batch.sequence().zip(batch.doubt) else {
-            return self.give_up_numbers(cx);
+        let Some((sequence, in_doubt_end)) = batch.sequence().zip(batch.in_doubt_end) else {
+            return self.abandon_sequences(cx);
         };
         if batch.evidence() == Some(Evidence::Passed) {
             return self.deliver_first(cx, index + 1);
         }
         let is_covered = |it: &&mut PartitionBatch| {
-            it.has_producer_of(sequence) && it.end_sequence() <= Some(doubt)
+            it.has_producer_of(sequence) && it.end_sequence() <= Some(in_doubt_end)
         };
         let covered = self.batches.range_mut(index..).take_while(is_covered);
         let next = index + covered.map(|it| it.is_out_of_order = true).count();
         let may_tell = |it: &PartitionBatch| it.has_producer_of(sequence) && it.is_in_doubt();
         if !self.batches.get(next).is_some_and(may_tell) && !self.deliver_if_split(cx) {
-            self.give_up_numbers(cx);
+            self.abandon_sequences(cx);
         }
     }
 
@@ -460,24 +466,24 @@ impl Partition {
 
     /// Removes the sequence numbers from the first numbered batch and all others of its producer.
     /// Their records will be sent under new ones. Nothing may be in flight.
-    pub(super) fn give_up_numbers(&mut self, cx: &mut Context) {
+    pub(super) fn abandon_sequences(&mut self, cx: &mut Context) {
         let Some(sequence) = self.batches.iter().find_map(PartitionBatch::sequence) else { return };
         self.has_gap |= self.next.is_some_and(|next| next.has_same_producer(sequence));
         // Newest first, so that the saved batches are always the oldest.
         for it in self.batches.iter_mut().rev().filter(|it| it.has_producer_of(sequence)) {
             let entry = it.numbers.take().and_then(|numbers| numbers.entry);
             it.erase(entry, &mut cx.backlog);
-            (it.doubt, it.is_out_of_order) = (None, false);
+            (it.in_doubt_end, it.is_out_of_order) = (None, false);
         }
     }
 
     /// Removes the sequence numbers of a batch that failed alone, so that its records can change.
     /// Returns its new index, which is lower if earlier batches turn out to be stored.
-    pub(super) fn unnumber(&mut self, cx: &mut Context, index: usize) -> usize {
+    pub(super) fn clear_sequence(&mut self, cx: &mut Context, index: usize) -> usize {
         let count = self.batches.len();
         if self.batches[index].numbers.is_some() {
             self.deliver_if_split(cx);
-            self.give_up_numbers(cx);
+            self.abandon_sequences(cx);
         }
         index - (count - self.batches.len())
     }
@@ -486,11 +492,11 @@ impl Partition {
     /// response to its first part shows whether it is stored.
     pub(super) fn split(&mut self, cx: &mut Context, mut index: usize, count: u32) {
         if !self.batches[index].is_in_doubt() {
-            index = self.unnumber(cx, index);
+            index = self.clear_sequence(cx, index);
         }
         let head = &mut self.batches[index];
         let mut tail = PartitionBatch {
-            doubt: head.doubt,
+            in_doubt_end: head.in_doubt_end,
             ..PartitionBatch::new(head.batch.split_off(count))
         };
         if let Some(numbers) = &mut head.numbers {
@@ -499,7 +505,7 @@ impl Partition {
                 numbers.evidence = Evidence::Part;
             }
             let offset_min = numbers.offset_min.saturating_add(count.into());
-            tail.numbers = numbers.sequence.after(count).map(|sequence| Numbers {
+            tail.numbers = numbers.sequence.after(count).map(|sequence| SavedSequence {
                 sequence,
                 offset_min,
                 ..*numbers
@@ -532,7 +538,7 @@ impl Partition {
     /// Returns all records to the backlog. Nothing may be in flight.
     pub(super) fn release_all(&mut self, cx: &mut Context, keyed: &QueueKey) {
         while self.batches.iter().any(|it| it.numbers.is_some()) {
-            self.give_up_numbers(cx);
+            self.abandon_sequences(cx);
         }
         for PartitionBatch { batch, .. } in std::mem::take(&mut self.batches) {
             match batch.selection.queue.class {
@@ -545,7 +551,7 @@ impl Partition {
 
     /// Returns the queued records to the backlog, which frees their share of the window.
     pub(super) fn release_queued(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
-        for Piece { spool, records, .. } in std::mem::take(&mut self.queued) {
+        for KeyedRun { spool, records, .. } in std::mem::take(&mut self.queued) {
             self.leave_behind(
                 backlog,
                 &Selection { spool, queue: keyed.clone(), ranges: vec![records] },
@@ -580,7 +586,7 @@ mod tests {
             }
             partition.set_in_flight(0, lane, 1);
             let turn = partition.turn(Moment(0), lane, Idempotence::Disabled, 5);
-            assert_eq!(turn == Some(Turn::Waiting(1)), expected);
+            assert_eq!(turn == Some(NextBatch::Waiting(1)), expected);
         }
     }
 }

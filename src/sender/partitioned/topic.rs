@@ -17,7 +17,7 @@ use crate::outputs::session::{self, TopicState};
 use crate::sender::backlog::Offer;
 use crate::sender::context::Context;
 use crate::sender::hosts::broker_endpoint;
-use crate::sender::partitioned::partition::{Partition, Piece};
+use crate::sender::partitioned::partition::{KeyedRun, Partition};
 use crate::sender::payload::UnpackedFrame;
 use crate::sender::retry::NO_TIME;
 use crate::spool::{DropReason, MIXED_KEYS, Origin, QueueClass, QueueKey, Resolution};
@@ -140,7 +140,7 @@ impl Topic {
         self.id = new.id.or(self.id);
         self.origin = Origin::new(cluster, self.id.as_ref());
         self.refusal = match (&new.state, self.refusal.take()) {
-            (TopicState::Open | TopicState::Made, _) => None,
+            (TopicState::Open | TopicState::Creating, _) => None,
             (state, Some((before, since))) if *state == before => Some((before, since)),
             (state, _) => Some((state.clone(), cx.now)),
         };
@@ -269,7 +269,7 @@ impl Topic {
         let mark = frame.as_ref().map(|frame| frame.partition());
         let mixed = frame.filter(|_| mark == Some(MIXED_KEYS));
         let unpacked =
-            mixed.and_then(|it| cx.payloads.unpack_for_window(spool, &it, size_of::<Piece>()));
+            mixed.and_then(|it| cx.payloads.unpack_for_window(spool, &it, size_of::<KeyedRun>()));
         let runs = match (&unpacked, mark) {
             (Some(frame), _) => runs_by_key(frame, &selection.ranges, count),
             (None, Some(mark)) if mark != MIXED_KEYS => {
@@ -294,7 +294,7 @@ impl Topic {
                 let share = (records.end - records.start) * u64::from(entry.body_bytes);
                 let bytes = (share / u64::from(entry.record_count)) as usize;
                 taken.ranges.push(records.clone());
-                partition.queued.push_back(Piece {
+                partition.queued.push_back(KeyedRun {
                     spool,
                     records,
                     bytes,

@@ -48,7 +48,7 @@ pub(crate) struct Attempt {
 
 /// How a failure affects its queue.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Setback {
+pub(super) enum FailureKind {
     /// The server has refused the request regardless of its records. The queue pauses at once.
     Unavailable,
     /// The server has refused individual records, possibly for their index. The queue pauses at
@@ -253,31 +253,33 @@ impl Breakers {
         now: Moment,
         queue: &QueueKey,
         attempt: Attempt,
-        setback: Setback,
+        kind: FailureKind,
     ) {
         let breaker = self.touch(now, queue, attempt.server);
-        let is_first_refusal = setback == Setback::Unretriable && !breaker.is_unretriable;
+        let is_first_refusal = kind == FailureKind::Unretriable && !breaker.is_unretriable;
         breaker.is_unretriable |= is_first_refusal;
         if breaker.failures > 0 && attempt.number <= breaker.failed_after && !is_first_refusal {
             return;
         }
         let failures = breaker.failures.saturating_add(1);
-        let pause = match setback {
-            Setback::Suspect if breaker.probe_at.is_none() && failures <= SUSPECT_FAILURES_FREE => {
+        let pause = match kind {
+            FailureKind::Suspect
+                if breaker.probe_at.is_none() && failures <= SUSPECT_FAILURES_FREE =>
+            {
                 None
             }
             // The newest batch is probed at once after the oldest has failed, so that an outage is
             // unlikely to end between the two.
-            Setback::Suspect if self.is_ordered && failures.is_multiple_of(2) => {
+            FailureKind::Suspect if self.is_ordered && failures.is_multiple_of(2) => {
                 Some(Duration::ZERO)
             }
-            Setback::Suspect => {
+            FailureKind::Suspect => {
                 let limits = Limits { shortest: SUSPECT_BACKOFF_MIN, ..self.backoff };
                 let earlier = failures.saturating_sub(SUSPECT_FAILURES_FREE + 1);
                 Some(limits.half_jitter(earlier, &mut self.random))
             }
-            Setback::Unretriable if failures == 1 => Some(Duration::ZERO),
-            Setback::Unretriable | Setback::Unavailable | Setback::ItemsUnavailable => {
+            FailureKind::Unretriable if failures == 1 => Some(Duration::ZERO),
+            FailureKind::Unretriable | FailureKind::Unavailable | FailureKind::ItemsUnavailable => {
                 Some(self.backoff(failures))
             }
         };
@@ -285,7 +287,7 @@ impl Breakers {
         let attempts = self.attempts;
         let breaker = self.touch(now, queue, attempt.server);
         (breaker.failures, breaker.failed_after) = (failures, attempts);
-        breaker.is_unavailable = setback == Setback::Unavailable;
+        breaker.is_unavailable = kind == FailureKind::Unavailable;
         breaker.probe_at = pause.map(|pause| now.after(pause));
     }
 

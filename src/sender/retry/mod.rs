@@ -5,15 +5,17 @@
 //! accepting others. This file covers batches with sequence numbers, which are stored whole or not
 //! at all. [`unnumbered`] covers the others.
 
+pub(super) mod bisection;
 pub(super) mod breakers;
-pub(super) mod triage;
 pub(super) mod unnumbered;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::batch::{Codec, Times};
-use crate::outputs::session::{Answer, Fault, Later, Misnumbered, Never, Scope, Until};
+use crate::outputs::session::{
+    Answer, Fault, Rejected, Retriable, RetryHint, Scope, SequenceError,
+};
 use crate::sender::backoff::{Limits, RETRY};
 use crate::sender::batch::{Batch, Encoding};
 use crate::spool::DropReason;
@@ -35,7 +37,7 @@ const REWRITTEN_AGE_MAX_MS: i64 = 1_000;
 const REWRITES_MAX: u32 = 8;
 
 /// The inputs of the policy apart from the batch and the response.
-pub(super) struct Facts {
+pub(super) struct RetryInputs {
     /// Whether the batch may be split inside its frames.
     pub(super) is_divisible: bool,
     /// Whether an earlier attempt may have been stored.
@@ -53,7 +55,7 @@ pub(super) enum Verdict {
     /// The batch was written, and the server sends no acknowledgements.
     Unconfirmed,
     /// Send the same bytes again after a pause.
-    Retry(Duration, Later),
+    Retry(Duration, Retriable),
     /// Send the same records in another encoding.
     Rewrite(Encoding),
     /// Send this many records first, and then the others.
@@ -61,62 +63,67 @@ pub(super) enum Verdict {
     /// Drop these records, given by number with the server's reason, and send the others.
     Reject(DropReason, BTreeMap<u64, String>),
     /// The server does not accept its sequence numbers.
-    Renumber(Misnumbered),
+    Renumber(SequenceError),
 }
 
 pub(super) fn is_too_large(answer: &Answer) -> bool {
-    matches!(answer, Answer::Never(Never { fault: Fault::Size, .. }))
+    matches!(answer, Answer::Rejected(Rejected { fault: Fault::Size, .. }))
 }
 
 /// Returns the verdict on a numbered batch. Changes only the batch's retry state.
-pub(super) fn decide(batch: &mut Batch, answer: Answer, facts: &Facts) -> Verdict {
+pub(super) fn decide(batch: &mut Batch, answer: Answer, inputs: &RetryInputs) -> Verdict {
     match answer {
         Answer::Delivered(offset) => Verdict::Delivered(offset),
         Answer::Written => Verdict::Unconfirmed,
         Answer::Renumber(cause) => Verdict::Renumber(cause),
-        Answer::Later(later) => after_error(batch, later, facts),
-        Answer::Never(never) => after_rejection(batch, never, facts),
+        Answer::Retriable(retriable) => after_error(batch, retriable, inputs),
+        Answer::Rejected(rejected) => after_rejection(batch, rejected, inputs),
         Answer::Itemized(_) | Answer::Partial { .. } | Answer::Regroup(_) => retry(String::new()),
     }
 }
 
 /// Retries a batch that was not stored.
-fn retry(words: String) -> Verdict {
-    let later = Later { may_be_stored: false, ..Later::new(Until::Soon, Scope::Topic, words) };
-    Verdict::Retry(RETRY.shortest, later)
+fn retry(reason: String) -> Verdict {
+    let retriable = Retriable {
+        may_be_stored: false,
+        ..Retriable::new(RetryHint::Backoff, Scope::Topic, reason)
+    };
+    Verdict::Retry(RETRY.shortest, retriable)
 }
 
-fn after_error(batch: &mut Batch, later: Later, facts: &Facts) -> Verdict {
+fn after_error(batch: &mut Batch, retriable: Retriable, inputs: &RetryInputs) -> Verdict {
     let state = &mut batch.retry;
-    let pause = match later.until {
-        Until::Soon | Until::Asked | Until::Reconnected => state.backoff.next_ceiling(RETRY),
-        Until::Allowed => DENIED_PAUSE,
-        Until::Calm => state.backoff.next_ceiling(THROTTLED),
-        Until::Clear => {
+    let pause = match retriable.hint {
+        RetryHint::Backoff | RetryHint::RefreshMetadata | RetryHint::Reconnect => {
+            state.backoff.next_ceiling(RETRY)
+        }
+        RetryHint::Denied => DENIED_PAUSE,
+        RetryHint::Throttled => state.backoff.next_ceiling(THROTTLED),
+        RetryHint::Unknown => {
             // A failing server accepts nothing, so the error counts against the batch only if
             // others were accepted since its last error.
-            state.suspicions += u32::from(state.accepted.is_some_and(|it| facts.accepted > it));
-            state.accepted = state.accepted.max(Some(facts.accepted));
+            state.suspicions += u32::from(state.accepted.is_some_and(|it| inputs.accepted > it));
+            state.accepted = state.accepted.max(Some(inputs.accepted));
             if state.suspicions >= SUSPICIONS_MAX {
-                return bisect(batch, false, DropReason::Rejected, &later.words);
+                return bisect(batch, false, DropReason::Rejected, &retriable.reason);
             }
             state.backoff.next_ceiling(UNKNOWN_ERROR)
         }
     };
-    Verdict::Retry(pause, later)
+    Verdict::Retry(pause, retriable)
 }
 
-fn after_rejection(batch: &mut Batch, never: Never, facts: &Facts) -> Verdict {
-    let rewritten = match never.fault {
+fn after_rejection(batch: &mut Batch, rejected: Rejected, inputs: &RetryInputs) -> Verdict {
+    let rewritten = match rejected.fault {
         Fault::Size => {
-            return bisect(batch, facts.is_divisible, DropReason::TooLarge, &never.words);
+            return bisect(batch, inputs.is_divisible, DropReason::TooLarge, &rejected.reason);
         }
         // The retry verifies the stored bytes, so a second error is not caused by our disk.
         Fault::Checksum if !std::mem::replace(&mut batch.retry.was_corrupt, true) => {
-            return retry(never.words);
+            return retry(rejected.reason);
         }
         Fault::Times => {
-            next_times(batch, facts.wall_ms).map(|times| Encoding { times, ..batch.encoding })
+            next_times(batch, inputs.wall_ms).map(|times| Encoding { times, ..batch.encoding })
         }
         Fault::Codec => next_codec(batch).map(|it| Encoding { codec: Some(it), ..batch.encoding }),
         Fault::Checksum | Fault::Records | Fault::Unretriable => None,
@@ -125,25 +132,25 @@ fn after_rejection(batch: &mut Batch, never: Never, facts: &Facts) -> Verdict {
         return Verdict::Rewrite(encoding);
     }
     let records: Vec<u64> = batch.selection.records().collect();
-    let numbered = |(index, words): (u32, String)| Some((*records.get(index as usize)?, words));
-    let named: BTreeMap<u64, String> = never.records.into_iter().filter_map(numbered).collect();
-    match named.keys().next().filter(|_| facts.is_divisible) {
+    let numbered = |(index, reason): (u32, String)| Some((*records.get(index as usize)?, reason));
+    let named: BTreeMap<u64, String> = rejected.records.into_iter().filter_map(numbered).collect();
+    match named.keys().next().filter(|_| inputs.is_divisible) {
         // The response to the valid records before it shows whether the whole batch is stored.
-        Some(first) if facts.is_in_doubt && *first != records[0] => {
+        Some(first) if inputs.is_in_doubt && *first != records[0] => {
             Verdict::Split(records.partition_point(|record| record < first) as u32)
         }
         Some(_) => Verdict::Reject(DropReason::Rejected, named),
-        None => bisect(batch, facts.is_divisible, DropReason::Rejected, &never.words),
+        None => bisect(batch, inputs.is_divisible, DropReason::Rejected, &rejected.reason),
     }
 }
 
 /// Halves a batch, or drops it if it cannot be split.
-fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, words: &str) -> Verdict {
+fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, message: &str) -> Verdict {
     halve(batch, is_divisible).map_or_else(
         || {
             Verdict::Reject(
                 reason,
-                batch.selection.records().map(|it| (it, words.into())).collect(),
+                batch.selection.records().map(|it| (it, message.into())).collect(),
             )
         },
         Verdict::Split,
@@ -191,7 +198,8 @@ mod tests {
     use crate::sender::batch::Selection;
     use crate::spool::{QueueClass, QueueKey};
 
-    const FACTS: Facts = Facts { is_divisible: true, is_in_doubt: false, accepted: 0, wall_ms: 0 };
+    const FACTS: RetryInputs =
+        RetryInputs { is_divisible: true, is_in_doubt: false, accepted: 0, wall_ms: 0 };
 
     /// A batch of the records from 10 on, in frames of these sizes.
     fn batch(frames: &[u64]) -> Batch {
@@ -202,7 +210,7 @@ mod tests {
 
     fn rejection(fault: Fault, named: &[u32]) -> Answer {
         let records = named.iter().map(|index| (*index, "named".to_owned())).collect();
-        Answer::Never(Never { fault, records, words: "batch".to_owned() })
+        Answer::Rejected(Rejected { fault, records, reason: "batch".to_owned() })
     }
 
     fn rejected(verdict: Verdict) -> (DropReason, Vec<u64>) {
@@ -223,7 +231,7 @@ mod tests {
         let answer = || rejection(Fault::Records, &[2, 4, 99]);
         let verdict = decide(&mut batch(&[3, 3]), answer(), &FACTS);
         assert_eq!(rejected(verdict), (DropReason::Rejected, vec![12, 14]));
-        let in_doubt = Facts { is_in_doubt: true, ..FACTS };
+        let in_doubt = RetryInputs { is_in_doubt: true, ..FACTS };
         assert!(matches!(decide(&mut batch(&[3, 3]), answer(), &in_doubt), Verdict::Split(2)));
     }
 
@@ -231,8 +239,8 @@ mod tests {
     fn retries_back_off_to_one_second() {
         let mut batch = batch(&[1]);
         let pauses = [(); 6].map(|()| {
-            let later = Later::new(Until::Soon, Scope::Topic, String::new());
-            match decide(&mut batch, Answer::Later(later), &FACTS) {
+            let retriable = Retriable::new(RetryHint::Backoff, Scope::Topic, String::new());
+            match decide(&mut batch, Answer::Retriable(retriable), &FACTS) {
                 Verdict::Retry(pause, _) => pause.as_millis(),
                 other => panic!("{other:?}"),
             }
@@ -245,9 +253,9 @@ mod tests {
         for (others, is_dropped) in [(0, false), (1, true)] {
             let mut batch = batch(&[1]);
             let mut verdicts = (0..100).map(|attempt| {
-                let later = Later::new(Until::Clear, Scope::Topic, String::new());
-                let facts = Facts { accepted: attempt * others, ..FACTS };
-                decide(&mut batch, Answer::Later(later), &facts)
+                let retriable = Retriable::new(RetryHint::Unknown, Scope::Topic, String::new());
+                let inputs = RetryInputs { accepted: attempt * others, ..FACTS };
+                decide(&mut batch, Answer::Retriable(retriable), &inputs)
             });
             let dropped_at = verdicts.position(|verdict| matches!(verdict, Verdict::Reject(..)));
             assert_eq!(dropped_at, is_dropped.then_some(SUSPICIONS_MAX as usize));

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use crate::common::ids::Moment;
 use crate::outputs::session::{
-    Answer, Fault, ItemError, ItemFault, Later, Never, RetryAfter, Scope, Until,
+    Answer, Fault, ItemError, ItemFault, Rejected, Retriable, RetryAfter, RetryHint, Scope,
 };
 use crate::sender::batch::Selection;
-use crate::sender::retry::breakers::{Attempt, Breakers, Setback};
-use crate::sender::retry::triage::Triage;
+use crate::sender::retry::bisection::Bisection;
+use crate::sender::retry::breakers::{Attempt, Breakers, FailureKind};
 use crate::spool::{DropReason, QueueKey};
 
 /// Consecutive invalid requests that a relay passes back to its producers, which bisect them.
@@ -44,14 +44,14 @@ const ERROR: Search = Search { plain_retries: 1, parts: 4, strikes: 8 };
 
 /// The retry policy's state for one batch.
 #[derive(Default)]
-pub(crate) struct History {
+pub(crate) struct RetryHistory {
     /// Whether the latest attempt probes a paused queue.
     pub(crate) is_probe: bool,
     /// Whether the server has accepted that attempt, which may have carried only some records.
     pub(crate) was_accepted: bool,
     /// The most batches in its request, lowered to find the cause of a rejected request.
     pub(crate) batches_max: Option<usize>,
-    triage: Option<Triage>,
+    bisection: Option<Bisection>,
     failures: u32,
     /// The number of suspect failures in requests that had no other batch.
     lone_failures: u32,
@@ -61,31 +61,36 @@ pub(crate) struct History {
     first_failed_after: Option<u64>,
 }
 
-impl History {
-    pub(crate) fn is_triaged(&self) -> bool {
-        self.triage.is_some()
+impl RetryHistory {
+    pub(crate) fn is_bisecting(&self) -> bool {
+        self.bisection.is_some()
     }
 
     /// Starts to track the records individually. The first selection has 1/`parts` of them.
-    pub(crate) fn triage(&mut self, records: &Selection, is_divisible: bool, parts: usize) {
-        let mut triage = Triage::new(records.records(), is_divisible);
+    pub(crate) fn start_bisection(
+        &mut self,
+        records: &Selection,
+        is_divisible: bool,
+        parts: usize,
+    ) {
+        let mut bisection = Bisection::new(records.records(), is_divisible);
         if parts > 1 {
-            triage.narrow(parts);
+            bisection.narrow(parts);
         }
-        self.triage = Some(triage);
+        self.bisection = Some(bisection);
     }
 
     /// The records of the next attempt, and whether to flatten them; `None` for the whole batch.
     pub(crate) fn select(&mut self, is_sample: bool) -> Option<(Vec<u64>, bool)> {
-        let triage = self.triage.as_mut()?;
-        triage.select(is_sample);
-        Some((triage.selected_records(), triage.flattens()))
+        let bisection = self.bisection.as_mut()?;
+        bisection.select(is_sample);
+        Some((bisection.selected_records(), bisection.flattens()))
     }
 }
 
 /// The result of evaluating an attempt. Records that it does not list are sent again.
 #[derive(Default)]
-pub(crate) struct Progress {
+pub(crate) struct AttemptOutcome {
     /// Whether the server has processed the request, and whether all of the batch is delivered.
     pub(crate) is_acknowledged: bool,
     pub(crate) is_complete: bool,
@@ -113,72 +118,72 @@ pub(crate) struct Evaluation<'a> {
     pub(crate) wall_ms: i64,
     pub(crate) breakers: &'a mut Breakers,
     pub(crate) selection: &'a Selection,
-    pub(crate) history: &'a mut History,
+    pub(crate) history: &'a mut RetryHistory,
     pub(crate) attempt: Attempt,
     /// The number of batches in the request, which share its outcome.
     pub(crate) batches: usize,
     pub(crate) is_divisible: bool,
     pub(crate) is_returned: bool,
-    pub(crate) progress: Progress,
+    pub(crate) outcome: AttemptOutcome,
 }
 
 impl<'a> Evaluation<'a> {
-    pub(crate) fn of_answer(mut self, answer: Answer) -> Progress {
+    pub(crate) fn of_answer(mut self, answer: Answer) -> AttemptOutcome {
         match answer {
-            Answer::Delivered(_) | Answer::Written if self.history.triage.is_none() => {
+            Answer::Delivered(_) | Answer::Written if self.history.bisection.is_none() => {
                 self.accept();
-                self.progress.is_complete = true;
+                self.outcome.is_complete = true;
             }
             Answer::Delivered(_) | Answer::Written => self.itemize(&[]),
             Answer::Itemized(errors) => self.itemize(&errors),
             Answer::Partial { rejected, .. } => {
                 self.itemize(&[]);
-                let delivered = self.progress.delivered.len().saturating_sub(rejected as usize);
-                self.progress.unnamed = self.progress.delivered.split_off(delivered);
+                let delivered = self.outcome.delivered.len().saturating_sub(rejected as usize);
+                self.outcome.unnamed = self.outcome.delivered.split_off(delivered);
             }
-            Answer::Later(later) if later.until == Until::Clear => {
-                self.search(ERROR, &later.words);
-                self.honour_retry_after(&later);
+            Answer::Retriable(retriable) if retriable.hint == RetryHint::Unknown => {
+                self.search(ERROR, &retriable.reason);
+                self.honour_retry_after(&retriable);
             }
-            Answer::Later(later) => self.back_off_after(&later),
-            Answer::Never(never) => self.handle_rejection(&never),
+            Answer::Retriable(retriable) => self.back_off_after(&retriable),
+            Answer::Rejected(rejected) => self.handle_rejection(&rejected),
             Answer::Regroup(batches_max) => self.regroup(batches_max),
             Answer::Renumber(_) => {}
         }
-        self.progress
+        self.outcome
     }
 
     /// Evaluates an attempt whose connection closed without a response.
-    pub(crate) fn of_loss(mut self, words: &str) -> Progress {
-        self.search(ERROR, words);
-        self.progress
+    pub(crate) fn of_loss(mut self, reason: &str) -> AttemptOutcome {
+        self.search(ERROR, reason);
+        self.outcome
     }
 
     /// Updates only the breakers. [`decide`](super::decide) handles the records of a numbered
     /// batch.
-    pub(crate) fn of_numbered(mut self, answer: &Answer) -> Progress {
+    pub(crate) fn of_numbered(mut self, answer: &Answer) -> AttemptOutcome {
         match answer {
-            Answer::Later(later) => self.back_off_after(later),
+            Answer::Retriable(retriable) => self.back_off_after(retriable),
             _ => self.breakers.record_success(self.now, self.queue(), self.attempt),
         }
-        self.progress
+        self.outcome
     }
 
     fn queue(&self) -> &'a QueueKey {
         &self.selection.queue
     }
 
-    fn triage(&mut self) -> &mut Triage {
-        let new = || Triage::new(self.selection.records(), self.is_divisible);
-        self.history.triage.get_or_insert_with(new)
+    fn bisection(&mut self) -> &mut Bisection {
+        let new = || Bisection::new(self.selection.records(), self.is_divisible);
+        self.history.bisection.get_or_insert_with(new)
     }
 
     fn is_paused(&self) -> bool {
         self.breakers.is_paused(self.queue(), self.attempt.server)
     }
 
-    fn record_failure(&mut self, setback: Setback) {
-        self.breakers.record_failure(self.now, self.queue(), self.attempt, setback);
+    fn record_failure(&mut self, kind: FailureKind) {
+        self.breakers.record_failure(self.now, self.queue(), self.attempt, kind);
     }
 
     /// Whether the server has accepted a batch of the queue that was sent after this one failed.
@@ -189,10 +194,10 @@ impl<'a> Evaluation<'a> {
 
     /// Records that the server has processed the request.
     fn accept(&mut self) {
-        (self.progress.is_acknowledged, self.history.was_accepted) = (true, true);
+        (self.outcome.is_acknowledged, self.history.was_accepted) = (true, true);
         self.breakers.record_success(self.now, self.queue(), self.attempt);
-        let was_transient = match &mut self.history.triage {
-            Some(triage) => triage.record_success(),
+        let was_transient = match &mut self.history.bisection {
+            Some(bisection) => bisection.record_success(),
             None => self.history.lone_failures > 0,
         };
         if was_transient {
@@ -201,12 +206,12 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Counts a failure against the queue, or returns a backoff for this batch alone.
-    fn back_off(&mut self, setback: Setback) -> Duration {
+    fn back_off(&mut self, kind: FailureKind) -> Duration {
         self.history.failures += 1;
         self.breakers.is_failing = true;
         let others_succeed = self.others_succeed();
         if self.history.is_probe || !others_succeed {
-            self.record_failure(setback);
+            self.record_failure(kind);
         }
         if others_succeed {
             self.breakers.backoff(self.history.failures - 1)
@@ -215,14 +220,14 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    fn back_off_after(&mut self, later: &Later) {
-        self.progress.is_overloaded = later.until == Until::Calm;
-        self.progress.pause = self.back_off(Setback::Unavailable);
-        self.honour_retry_after(later);
+    fn back_off_after(&mut self, retriable: &Retriable) {
+        self.outcome.is_overloaded = retriable.hint == RetryHint::Throttled;
+        self.outcome.pause = self.back_off(FailureKind::Unavailable);
+        self.honour_retry_after(retriable);
     }
 
-    fn honour_retry_after(&mut self, later: &Later) {
-        let delay = match later.retry_after {
+    fn honour_retry_after(&mut self, retriable: &Retriable) {
+        let delay = match retriable.retry_after {
             None => return,
             Some(RetryAfter::Delay(delay)) => delay,
             Some(RetryAfter::UnixTime(time)) => {
@@ -232,7 +237,7 @@ impl<'a> Evaluation<'a> {
         let (queue, server) = (self.queue(), self.attempt.server);
         // A queue that stays over its own limit must not keep the whole server paused.
         let is_repeated = self.breakers.failures(queue, server) > 1 && self.is_paused();
-        self.progress.throttled = match later.scope == Scope::Topic && is_repeated {
+        self.outcome.throttled = match retriable.scope == Scope::Topic && is_repeated {
             true => self.breakers.delay_probe(self.now, queue, server, delay),
             false => self.breakers.throttle(self.now, server, delay),
         };
@@ -244,81 +249,81 @@ impl<'a> Evaluation<'a> {
 
     fn regroup(&mut self, batches_max: usize) {
         self.limit_requests(batches_max);
-        self.progress.is_regrouped = true;
+        self.outcome.is_regrouped = true;
     }
 
     /// Drops the records of the attempt.
-    fn reject_selected(&mut self, words: &str, reason: DropReason, is_proven: bool) {
-        for index in self.triage().selected.clone() {
-            let record = self.triage().resolve(index);
-            self.progress.rejected.insert(record, words.to_owned());
+    fn reject_selected(&mut self, message: &str, reason: DropReason, is_proven: bool) {
+        for index in self.bisection().selected.clone() {
+            let record = self.bisection().resolve(index);
+            self.outcome.rejected.insert(record, message.to_owned());
         }
-        self.progress.rejection = Some((reason, is_proven));
+        self.outcome.rejection = Some((reason, is_proven));
     }
 
-    fn handle_rejection(&mut self, never: &Never) {
+    fn handle_rejection(&mut self, rejected: &Rejected) {
         let failures = self.breakers.failures(self.queue(), self.attempt.server);
-        let (is_probe, words) = (self.history.is_probe, &never.words);
-        match never.fault {
-            Fault::Checksum => self.reject_selected(words, DropReason::Rejected, true),
+        let (is_probe, message) = (self.history.is_probe, &rejected.reason);
+        match rejected.fault {
+            Fault::Checksum => self.reject_selected(message, DropReason::Rejected, true),
             Fault::Unretriable => {
-                self.record_failure(Setback::Unretriable);
+                self.record_failure(FailureKind::Unretriable);
                 if is_probe && self.breakers.is_flowing(self.queue()) {
                     // Another server accepts this queue, so the record is retried there.
                     return;
                 }
                 self.breakers.enter_slow_start(self.queue());
                 if !self.is_returned || failures < RETURNED_FAILURES_MAX {
-                    self.reject_selected(words, DropReason::Rejected, failures == 0);
+                    self.reject_selected(message, DropReason::Rejected, failures == 0);
                 }
             }
             Fault::Size if self.batches > 1 => self.regroup(self.batches / 2),
             // A server that calls every single record too large is misconfigured.
             Fault::Size if !is_probe => {
-                self.progress.is_too_large = self.triage().narrow(2);
-                if !self.progress.is_too_large {
-                    self.record_failure(Setback::Suspect);
-                    self.reject_selected(words, DropReason::TooLarge, true);
+                self.outcome.is_too_large = self.bisection().narrow(2);
+                if !self.outcome.is_too_large {
+                    self.record_failure(FailureKind::Suspect);
+                    self.reject_selected(message, DropReason::TooLarge, true);
                 }
             }
             fault if self.is_returned && self.batches == 1 && failures < RETURNED_FAILURES_MAX => {
                 let reason =
                     if fault == Fault::Size { DropReason::TooLarge } else { DropReason::Rejected };
-                self.record_failure(Setback::Suspect);
-                self.reject_selected(words, reason, true);
+                self.record_failure(FailureKind::Suspect);
+                self.reject_selected(message, reason, true);
             }
-            _invalid => self.search(INVALID, words),
+            _invalid => self.search(INVALID, message),
         }
     }
 
     /// Narrows the search for the record that makes the request fail, if there is one.
-    fn search(&mut self, search: Search, words: &str) {
+    fn search(&mut self, search: Search, reason: &str) {
         if self.history.failures >= search.plain_retries {
             self.limit_requests(self.batches.div_ceil(search.parts));
         }
         self.history.lone_failures += u32::from(self.batches == 1);
         let divides = self.batches == 1 && self.history.lone_failures > search.plain_retries;
         let attempts = self.breakers.attempts();
-        if divides && self.triage().record_failure(search.parts, attempts) {
-            return self.judge_suspect(search, words);
+        if divides && self.bisection().record_failure(search.parts, attempts) {
+            return self.handle_suspect(search, reason);
         }
         // The next attempt is smaller, so the batch itself need not wait.
-        self.back_off(Setback::Suspect);
+        self.back_off(FailureKind::Suspect);
     }
 
     /// Handles a record that has failed alone again: drops it, or lets it back off.
-    fn judge_suspect(&mut self, search: Search, words: &str) {
+    fn handle_suspect(&mut self, search: Search, reason: &str) {
         self.breakers.is_failing = true;
         let is_paused = self.is_paused();
         if is_paused {
-            self.record_failure(Setback::Suspect);
+            self.record_failure(FailureKind::Suspect);
         }
         let accepted = self.breakers.accepted(self.queue(), self.attempt.server);
         let is_erratic = self.breakers.is_erratic();
-        let (ends_round, suspicion) = (self.triage().ends_round(), self.triage().suspicion());
+        let (ends_round, suspicion) = (self.bisection().ends_round(), self.bisection().suspicion());
         if is_paused || accepted <= suspicion.since || is_erratic && search == ERROR {
             let failures = suspicion.failures;
-            self.progress.pause = self.breakers.backoff(failures.into());
+            self.outcome.pause = self.breakers.backoff(failures.into());
             return;
         }
         suspicion.strikes += 1;
@@ -328,15 +333,15 @@ impl<'a> Evaluation<'a> {
         }
         let (strikes, search) = (suspicion.strikes, if is_erratic { ERROR } else { search });
         if strikes >= search.strikes {
-            self.reject_selected(words, DropReason::Rejected, true);
+            self.reject_selected(reason, DropReason::Rejected, true);
         } else if search == ERROR && ends_round {
-            self.progress.pause = self.breakers.backoff(strikes.into());
+            self.outcome.pause = self.breakers.backoff(strikes.into());
         }
     }
 
     /// Applies per-record results. Records without an error are stored.
     fn itemize(&mut self, errors: &[ItemError]) {
-        let (flattens, selected) = (self.triage().flattens(), self.triage().selected.clone());
+        let (flattens, selected) = (self.bisection().flattens(), self.bisection().selected.clone());
         if errors.len() < selected.len() {
             self.accept();
             self.history.first_failed_after = Some(0);
@@ -360,33 +365,33 @@ impl<'a> Evaluation<'a> {
         let (mut kept, mut errors) = (0, errors.iter().peekable());
         for (position, index) in (0..).zip(selected.iter().copied()) {
             let own = errors.next_if(|error| error.index == position);
-            let triage = self.triage();
-            match (if triage.is_divisible { own } else { worst }).map(|it| (fault_of(it), it)) {
+            let bisection = self.bisection();
+            match (if bisection.is_divisible { own } else { worst }).map(|it| (fault_of(it), it)) {
                 None => {
-                    let record = triage.resolve(index);
-                    self.progress.delivered.push(record);
+                    let record = bisection.resolve(index);
+                    self.outcome.delivered.push(record);
                 }
-                Some((ItemFault::Mapping, _)) if !flattens => triage.flatten(index),
+                Some((ItemFault::Mapping, _)) if !flattens => bisection.flatten(index),
                 Some((fault, error))
                     if fault == ItemFault::Mapping || fault == ItemFault::Unknown && is_proven =>
                 {
-                    let record = triage.resolve(index);
-                    self.progress.rejected.insert(record, error.words.clone());
+                    let record = bisection.resolve(index);
+                    self.outcome.rejected.insert(record, error.reason.clone());
                 }
                 Some(_) => kept += 1,
             }
         }
-        self.progress.rejection = Some((DropReason::Rejected, true));
+        self.outcome.rejection = Some((DropReason::Rejected, true));
         let has_progressed = kept < selected.len();
         if has_progressed {
-            (self.history.failures, self.progress.is_acknowledged) = (1, true);
+            (self.history.failures, self.outcome.is_acknowledged) = (1, true);
         }
         let Some(worst) = worst.map(fault_of).filter(|_| kept > 0) else { return };
-        self.progress.is_overloaded = worst == ItemFault::Overloaded;
-        self.progress.pause = match worst {
+        self.outcome.is_overloaded = worst == ItemFault::Overloaded;
+        self.outcome.pause = match worst {
             _ if has_progressed => self.breakers.backoff(1),
-            ItemFault::Unknown => self.back_off(Setback::Suspect),
-            _ => self.back_off(Setback::ItemsUnavailable),
+            ItemFault::Unknown => self.back_off(FailureKind::Suspect),
+            _ => self.back_off(FailureKind::ItemsUnavailable),
         };
     }
 }

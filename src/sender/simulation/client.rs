@@ -40,8 +40,8 @@ use crate::sender::Parts;
 use crate::sender::Refusals;
 use crate::sender::Sender;
 use crate::sender::credentials::Watch;
-use crate::sender::world::Stream;
-use crate::sender::world::World;
+use crate::sender::runtime::Runtime;
+use crate::sender::runtime::Stream;
 use crate::slots::Roots;
 use crate::spool;
 use crate::stats::Counters;
@@ -105,7 +105,7 @@ impl Client {
             notifier: Notifier::new(None, counters.clone()),
         };
         let (network, deadline) = (network.clone(), Arc::<Mutex<Option<u64>>>::default());
-        let world = Sockets {
+        let runtime = Sockets {
             network: network.clone(),
             deadline: deadline.clone(),
             lanes: BTreeMap::new(),
@@ -115,7 +115,7 @@ impl Client {
             arena: None,
             placement: shared.placement.clone(),
             settings: settings.clone(),
-            world: Box::new(world),
+            world: Box::new(runtime),
             waker: poller.waker(),
             seed: id as u64,
             credentials: Watch::start(&settings, poller.waker()).unwrap(),
@@ -126,7 +126,7 @@ impl Client {
             refusals: Refusals::Divided,
             in_flight_bytes_total: options.bytes_max / 4,
         });
-        sender.cx.lanes.start(sender.cx.lanes.now());
+        sender.cx.pool.start(sender.cx.pool.now());
         let encoder = Encoder::new(settings.clone(), shared.placement.clone(), None).unwrap();
         let adoption = Adoption::new(shared.clone(), roots, adopt::Options::new(settings, options));
         let (groups, _poller) = (0, poller);
@@ -236,7 +236,7 @@ struct Sockets {
     lanes: BTreeMap<usize, LaneId>,
 }
 
-impl World for Sockets {
+impl Runtime for Sockets {
     fn now(&self) -> Moment {
         Moment(self.network.lock().now * NANOS_PER_MS)
     }
@@ -296,7 +296,7 @@ impl Stream for Socket {
         Ok(true)
     }
 
-    fn took_all(&self) -> bool {
+    fn is_clean_close(&self) -> bool {
         true
     }
 

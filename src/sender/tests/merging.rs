@@ -17,7 +17,7 @@ fn keyed_records_arrive_once_and_in_order_through_kills_and_rejections() {
         for _ in 0..25 {
             let is_killed = dice.roll(5) == 0;
             if is_killed {
-                let mut lanes = site.sender.cx.lanes.fleet.lanes();
+                let mut lanes = site.sender.cx.pool.balancer.lanes();
                 killed_in_flight += u64::from(lanes.any(|lane| lane.in_flight_batches > 0));
                 drop(lanes);
                 site = site.restart();

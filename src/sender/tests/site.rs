@@ -72,7 +72,7 @@ impl Site {
             refusals: Refusals::Divided,
             in_flight_bytes_total: options.bytes_max / 4,
         });
-        sender.cx.lanes.start(outdoors.now());
+        sender.cx.pool.start(outdoors.now());
         Self {
             dir,
             _poller: poller,

@@ -1,8 +1,9 @@
-//! A file that lists the receivers, `host:port` by lines, commas or spaces; `#` begins a comment.
+//! Discovery from a file of `host:port` entries, separated by newlines, commas or spaces. `#`
+//! begins a comment.
 //!
-//! Read anew each time and compared by content: that sees edits, renames over it, and the symbolic
-//! links that Kubernetes swaps for a ConfigMap, on every file system. What names no place is passed
-//! over and told; the others count.
+//! The file is reread each time and compared by content. On any file system, that detects edits,
+//! renames and the symbolic links that Kubernetes swaps for a ConfigMap. Malformed entries are
+//! skipped and reported.
 
 use std::path::PathBuf;
 
@@ -13,23 +14,23 @@ use crate::transport::discovery::checked;
 use crate::transport::host::parse_host;
 use crate::transport::private_file;
 
-/// See the module's head.
+/// Reads the server list from a file.
 pub(crate) struct FileSource {
     path: PathBuf,
     port: u16,
-    passed_over: Option<DiscoveryError>,
+    skipped: Option<DiscoveryError>,
 }
 
 impl FileSource {
-    /// The file need not exist yet. A missing port is `port`.
+    /// The file need not exist yet. `port` is the default port.
     pub(crate) fn new(path: PathBuf, port: u16) -> Self {
-        Self { path, port, passed_over: None }
+        Self { path, port, skipped: None }
     }
 }
 
 impl Source for FileSource {
     fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
-        self.passed_over = None;
+        self.skipped = None;
         let path = self.path.display().to_string();
         let bytes = private_file::read(&self.path)?;
         let text = String::from_utf8_lossy(&bytes);
@@ -43,7 +44,7 @@ impl Source for FileSource {
                     Err(error) => {
                         let place = format!("{path} line {}", index + 1);
                         let malformed = DiscoveryError::Malformed { place, error };
-                        self.passed_over.get_or_insert(malformed);
+                        self.skipped.get_or_insert(malformed);
                     }
                 }
             }
@@ -51,8 +52,8 @@ impl Source for FileSource {
         checked(&path, hosts)
     }
 
-    fn passed_over(&mut self) -> Option<DiscoveryError> {
-        self.passed_over.take()
+    fn skipped(&mut self) -> Option<DiscoveryError> {
+        self.skipped.take()
     }
 }
 
@@ -75,7 +76,7 @@ mod tests {
         ] {
             std::fs::write(&path, text).unwrap();
             assert_eq!(source.hosts().unwrap(), expected, "{text}");
-            assert!(source.passed_over().is_none(), "{text}");
+            assert!(source.skipped().is_none(), "{text}");
         }
         std::fs::write(&path, "# nobody\n").unwrap();
         assert!(message(&mut source).contains("receivers lists no host"));
@@ -90,7 +91,7 @@ mod tests {
         std::fs::write(&path, b"a:1\nb:0\nc:2\n\xff\n").unwrap();
         let mut source = FileSource::new(path, 514);
         assert_eq!(source.hosts().unwrap(), [("a".to_owned(), 1), ("c".to_owned(), 2)]);
-        let told = source.passed_over().unwrap().to_string();
+        let told = source.skipped().unwrap().to_string();
         assert!(told.contains("receivers line 2: `b:0` has no valid port"), "{told}");
     }
 }

@@ -1,13 +1,10 @@
-//! Where the receivers are, where the URL does not list them: a watched file, DNS SRV records,
-//! ZooKeeper.
+//! Service discovery: finds the servers in a file, DNS SRV records or ZooKeeper.
 //!
-//! One thread asks a [`Source`] at an interval and hands on what changed; a source that hangs or
-//! fails stalls nobody, and what was known stays. Knows no fleet and no protocol. To add a source:
-//! a module with its [`Source`], an entry in `config::Discovery`, an arm in
-//! `pipeline/sender/hosts.rs`.
+//! One thread polls a [`Source`] and publishes the list when it changes. If the source hangs or
+//! fails, the previous list stays in use. A new source needs a module here, a variant of
+//! `config::Discovery` and a match arm in `sender/hosts.rs`.
 //!
-//! Invariants: a list handed on is never empty, has no host twice and at most [`HOSTS_MAX`] of
-//! them.
+//! A published list has from 1 to [`HOSTS_MAX`] hosts, without duplicates.
 
 use std::io;
 use std::sync::Arc;
@@ -32,54 +29,44 @@ pub(crate) use srv::SrvSource;
 #[cfg(feature = "zookeeper")]
 pub(crate) use zookeeper::ZooKeeperSource;
 
-/// Hosts that one list may have; the fleet takes no more.
+/// The load balancer's limit on endpoints.
 pub(crate) const HOSTS_MAX: usize = 1024;
 
 /// Names or addresses with their ports.
 pub(crate) type Hosts = Vec<(String, u16)>;
 
-/// Something that knows where the receivers are.
+/// A provider of the current server list.
 pub(crate) trait Source: Send {
-    /// Asks anew. May block for as long as its own limits allow.
+    /// Fetches the list. May block, subject to the source's own timeouts.
     fn hosts(&mut self) -> Result<Hosts, DiscoveryError>;
 
-    /// The first thing in the last list that could not be understood and was passed over.
-    fn passed_over(&mut self) -> Option<DiscoveryError> {
+    /// Takes the error of the first malformed entry that the last fetch has skipped.
+    fn skipped(&mut self) -> Option<DiscoveryError> {
         None
     }
 }
 
-/// Why a source gave no list; what was known before stays in use.
+/// Why a source returned no list. The previous list stays in use.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DiscoveryError {
-    /// The file could not be read.
     #[error("discovery.file: {0}")]
     Unreadable(#[from] Unreadable),
-    /// A line or a node names no place.
+    /// An entry is not a valid host.
     #[error("{place}: {error}")]
     Malformed {
-        /// Which line or node.
+        /// The line or ZooKeeper node.
         place: String,
-        /// What is wrong with it.
         error: HostError,
     },
-    /// Nobody is listed.
     #[error("{0} lists no host; keeping the previous list")]
     Empty(String),
-    /// More than [`HOSTS_MAX`].
     #[error("{place} lists {given} hosts, at most {HOSTS_MAX} are allowed")]
-    TooMany {
-        /// Which source.
-        place: String,
-        /// How many it lists.
-        given: usize,
-    },
-    /// The server that was asked did not answer, or refused.
+    TooMany { place: String, given: usize },
+    /// The DNS or ZooKeeper query failed.
     #[error("{place}: {reason}")]
     Refused {
-        /// Which name or node.
+        /// The name or node that was queried.
         place: String,
-        /// What was said.
         reason: String,
     },
 }
@@ -88,39 +75,34 @@ pub(crate) enum DiscoveryError {
 struct State {
     found: Option<Hosts>,
     failures: u64,
-    /// What was wrong at the last look.
+    /// The error of the latest fetch, if any.
     last_failure: Option<DiscoveryError>,
     is_stopped: bool,
 }
 
 #[derive(Default)]
-struct Shared {
+struct DiscoveryState {
     state: Mutex<State>,
     stopped: Condvar,
 }
 
-/// See the module's head. Dropping it tells the thread to end, without waiting for a source that
-/// hangs.
+/// A handle to the discovery thread. Dropping it stops the thread, without waiting for it.
 pub(crate) struct Discovery {
-    shared: Arc<Shared>,
+    shared: Arc<DiscoveryState>,
 }
 
 impl Discovery {
-    /// Starts to ask `source`, at once and then every `interval`; `waker` is woken when the list
-    /// changed.
-    ///
-    /// # Errors
-    ///
-    /// The system gives no thread.
+    /// Starts a thread that polls `source` at once and then at each `interval`. `waker` is woken
+    /// when the list changes.
     pub(crate) fn start(
         source: Box<dyn Source>,
         interval: Duration,
         waker: Waker,
     ) -> io::Result<Self> {
-        let shared = Arc::<Shared>::default();
+        let shared = Arc::<DiscoveryState>::default();
         let state = shared.clone();
         let _detached = own_thread::start("logdrive-discover", move || {
-            ask_all(&state, source, interval, &waker);
+            poll_source(&state, source, interval, &waker);
         })?;
         Ok(Self { shared })
     }
@@ -130,12 +112,12 @@ impl Discovery {
         self.shared.state.lock().found.take()
     }
 
-    /// How often the source gave no list, or one with entries that were passed over.
+    /// Returns the number of fetches that failed or skipped entries.
     pub(crate) fn failures(&self) -> u64 {
         self.shared.state.lock().failures
     }
 
-    /// What was wrong at the last look; empty where nothing was.
+    /// Returns the error of the latest fetch, or an empty string.
     pub(crate) fn last_failure(&self) -> String {
         self.shared.state.lock().last_failure.as_ref().map(ToString::to_string).unwrap_or_default()
     }
@@ -148,11 +130,16 @@ impl Drop for Discovery {
     }
 }
 
-fn ask_all(shared: &Shared, mut source: Box<dyn Source>, interval: Duration, waker: &Waker) {
+fn poll_source(
+    shared: &DiscoveryState,
+    mut source: Box<dyn Source>,
+    interval: Duration,
+    waker: &Waker,
+) {
     let mut known = Hosts::new();
     loop {
         let answer = source.hosts();
-        let passed_over = source.passed_over();
+        let skipped = source.skipped();
         let mut state = shared.state.lock();
         state.last_failure = None;
         match answer {
@@ -164,7 +151,7 @@ fn ask_all(shared: &Shared, mut source: Box<dyn Source>, interval: Duration, wak
             Ok(_unchanged) => {}
             Err(failure) => state.last_failure = Some(failure),
         }
-        state.last_failure = state.last_failure.take().or(passed_over);
+        state.last_failure = state.last_failure.take().or(skipped);
         state.failures += u64::from(state.last_failure.is_some());
         let state = shared.stopped.wait_timeout_while(state, interval, |state| !state.is_stopped);
         if state.is_stopped {
@@ -173,7 +160,7 @@ fn ask_all(shared: &Shared, mut source: Box<dyn Source>, interval: Duration, wak
     }
 }
 
-/// Puts a list into the order and bounds that are promised.
+/// Sorts and deduplicates a list, and checks its length.
 fn checked(place: &str, mut hosts: Hosts) -> Result<Hosts, DiscoveryError> {
     hosts.sort_unstable();
     hosts.dedup();

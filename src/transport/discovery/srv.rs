@@ -1,12 +1,11 @@
-//! DNS SRV records (RFC 2782): the system's name servers are asked for each name.
+//! Discovery from DNS SRV records (RFC 2782).
 //!
-//! Of the records of a name those of the lowest priority number count of which one can be reached;
-//! the weights do not, since the fleet measures what each receiver can take. The targets are
-//! resolved like any other host.
+//! For each name, the records with the lowest priority number that has a reachable target are used.
+//! Weights are ignored, since the load balancer measures each server. The targets are resolved like
+//! any other host.
 //!
-//! The resolver of the C library knows no SRV records behind a safe interface, so the name servers
-//! of `/etc/resolv.conf` are asked by `rsdns`, for the names that resolv.conf(5) says; the file is
-//! read anew each time.
+//! The C library has no safe interface for SRV records, so `rsdns` queries the name servers in
+//! `/etc/resolv.conf`, following its search rules. The file is reread each time.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -38,7 +37,7 @@ const REACH_TIMEOUT: Duration = Duration::from_secs(1);
 const DNS_PORT: u16 = 53;
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
-/// See the module's head.
+/// Reads the server list from SRV records.
 pub(crate) struct SrvSource {
     names: Vec<String>,
     resolv_conf: PathBuf,
@@ -46,7 +45,7 @@ pub(crate) struct SrvSource {
 }
 
 impl SrvSource {
-    /// Asks the system's name servers for `names`, such as `_logdrive._tcp.example.com`.
+    /// `names` are service names such as `_logdrive._tcp.example.com`.
     pub(crate) fn new(names: Vec<String>) -> Self {
         Self { names, resolv_conf: PathBuf::from(RESOLV_CONF), port: DNS_PORT }
     }
@@ -61,12 +60,11 @@ impl SrvSource {
         Config::parse(&text).map_err(|error| refused(error.to_string()))
     }
 
-    /// Asks for each name that `name` may stand for, one name server after the other until one
-    /// answers.
-    fn ask(&self, config: &Config, name: &str) -> Result<Vec<Srv>, DiscoveryError> {
+    /// Tries each expansion of `name` with each name server in turn, until one has records.
+    fn query(&self, config: &Config, name: &str) -> Result<Vec<Srv>, DiscoveryError> {
         let servers = config.get_nameservers_or_local();
         let mut reason = None;
-        for name in whole_names(config, name) {
+        for name in search_names(config, name) {
             for server in servers.iter().map(IpAddr::from) {
                 let server = SocketAddr::new(server, self.port);
                 let client =
@@ -93,14 +91,14 @@ impl Source for SrvSource {
         let config = self.config()?;
         let mut hosts = Hosts::new();
         for name in &self.names {
-            hosts.extend(nearest(&self.ask(&config, name)?));
+            hosts.extend(best_targets(&self.query(&config, name)?));
         }
         checked(&self.names.join(","), hosts)
     }
 }
 
-/// The names that are asked for in turn, by the search list and `ndots` of resolv.conf(5).
-fn whole_names(config: &Config, name: &str) -> Vec<String> {
+/// Returns the names to try, according to the search list and `ndots` of resolv.conf(5).
+fn search_names(config: &Config, name: &str) -> Vec<String> {
     let whole = name.to_owned();
     if name.ends_with('.') {
         return vec![whole];
@@ -118,9 +116,9 @@ fn whole_names(config: &Config, name: &str) -> Vec<String> {
     names
 }
 
-/// The targets of the lowest priority number of which one can be reached; of the lowest where none
-/// can. A target of `.` says that there is no such service.
-fn nearest(records: &[Srv]) -> Hosts {
+/// Returns the targets of the best priority that has a reachable one, or of the best priority if
+/// none is reachable. A target of `.` means that the service does not exist.
+fn best_targets(records: &[Srv]) -> Hosts {
     let mut by_priority = BTreeMap::<u16, Hosts>::new();
     for record in records {
         let name = record.target.as_str().trim_end_matches('.').to_ascii_lowercase();
@@ -129,7 +127,7 @@ fn nearest(records: &[Srv]) -> Hosts {
         }
     }
     let is_reached = |hosts: &Hosts| hosts.iter().any(is_reachable);
-    // Without spare ones there is nothing to choose.
+    // With a single priority there is no choice, so nothing is probed.
     let reached = (by_priority.len() > 1).then(|| by_priority.values().position(is_reached));
     by_priority.into_values().nth(reached.flatten().unwrap_or(0)).unwrap_or_default()
 }
@@ -168,13 +166,13 @@ mod tests {
             record(10, at, target),
         ];
         let primaries = [host("localhost", down_at), host("127.0.0.1", at)];
-        assert_eq!(nearest(&records), primaries, "no host is reachable");
+        assert_eq!(best_targets(&records), primaries, "no host is reachable");
         spare.listen(8).unwrap();
-        assert_eq!(nearest(&records), [host("127.0.0.1", spare_at)]);
+        assert_eq!(best_targets(&records), [host("127.0.0.1", spare_at)]);
         first.listen(8).unwrap();
-        assert_eq!(nearest(&records), primaries);
-        assert_eq!(nearest(&[record(0, 0, "a.")]), []);
-        assert_eq!(nearest(&[]), []);
+        assert_eq!(best_targets(&records), primaries);
+        assert_eq!(best_targets(&[record(0, 0, "a.")]), []);
+        assert_eq!(best_targets(&[]), []);
     }
 
     /// A name server that refuses everything (RCODE 5), for one question.
@@ -182,11 +180,11 @@ mod tests {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
         let refuse = move || {
-            let mut question = [0; 512];
-            let (length, from) = socket.recv_from(&mut question).unwrap();
-            question[2] |= 0x80;
-            question[3] = 5;
-            socket.send_to(&question[..length], from).unwrap();
+            let mut request = [0; 512];
+            let (length, from) = socket.recv_from(&mut request).unwrap();
+            request[2] |= 0x80;
+            request[3] = 5;
+            socket.send_to(&request[..length], from).unwrap();
         };
         std::thread::Builder::new().spawn(refuse).unwrap();
         address
@@ -208,12 +206,12 @@ mod tests {
     fn names_and_servers_are_those_of_the_c_library() {
         let parse = |text: &str| Config::parse(text).unwrap();
         let cluster = parse("search shop.svc. svc\noptions ndots:5\nnameserver 10.0.0.10");
-        let short = whole_names(&cluster, "_logs._tcp.receivers");
+        let short = search_names(&cluster, "_logs._tcp.receivers");
         let completed = ["_logs._tcp.receivers.shop.svc", "_logs._tcp.receivers.svc"];
         assert_eq!(short, [completed[0], completed[1], "_logs._tcp.receivers"]);
-        assert_eq!(whole_names(&cluster, "_logs._tcp.receivers."), ["_logs._tcp.receivers."]);
+        assert_eq!(search_names(&cluster, "_logs._tcp.receivers."), ["_logs._tcp.receivers."]);
         let office = parse("search example");
-        assert_eq!(whole_names(&office, "_logs._tcp.r"), ["_logs._tcp.r", "_logs._tcp.r.example"]);
+        assert_eq!(search_names(&office, "_logs._tcp.r"), ["_logs._tcp.r", "_logs._tcp.r.example"]);
         let source = SrvSource::new(Vec::new());
         let missing = SrvSource { resolv_conf: "/nonexistent".into(), ..source }.config().unwrap();
         for config in [office, missing] {

@@ -1,9 +1,9 @@
-//! The children of a ZooKeeper node: each one is a receiver.
+//! Discovery from ZooKeeper, where each child of a node is a server.
 //!
-//! A child's data is its place, `host:port`; where it has none, its name is. That fits what a
-//! receiver registers for itself as an ephemeral node. The session is kept between the questions,
-//! on one thread of its own, and made anew when it was lost. Not after a fork: the client's reactor
-//! stays behind in the parent.
+//! A child's data is its `host:port`, or its name if it has no data, so a receiver can register
+//! itself as an ephemeral node. The session runs on its own thread, is kept between fetches, and is
+//! recreated if it is lost. It does not work after a fork, because the client's reactor stays in
+//! the parent.
 
 use std::future::Future;
 use std::io;
@@ -23,12 +23,12 @@ use crate::transport::discovery::checked;
 use crate::transport::host::authority;
 use crate::transport::host::parse_host;
 
-/// How long one question may take, connecting included.
+/// The timeout of one request, including any connection attempt.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// After so long without a sign of life the servers forget us.
+/// The servers expire our session after this long without a heartbeat.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// See the module's head.
+/// Reads the server list from ZooKeeper.
 pub(crate) struct ZooKeeperSource {
     cluster: String,
     path: String,
@@ -38,17 +38,13 @@ pub(crate) struct ZooKeeperSource {
 }
 
 impl ZooKeeperSource {
-    /// Will ask `servers`, a list of `host:port` with commas, for the children of `path`, whose
-    /// missing ports are `port`.
-    ///
-    /// # Errors
-    ///
-    /// The system gives no thread.
+    /// Prepares to list the children of `path` on the ZooKeeper `servers`. `port` is their default
+    /// port.
     pub(crate) fn new(servers: &[(String, u16)], path: String, port: u16) -> io::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("logdrive-zk")
-            // The client library says what it does by `tracing`.
+            // The client library logs through `tracing`.
             .on_thread_start(|| own_thread::mark(true))
             .enable_time()
             .build()?;
@@ -62,12 +58,12 @@ impl ZooKeeperSource {
         DiscoveryError::Refused { place, reason: reason.to_string() }
     }
 
-    fn ask<T>(
+    fn query<T>(
         &self,
-        question: impl Future<Output = Result<T, Error>>,
+        request: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, DiscoveryError> {
         let answer =
-            self.runtime.block_on(async { tokio::time::timeout(ANSWER_TIMEOUT, question).await });
+            self.runtime.block_on(async { tokio::time::timeout(ANSWER_TIMEOUT, request).await });
         match answer {
             Ok(answer) => answer.map_err(|error| self.refused(error)),
             Err(_elapsed) => Err(self.refused(format!("no response within {ANSWER_TIMEOUT:?}"))),
@@ -75,7 +71,7 @@ impl ZooKeeperSource {
     }
 
     fn children(&self, client: &Client) -> Result<Hosts, DiscoveryError> {
-        let names = self.ask(client.list_children(&self.path))?;
+        let names = self.query(client.list_children(&self.path))?;
         if names.len() > HOSTS_MAX {
             let place = self.path.clone();
             return Err(DiscoveryError::TooMany { place, given: names.len() });
@@ -83,9 +79,9 @@ impl ZooKeeperSource {
         let mut hosts = Hosts::new();
         for name in names {
             let path = format!("{}/{name}", self.path);
-            let data = match self.ask(async { Ok(client.get_data(&path).await) })? {
+            let data = match self.query(async { Ok(client.get_data(&path).await) })? {
                 Ok((data, _status)) => data,
-                // It left while we asked.
+                // The node was removed after it was listed.
                 Err(Error::NoNode) => continue,
                 Err(error) => return Err(self.refused(error)),
             };
@@ -103,14 +99,14 @@ impl Source for ZooKeeperSource {
     fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
         let client = match self.client.take() {
             Some(client) => client,
-            None => self.ask(async {
+            None => self.query(async {
                 Client::connector()
                     .with_session_timeout(SESSION_TIMEOUT)
                     .connect(&self.cluster)
                     .await
             })?,
         };
-        // A client whose question failed is let go: its session may be gone.
+        // After an error the client is dropped, because its session may have expired.
         let hosts = self.children(&client)?;
         self.client = Some(client);
         checked(&self.path, hosts)

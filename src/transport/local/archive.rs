@@ -28,7 +28,7 @@ const GZIP: &str = ".gz";
 const LEVEL: Compression = Compression::fast();
 const COPY_BYTES: usize = 64 << 10;
 /// How long closing waits for compression. The next writer starts an unfinished file again.
-const CLOSE_PATIENCE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The `rotate.*` options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl Archive {
     /// Deletes and compresses. A failure is reported, and does not stop the log.
     fn maintain(&mut self, path: &Path) {
         if let Some(Err(error)) = self.rotation.keep.map(|keep| prune(path, keep as usize)) {
-            note(&self.state, &failed("delete old files of", path, &error));
+            record_error(&self.state, &failed("delete old files of", path, &error));
         }
         let mut state = self.state.lock();
         state.has_work = self.rotation.compresses;
@@ -103,12 +103,12 @@ impl Archive {
 
 impl Drop for Archive {
     fn drop(&mut self) {
-        self.thread.take().and_then(|thread| thread.join_within(CLOSE_PATIENCE));
+        self.thread.take().and_then(|thread| thread.join_within(CLOSE_TIMEOUT));
         self.state.lock().is_cancelled = true;
     }
 }
 
-fn note(state: &Mutex<State>, error: &io::Error) {
+fn record_error(state: &Mutex<State>, error: &io::Error) {
     state.lock().error = Some(error.to_string());
 }
 
@@ -119,7 +119,7 @@ fn name(path: &Path, time_ms: u64, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// The times of the rotated files. Any name that [`name`] does not produce is somebody else's.
+/// Returns the times of the rotated files, ignoring any name that [`name`] would not produce.
 fn list(path: &Path) -> io::Result<BTreeSet<u64>> {
     let prefix = format!("{}.", path.file_name().unwrap_or_default().display());
     let time_of = |found: &Path| {
@@ -152,7 +152,7 @@ fn run(path: &Path, state: &Mutex<State>) {
     };
     while take_work() {
         if let Err(error) = compress_all(path, state) {
-            note(state, &failed("compress old files of", path, &error));
+            record_error(state, &failed("compress old files of", path, &error));
         }
     }
 }

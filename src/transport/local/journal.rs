@@ -1,8 +1,9 @@
 //! The journal of a log file: its writers' lock, a redo log of one write, and receipts.
 //!
 //! A write is stored here before it begins, so the next writer can complete it after a crash. A
-//! receipt names records that are in the log file, until their spool knows that. Neither depends on
-//! the log file's later fate. The layout is in docs/file-formats.md.
+//! *receipt* lists records that are in the log file until their spool has stored that outcome, so
+//! that they are not written twice. Neither depends on whether the log file is later rotated or
+//! removed. The layout is in docs/file-formats.md.
 
 use std::fs::Metadata;
 use std::io;
@@ -22,7 +23,7 @@ const MAGIC: [u8; 4] = *b"LDJ1";
 const HEADER_BYTES: usize = 128;
 /// Divides the page size, so a kill cannot tear a receipt.
 const RECEIPT_BYTES: usize = 64;
-/// When all places are taken, the receipt that was updated longest ago is replaced.
+/// When the table is full, the least recently updated receipt is replaced.
 const RECEIPTS_MAX: usize = 1024;
 const LINES_OFFSET: usize = HEADER_BYTES + RECEIPTS_MAX * RECEIPT_BYTES;
 
@@ -55,10 +56,10 @@ pub(super) struct Intent {
     pub(super) file: FileId,
     pub(super) offset: u64,
     pub(super) skipped: u64,
-    /// The receipt for the completed write, and its place in the table.
+    /// The receipt for the completed write, and its index in the table.
     pub(super) receipt: Receipt,
     pub(super) index: u64,
-    /// Of the stored lines.
+    /// The length and checksum of the stored lines.
     pub(super) length: u64,
     pub(super) crc: u64,
 }
@@ -119,7 +120,7 @@ impl Journal {
         Intent::decode(&self.head)
     }
 
-    /// The lines of a pending write, unless they were lost with the power.
+    /// Returns the lines of a pending write, or `None` if a power loss has corrupted them.
     pub(super) fn lines(&self, intent: &Intent) -> io::Result<Option<Vec<u8>>> {
         let file = self.lock.file()?;
         if intent.length > file.metadata()?.len().saturating_sub(LINES_OFFSET as u64) {
@@ -130,8 +131,8 @@ impl Journal {
         Ok((u64::from(crc32c(&lines)) == intent.crc).then_some(lines))
     }
 
-    /// The place and receipt that covers `first` or ends at it. Otherwise an empty receipt, in the
-    /// place of the one that ends at `obsolete` or of the oldest.
+    /// Returns the index and the receipt that covers `first` or ends at it. Otherwise returns an
+    /// empty receipt, to replace the one that ends at `obsolete` or else the oldest.
     pub(super) fn receipt(&self, first: RecordId, obsolete: Option<RecordId>) -> (usize, Receipt) {
         let table = self.head[HEADER_BYTES..].chunks(RECEIPT_BYTES);
         let (receipts, (instance, number)) = (table.map(Receipt::decode).enumerate(), first);
@@ -145,7 +146,8 @@ impl Journal {
         })
     }
 
-    /// Stores the lines of a write. No write may be pending; this one is once it is saved.
+    /// Stores the lines of a write, which becomes pending when its intent is saved. No other write
+    /// may be pending.
     pub(super) fn stage(&self, lines: &[u8], index: usize, receipt: Receipt) -> io::Result<Intent> {
         self.lock.file()?.write_all_at(lines, LINES_OFFSET as u64)?;
         let (index, length, crc) = (index as u64, lines.len() as u64, crc32c(lines).into());

@@ -89,7 +89,8 @@ impl Sink {
         }
     }
 
-    /// Notes that the spool will know the outcome of the records before `end` by the next write.
+    /// Allows the receipt that ends at `end` to be reused. The spool must have stored those
+    /// records' outcome before the next write.
     pub(crate) fn finish_batch(&mut self, end: RecordId) {
         self.file.finish_batch(end);
     }
@@ -156,7 +157,7 @@ fn links(path: &Path) -> impl Iterator<Item = PathBuf> {
 /// `mode_max`, so that a write by root does not lock the service out. Failures are ignored: only
 /// root may give a file away, and not every file system has permissions.
 fn copy_access(file: &fs::File, path: &Path, model: &fs::Metadata, mode_max: u32) {
-    // Whoever owns the directory could have linked the name to another user's file.
+    // The directory's owner could have linked the name to another user's file.
     let is_plain = |it: &fs::Metadata| it.nlink() == 1 && FileId::at(path) == Some(FileId::of(it));
     let mode = model.mode() & mode_max;
     let differs = |it: &fs::Metadata| {

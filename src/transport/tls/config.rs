@@ -1,4 +1,4 @@
-//! From material to what connections are made with, and which certificates a bundle stands for.
+//! Builds the client and server configurations, and verifies server certificates.
 
 use std::sync::Arc;
 
@@ -37,25 +37,23 @@ use crate::transport::tls::pem;
 use crate::transport::tls::provider::provider;
 use crate::transport::tls::unverified::Unverified;
 
-/// Of a key and a chain that may be in the wrong order.
+/// The error for a mismatched key, which is often caused by a chain in the wrong order.
 const OTHER_KEY: &str =
     "it does not match the first certificate in the chain, which must be the leaf";
 
-/// Makes sessions that verify a server. Cheap to clone.
+/// Creates client sessions. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Connector(Arc<ClientConfig>);
 
-/// Makes sessions that prove a server's identity. Cheap to clone.
+/// Creates server sessions. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Acceptor(Arc<ServerConfig>);
 
 impl Connector {
-    /// A connector that trusts the authorities of `material`, or those of the system. With
-    /// `is_insecure` it trusts anybody.
+    /// Creates a connector that trusts the CAs in `material`, or else the system's. With
+    /// `is_insecure`, it accepts any certificate.
     ///
-    /// # Errors
-    /// [`TlsError`]: what of the material cannot be used. A key that does not belong to its
-    /// certificate is among that.
+    /// Fails if a certificate or key is invalid, or if they do not match.
     pub(crate) fn new(material: &Material, is_insecure: bool) -> Result<Self, TlsError> {
         let provider = Arc::new(provider());
         let builder = ClientConfig::builder_with_provider(provider.clone())
@@ -76,15 +74,12 @@ impl Connector {
             }
             None => verified.with_no_client_auth(),
         };
-        // A resumed session does not look at the certificate again.
+        // A resumed session would skip certificate verification.
         config.resumption = Resumption::disabled();
         Ok(Self(Arc::new(config)))
     }
 
-    /// A session with the server of that name or address.
-    ///
-    /// # Errors
-    /// [`TlsError::ServerName`].
+    /// Starts a session that verifies the server against `server_name`, a DNS name or IP address.
     pub(crate) fn start(&self, server_name: &str) -> Result<Session, TlsError> {
         let name = ServerName::try_from(server_name.to_owned())
             .map_err(|_| TlsError::ServerName(server_name.to_owned()))?;
@@ -95,11 +90,8 @@ impl Connector {
 }
 
 impl Acceptor {
-    /// An acceptor with the identity of `material`. Where that names authorities, clients must have
-    /// a certificate of theirs.
-    ///
-    /// # Errors
-    /// As [`Connector::new`]; an identity is needed.
+    /// Creates an acceptor with the identity in `material`, which is required. If `material` has
+    /// CAs, clients must present a certificate that one of them has signed.
     pub(crate) fn new(material: &Material) -> Result<Self, TlsError> {
         let provider = Arc::new(provider());
         let Some(identity) = &material.identity else {
@@ -135,10 +127,7 @@ impl Acceptor {
         Arc::unwrap_or_clone(self.0)
     }
 
-    /// A session with a client that has just connected.
-    ///
-    /// # Errors
-    /// [`TlsError::Unusable`].
+    /// Starts a session for a newly accepted client.
     pub(crate) fn start(&self) -> Result<Session, TlsError> {
         let connection = rustls::ServerConnection::new(self.0.clone())
             .map_err(|error| TlsError::unusable("TLS session")(error.to_string()))?;
@@ -146,17 +135,17 @@ impl Acceptor {
     }
 }
 
-/// Believes what comes from an authority of the bundle, as rustls does, and a certificate that is
-/// in the bundle itself.
+/// Accepts certificates that a CA in the bundle has signed, as rustls does, and also a certificate
+/// that is itself in the bundle.
 ///
-/// Who holds the key of such a one could sign another for any name, so it may lack what only tells
-/// certificates of one authority apart: it may be marked as an authority, and name no host. A host
-/// that it names must be the server's.
+/// The holder of such a certificate's key could sign another for any name, so two checks add
+/// nothing for it: it may be marked as a CA, and it may list no host names. If it lists any, one
+/// must match the server.
 #[derive(Debug)]
 struct Bundle {
     authorities: Arc<WebPkiServerVerifier>,
-    /// Those of the file; none of the system's, whose keys no server has.
-    itself: Vec<CertificateDer<'static>>,
+    /// The certificates in `tls.ca_file`. The system's roots are never server certificates.
+    pinned: Vec<CertificateDer<'static>>,
 }
 
 impl Bundle {
@@ -164,15 +153,15 @@ impl Bundle {
         let roots = Arc::new(roots(bundle)?);
         let authorities =
             WebPkiServerVerifier::builder_with_provider(roots, provider.clone()).build();
-        let mut itself = bundle.map_or(Ok(Vec::new()), |pem| certificates(pem, AUTHORITIES))?;
-        // One that may sign for some names alone is no proof of any other.
-        itself.retain(|certificate| {
+        let mut pinned = bundle.map_or(Ok(Vec::new()), |pem| certificates(pem, AUTHORITIES))?;
+        // A CA with name constraints cannot vouch for arbitrary names, so it gets no exemption.
+        pinned.retain(|certificate| {
             webpki::anchor_from_trusted_cert(certificate)
                 .is_ok_and(|anchor| anchor.name_constraints.is_none())
         });
         let authorities =
             authorities.map_err(|error| TlsError::unusable(AUTHORITIES)(error.to_string()))?;
-        Ok(Self { authorities, itself })
+        Ok(Self { authorities, pinned })
     }
 }
 
@@ -187,11 +176,11 @@ impl ServerCertVerifier for Bundle {
     ) -> Result<ServerCertVerified, Error> {
         let verified =
             self.authorities.verify_server_cert(end_entity, intermediates, name, ocsp, now);
-        if verified.is_ok() || !self.itself.contains(end_entity) {
+        if verified.is_ok() || !self.pinned.contains(end_entity) {
             return verified;
         }
         let verified = verified.or_else(|error| match defect::of(&error) {
-            // Its time was looked at before its mark, its name was not.
+            // webpki checks the validity period before the CA flag, but the name only afterwards.
             Some(Defect::Authority) => {
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)
                     .map(|()| ServerCertVerified::assertion())
@@ -199,7 +188,7 @@ impl ServerCertVerifier for Bundle {
             _ => Err(error),
         });
         verified.or_else(|error| match defect::of(&error) {
-            Some(Defect::Nameless) => Ok(ServerCertVerified::assertion()),
+            Some(Defect::NoSubjectAltName) => Ok(ServerCertVerified::assertion()),
             _ => Err(error),
         })
     }
@@ -238,7 +227,7 @@ fn roots(bundle: Option<&[u8]>) -> Result<RootCertStore, TlsError> {
             }
         }
         None => {
-            // Those that cannot be read are of no use; that there is none at all is what matters.
+            // Unparsable roots are skipped, as long as some are usable.
             let (_usable, _unusable) =
                 roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
             if roots.is_empty() {
@@ -253,7 +242,7 @@ fn certificates(file: &[u8], what: &'static str) -> Result<Vec<CertificateDer<'s
     pem::certificates(file).map_err(|reason| TlsError::unusable(what)(reason.to_owned()))
 }
 
-/// The chain and its key, which belong together.
+/// Parses a chain and its key, and checks that they match.
 fn checked(
     identity: &Identity,
     provider: &CryptoProvider,

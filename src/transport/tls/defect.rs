@@ -1,25 +1,23 @@
-//! Defects of certificates that other libraries overlook, in words that say how to mend them.
-//!
-//! Knows the errors of rustls; decides nothing about trust.
+//! Recognizes certificate defects that other TLS libraries tolerate, and explains how to fix them.
 
 use rustls::CertificateError;
 use rustls::Error;
 
-/// Why a certificate is refused that OpenSSL and Java take.
+/// Why rustls rejects a certificate that OpenSSL and Java accept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Defect {
-    /// It names no host in its extension subjectAltName. A common name does not count (RFC 9525).
-    Nameless,
-    /// It is marked as an authority, and is shown by a server.
+    /// It has no subjectAltName. A common name does not count (RFC 9525).
+    NoSubjectAltName,
+    /// It is a CA certificate, but is used as a server's.
     Authority,
 }
 
-/// The defect that an error tells of.
+/// Returns the defect that caused `error`, if any.
 pub(super) fn of(error: &Error) -> Option<Defect> {
     match error {
         Error::InvalidCertificate(CertificateError::NotValidForNameContext {
             presented, ..
-        }) if presented.is_empty() => Some(Defect::Nameless),
+        }) if presented.is_empty() => Some(Defect::NoSubjectAltName),
         Error::InvalidCertificate(CertificateError::Other(other)) => {
             let cause = other.0.downcast_ref::<webpki::Error>()?;
             (*cause == webpki::Error::CaUsedAsEndEntity).then_some(Defect::Authority)
@@ -29,10 +27,10 @@ pub(super) fn of(error: &Error) -> Option<Defect> {
 }
 
 impl Defect {
-    /// The cause and the command that mends it.
+    /// Returns the cause and the command that fixes it.
     pub(super) fn text(self) -> &'static str {
         match self {
-            Self::Nameless => {
+            Self::NoSubjectAltName => {
                 "the peer's certificate has no subjectAltName, and the common name is ignored: \
                  reissue it with `openssl req -x509 -addext subjectAltName=DNS:HOST ...` or \
                  `keytool -genkeypair -ext SAN=dns:HOST ...`, or add the server certificate \

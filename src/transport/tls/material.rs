@@ -1,7 +1,6 @@
-//! The files that TLS is made of: authorities, our certificates, our key.
+//! Reads the CA bundle, certificate chain and key files, without parsing them.
 //!
-//! Reads them, bounded, and tells by content whether anything changed. Knows nothing of what they
-//! hold.
+//! A reload compares the contents to detect changes.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -15,28 +14,28 @@ use crate::transport::tls::CERTIFICATE;
 use crate::transport::tls::KEY;
 use crate::transport::tls::TlsError;
 
-/// Where the material lies; all files are PEM.
+/// The paths of the TLS files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Files {
-    /// Authorities that the peer's certificate must come from; none for those of the system.
+    /// The CAs that may sign the peer's certificate. `None` selects the system's roots.
     pub authorities: Option<PathBuf>,
-    /// Our certificate, with those between it and its authority, and its key.
+    /// Our certificate chain and its private key.
     pub identity: Option<(PathBuf, PathBuf)>,
 }
 
-/// What the files said when they were read.
+/// The contents of the TLS files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Material {
-    /// The authorities, where a file names them.
+    /// The CA bundle, if one is configured.
     pub authorities: Option<Vec<u8>>,
-    /// Who we are, where the peer is to know.
+    /// Our certificate and key, if they are configured.
     pub identity: Option<Identity>,
 }
 
 /// A certificate and its key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The chain, our own first.
+    /// The chain, starting with our own certificate.
     pub certificates: Vec<u8>,
     /// The key; wiped when dropped.
     pub key: Zeroizing<Vec<u8>>,
@@ -49,10 +48,7 @@ impl fmt::Debug for Identity {
 }
 
 impl Files {
-    /// Reads all of them; blocks as reading files does.
-    ///
-    /// # Errors
-    /// `Unreadable` with the path.
+    /// Reads all the files. May block.
     pub fn read(&self) -> Result<Material, Unreadable> {
         let authorities = self.authorities.as_deref().map(read).transpose()?;
         let identity = match &self.identity {
@@ -64,7 +60,7 @@ impl Files {
         Ok(Material { authorities: authorities.map(|bytes| bytes.to_vec()), identity })
     }
 
-    /// An error about what they hold, with the name of the file.
+    /// Adds the path of the offending file to an error.
     pub fn locate(&self, error: TlsError) -> TlsError {
         let TlsError::Unusable { what, reason } = error else { return error };
         let (certificate, key) = self.identity.as_ref().map(|(chain, key)| (chain, key)).unzip();

@@ -1,14 +1,15 @@
-//! TLS on a [`Socket`](crate::transport::Socket): who is trusted, who we are, and the encrypted
-//! bytes.
+//! TLS for a [`Socket`](crate::transport::Socket), using rustls and *ring*.
 //!
-//! `material` is what the files say, `config` what becomes of it (a [`Connector`] or an
-//! [`Acceptor`]), `session` one connection's encryption, `provider` the algorithms. rustls does the
-//! work, *ring* the arithmetic; nothing outside of this folder names them. Without the feature
-//! `tls` the same types are there and cannot be made (`absent`).
+//! `material` reads the certificate and key files, and `config` turns them into a [`Connector`] or
+//! [`Acceptor`]. `session` encrypts one connection, and `provider` selects the algorithms. Without
+//! the `tls` feature, `absent` provides the same types, which cannot be constructed.
 //!
-//! Invariants: TLS 1.2 or newer; no session is resumed, so every connection verifies its peer anew;
-//! the end of a stream without `close_notify` is an error; dropping a session writes nothing, so a
-//! forked child that closes the parent's descriptors ends no connection of the parent's.
+//! Invariants:
+//!
+//! * Only TLS 1.2 and newer are allowed.
+//! * Sessions are never resumed, so every connection verifies its peer.
+//! * A stream that ends without `close_notify` is an error.
+//! * Dropping a session writes nothing, so a forked child cannot end its parent's connections.
 
 use thiserror::Error;
 
@@ -46,35 +47,30 @@ pub(crate) use material::Identity;
 pub(crate) use material::Material;
 pub(crate) use session::Session;
 
-/// Encrypted bytes that one connection holds until the kernel takes them.
+/// The limit on encrypted bytes that one connection buffers.
 pub(crate) const TLS_BUFFER_BYTES_MAX: usize = 256 << 10;
 
-/// What a file should have been, as errors say it.
+/// The roles of the files, as error messages name them.
 const AUTHORITIES: &str = "CA bundle";
 const CERTIFICATE: &str = "certificate";
 const KEY: &str = "key";
 
-/// Why TLS cannot be used as it was asked for. Holds no byte of a key.
+/// Why TLS could not be set up. The message never contains key material.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum TlsError {
-    /// The library was built without it.
     #[error("this build of logdrive has no TLS: build it with the feature `tls`")]
     NotBuilt,
-    /// A file cannot be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// A file holds nothing that can be used.
+    /// A certificate or key is invalid.
     #[error("the {what} cannot be used: {reason}")]
     Unusable {
-        /// What it should have been.
+        /// The role of the file.
         what: &'static str,
-        /// What is wrong with it.
         reason: String,
     },
-    /// Neither a bundle of authorities was given, nor has the system one.
     #[error("the system has no trusted certificates: set tls.ca_file")]
     NoSystemRoots,
-    /// The server's name cannot be in a certificate.
     #[error("invalid TLS server name `{0}`: expected a DNS name or an IP address")]
     ServerName(String),
 }

@@ -1,18 +1,18 @@
-//! Certificates and keys out of files as people have them: PEM, also indented, or DER.
+//! Parses certificates and keys in PEM, which may be indented, or DER.
 //!
-//! What is neither is explained, with the command that mends it. Repeats no byte of a file.
+//! Errors for other formats name the command that converts them, and never quote the file.
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use zeroize::Zeroizing;
 
-/// What DER and PKCS#12 begin with: a sequence.
+/// The ASN.1 tag with which DER and PKCS#12 files begin.
 const SEQUENCE: u8 = 0x30;
-/// What follows the length of PKCS#12: its version, 3.
+/// The version field that follows the outer length in PKCS#12.
 const VERSION_3: &[u8] = &[2, 1, 3];
 
-/// All certificates of a file, at least one.
+/// Returns all certificates in a file, and fails if there are none.
 pub(super) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, &'static str> {
     if file.first() == Some(&SEQUENCE) {
         return match is_pkcs12(file) {
@@ -22,7 +22,7 @@ pub(super) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, 
             false => Ok(vec![CertificateDer::from(file.to_vec())]),
         };
     }
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&flush_left(file)).collect();
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&trim_lines(file)).collect();
     match found {
         Ok(found) if !found.is_empty() => Ok(found),
         Ok(_) if holds(file, "CERTIFICATE REQUEST") => {
@@ -34,7 +34,7 @@ pub(super) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, 
     }
 }
 
-/// The first key of a file.
+/// Returns the first private key in a file.
 pub(super) fn key(file: &[u8]) -> Result<PrivateKeyDer<'static>, &'static str> {
     if file.first() == Some(&SEQUENCE) {
         if is_pkcs12(file) {
@@ -48,8 +48,8 @@ pub(super) fn key(file: &[u8]) -> Result<PrivateKeyDer<'static>, &'static str> {
     if holds(file, "ENCRYPTED") {
         return Err("it is encrypted; decrypt it with `openssl pkey -in FILE -out NEW`");
     }
-    // The error may not be repeated: it could hold a part of the file.
-    PrivateKeyDer::from_pem_slice(&flush_left(file))
+    // The parser's error is discarded, because it could quote the key.
+    PrivateKeyDer::from_pem_slice(&trim_lines(file))
         .map_err(|_| "it contains no PKCS#8, PKCS#1 or SEC1 key")
 }
 
@@ -62,8 +62,8 @@ fn holds(file: &[u8], word: &str) -> bool {
     file.windows(word.len()).any(|bytes| bytes == word.as_bytes())
 }
 
-/// The text without what stands before and behind its lines.
-fn flush_left(file: &[u8]) -> Zeroizing<Vec<u8>> {
+/// Trims the whitespace around each line.
+fn trim_lines(file: &[u8]) -> Zeroizing<Vec<u8>> {
     let lines: Vec<&[u8]> = file.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).collect();
     Zeroizing::new(lines.join(&b'\n'))
 }

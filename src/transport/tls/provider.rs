@@ -1,8 +1,8 @@
-//! The cryptography of TLS: what RFC 8446 §9.1 requires of everybody, done by *ring*.
+//! The TLS algorithms: those that RFC 8446 §9.1 requires, implemented by *ring*.
 //!
-//! AES-GCM, ECDHE over P-256 and P-384, RSA and ECDSA. ChaCha20-Poly1305, X25519 and Ed25519 would
-//! make the library 124 KB larger, and there is no broker that speaks only them. The parts are put
-//! together here, because `rustls::crypto::ring::default_provider` links them all.
+//! These are AES-GCM, ECDHE over P-256 and P-384, RSA and ECDSA. ChaCha20-Poly1305, X25519 and
+//! Ed25519 would add 124 KB to the library, and no known broker requires them. The provider is
+//! assembled here because `rustls::crypto::ring::default_provider` links them all.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::SigningKey;
 use webpki::ring as algorithms;
 
-/// In the order of preference.
+/// Lists the algorithms in order of preference.
 pub(super) fn provider() -> CryptoProvider {
     CryptoProvider {
         cipher_suites: vec![
@@ -55,7 +55,7 @@ const SIGNATURES: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorithms {
         algorithms::RSA_PKCS1_2048_8192_SHA512_ABSENT_PARAMS,
     ],
     mapping: &[
-        // TLS 1.2 fixes the hash of a scheme, not its curve; TLS 1.3 takes the first only.
+        // In TLS 1.2 a scheme fixes the hash but not the curve. TLS 1.3 uses only the first entry.
         (
             SignatureScheme::ECDSA_NISTP384_SHA384,
             &[algorithms::ECDSA_P384_SHA384, algorithms::ECDSA_P256_SHA384],

@@ -1,7 +1,7 @@
-//! One connection's encryption, of either side, non-blocking.
+//! Non-blocking TLS for one connection, as client or server.
 //!
-//! Holds at most [`TLS_BUFFER_BYTES_MAX`] encrypted bytes and the messages that TLS itself bounds.
-//! Invariant: bytes count as sent only when the kernel has all of what they became.
+//! It buffers at most [`TLS_BUFFER_BYTES_MAX`] encrypted bytes, plus handshake messages. Plaintext
+//! counts as sent only when the kernel has accepted all of its ciphertext.
 
 use std::fmt;
 use std::io;
@@ -16,10 +16,10 @@ use crate::transport::socket::send;
 use crate::transport::tls::TLS_BUFFER_BYTES_MAX;
 use crate::transport::tls::explain::explain;
 
-/// See the module's head.
+/// The TLS state of one connection.
 pub(crate) struct Session {
     tls: rustls::Connection,
-    /// Bytes that were encrypted and have not all reached the kernel.
+    /// The length of the plaintext whose ciphertext is not completely written.
     encrypted: usize,
 }
 
@@ -29,7 +29,7 @@ impl fmt::Debug for Session {
     }
 }
 
-/// Encrypted bytes from and to the kernel.
+/// Connects rustls to the socket, without raising SIGPIPE.
 struct Wire<'a>(&'a TcpStream);
 
 impl Read for Wire<'_> {
@@ -58,7 +58,7 @@ impl Session {
         Self { tls, encrypted: 0 }
     }
 
-    /// Goes on with the handshake; true once it is over and both sides know.
+    /// Advances the handshake. Returns true once it is complete and all its messages are written.
     pub(crate) fn handshake(&mut self, stream: &TcpStream) -> io::Result<bool> {
         loop {
             let is_flushed = self.flush(stream)?;
@@ -71,8 +71,8 @@ impl Session {
         }
     }
 
-    /// As [`Socket::send`](crate::transport::Socket::send): after `None` the same bytes are to be
-    /// given again.
+    /// Like [`Socket::send`](crate::transport::Socket::send). After `None`, pass the same bytes
+    /// again.
     pub(crate) fn send(
         &mut self,
         stream: &TcpStream,
@@ -85,8 +85,8 @@ impl Session {
         Ok((is_flushed && self.encrypted > 0).then(|| std::mem::take(&mut self.encrypted)))
     }
 
-    /// As [`Socket::receive`](crate::transport::Socket::receive); the end of the stream is one only
-    /// where the peer said so.
+    /// Like [`Socket::receive`](crate::transport::Socket::receive). An end without `close_notify`
+    /// is an error.
     pub(crate) fn receive(
         &mut self,
         stream: &TcpStream,
@@ -108,7 +108,7 @@ impl Session {
         }
     }
 
-    /// Gives the kernel what it takes; true when nothing is left.
+    /// Writes buffered ciphertext. Returns true if none is left.
     pub(crate) fn flush(&mut self, stream: &TcpStream) -> io::Result<bool> {
         while self.tls.wants_write() {
             if retry(|| self.tls.write_tls(&mut Wire(stream)))?.is_none() {
@@ -118,13 +118,13 @@ impl Session {
         Ok(true)
     }
 
-    /// Tells the peer that nothing more comes; true once the kernel has taken that.
+    /// Sends `close_notify`. Returns true once it is written.
     pub(crate) fn close(&mut self, stream: &TcpStream) -> io::Result<bool> {
         self.tls.send_close_notify();
         self.flush(stream)
     }
 
-    /// Reads and decrypts what is there; false where nothing is.
+    /// Reads and decrypts available bytes. Returns false if the read would block.
     fn fill(&mut self, stream: &TcpStream) -> io::Result<bool> {
         let is_client = matches!(self.tls, rustls::Connection::Client(_));
         match retry(|| self.tls.read_tls(&mut Wire(stream)))? {
@@ -136,7 +136,7 @@ impl Session {
             Some(_) => {}
         }
         if let Err(error) = self.tls.process_new_packets() {
-            // The alert says why; the connection ends with or without it.
+            // Try to send the alert that explains the failure. The connection ends either way.
             let _ended_anyway = self.flush(stream);
             return Err(io::Error::new(io::ErrorKind::InvalidData, explain(&error, is_client)));
         }

@@ -141,7 +141,7 @@ fn a_half_closed_connection_ends_with_the_fin_that_follows_close_notify() {
     assert_eq!(client.receive(&mut [0; 100]).unwrap(), None);
     drop(server);
     assert_eq!(end(&mut client).unwrap(), 0);
-    assert!(client.took_all());
+    assert!(client.is_clean_close());
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! The insecure switch: a verifier that believes any certificate.
+//! The verifier for `tls.insecure_skip_verification`, which accepts any certificate.
 //!
-//! The only one of its kind. It still checks that the peer holds the key of what it shows.
+//! It still checks that the peer holds the private key of the certificate that it presents.
 
 use rustls::DigitallySignedStruct;
 use rustls::Error;

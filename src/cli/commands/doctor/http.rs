@@ -50,7 +50,8 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection, api: Api) ->
         }
         Api::Bulk | Api::Lines => reply.by_status(),
     };
-    let failure = answers.iter().find(|it| matches!(it, Answer::Later(_) | Answer::Never(_)));
+    let failure =
+        answers.iter().find(|it| matches!(it, Answer::Retriable(_) | Answer::Rejected(_)));
     let reason = failure.and_then(Answer::reason).unwrap_or_default();
     let fix = match response.status {
         _ if failure.is_none() => None,

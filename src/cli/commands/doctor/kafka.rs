@@ -13,14 +13,14 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Ve
                 let cluster = session.cluster().ok_or("the protocol has no metadata")?;
                 // Responses come in order, so the metadata is the last one.
                 if settings.session.idempotence && cluster.lacks_producers().is_none() {
-                    cluster.ask_producer(connection.now());
+                    cluster.request_producer_id(connection.now());
                 }
-                cluster.ask_topics(connection.now(), &[&settings.topic], false);
+                cluster.request_metadata(connection.now(), &[&settings.topic], false);
             }
             Event::Producer(Err(cause)) => {
                 return Err(format!("{cause}; grant write access to the topic").into());
             }
-            Event::Described(cluster) => break cluster,
+            Event::Metadata(cluster) => break cluster,
             _ => {}
         }
     };
@@ -34,7 +34,7 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Ve
         TopicState::Open if topic.partitions.iter().all(|it| it.leader.is_none()) => {
             return Err(format!("no partition of topic {name} has a leader").into());
         }
-        TopicState::Open | TopicState::Made => {}
+        TopicState::Open | TopicState::Creating => {}
         TopicState::Missing(_) if settings.session.topic_auto_create => {
             verdict.note = Some(format!(
                 "topic {name} does not exist; the broker must create it automatically"

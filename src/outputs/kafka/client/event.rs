@@ -1,4 +1,4 @@
-//! What a session reports, owned: no part of it points into a frame.
+//! The events of a session. They own their data, so they outlive the response frame.
 
 use std::time::Duration;
 
@@ -8,142 +8,127 @@ use crate::outputs::kafka::wire::ApiKey;
 use crate::outputs::kafka::wire::metadata;
 use crate::outputs::kafka::wire::produce;
 
-/// Something that the driver should know.
+/// An event that a session reports to its driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// The broker will not take our authentication for much longer: no more batches are to be
-    /// given to this session, and another one is to be opened.
+    /// The SASL session will expire soon. The driver should drain this connection and open another.
     Expiring,
-    /// Heartbeat: the broker answered.
     HeartbeatAnswered,
-    /// What the cluster looks like.
     Metadata(ClusterView),
-    /// What became of a batch.
     Produced(Produced),
-    /// A producer id for idempotence.
+    /// The broker has issued a producer ID.
     ProducerId {
-        /// The id.
         producer_id: i64,
-        /// Its first epoch.
         producer_epoch: i16,
     },
-    /// No producer id. 31 means no right to one: go on without idempotence. Otherwise ask again
-    /// after a backoff.
+    /// The broker has refused a producer ID. After CLUSTER_AUTHORIZATION_FAILED, continue without
+    /// idempotence; otherwise retry after a backoff.
     ProducerIdFailed(ErrorCode),
-    /// Versions are negotiated: commands are accepted from now on.
+    /// The handshake is complete, so commands are accepted.
     Ready,
 }
 
-/// What became of a batch.
+/// The outcome of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Produced {
-    /// The batch, as the driver named it.
+    /// The batch's [`ProduceRequest::token`](super::ProduceRequest::token).
     pub token: u64,
-    /// Its outcome.
     pub outcome: Outcome,
-    /// How long the broker wants nothing to be sent; the session sees to it. Zero mostly.
+    /// How long the broker throttles the connection. The session enforces this itself.
     pub throttle: Duration,
 }
 
 /// How a batch's request ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// The broker answered; [`ErrorCode::verdict`] says what it means.
+    /// The broker has responded; [`ErrorCode::verdict`] interprets the code.
     Answered(Answer),
     /// The response covered other batches of the request, but not this one.
     Omitted,
-    /// Written to a connection on which no answer comes (acks=0).
+    /// It was written with acks=0, so no response follows.
     Unconfirmed,
 }
 
-/// A broker's answer for one batch.
+/// A broker's response for one batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Answer {
-    /// The outcome.
     pub error: ErrorCode,
     /// Offset of the batch's first record; -1 for unknown.
     pub base_offset: i64,
-    /// First offset that the partition still has; -1 for unknown.
+    /// The partition's first retained offset; -1 if unknown.
     pub log_start_offset: i64,
-    /// The records at fault, if the broker names them.
+    /// The invalid records, if the broker names them.
     pub record_errors: Vec<RecordFault>,
-    /// The broker's own words about the error.
+    /// The broker's error message.
     pub message: Option<String>,
-    /// Who leads the partition now, if the broker says so; counts only with a newer epoch.
+    /// The partition's current leader, if the broker names it. It applies only if its epoch is
+    /// newer.
     pub current_leader: Option<Leader>,
 }
 
-/// A record at fault.
+/// A record that the broker has rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RecordFault {
-    /// Its place in the batch, from 0. Not checked against the batch's count.
+    /// Its index in the batch, which is not checked against the record count.
     pub index: u32,
-    /// The broker's own words.
     pub message: Option<String>,
 }
 
-/// A leader that a broker hints at (KIP-951).
+/// A new leader that a Produce response names (KIP-951).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Leader {
-    /// Its id.
     pub broker_id: i32,
-    /// Its epoch.
     pub epoch: i32,
-    /// Where it is, if the broker says so.
+    /// Its address, if the response includes it.
     pub broker: Option<BrokerView>,
 }
 
-/// The brokers and the topics that were asked for.
+/// The brokers and the requested topics from a Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClusterView {
-    /// What the cluster calls itself, if it does (Kafka 0.10.1 and later).
+    /// Reported by Kafka 0.10.1 and later.
     pub cluster_id: Option<String>,
-    /// All brokers that are alive.
+    /// All live brokers.
     pub brokers: Vec<BrokerView>,
-    /// The topics.
     pub topics: Vec<TopicView>,
 }
 
-/// One broker.
+/// A broker's ID and advertised address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BrokerView {
-    /// Its id.
     pub id: i32,
-    /// Host name or address, as the broker advertises it; not checked.
+    /// A host name or address, which is not validated.
     pub host: String,
-    /// Port.
     pub port: u16,
 }
 
-/// One topic.
+/// The metadata of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicView {
-    /// Its name.
     pub name: String,
-    /// Its id, another one each time that a topic of this name is made; if the cluster tells it
-    /// (Kafka 2.8 and later).
+    /// The topic ID (Kafka 2.8 and later), which changes when the topic is recreated.
     pub id: Option<[u8; 16]>,
-    /// 3 and 5: ask again after a backoff; 17 and 29: permanent until configuration changes.
+    /// UNKNOWN_TOPIC_OR_PARTITION and LEADER_NOT_AVAILABLE can be temporary. An invalid name or a
+    /// denied topic needs a configuration change.
     pub error: ErrorCode,
-    /// Its partitions by rising index.
+    /// Sorted by index.
     pub partitions: Vec<PartitionView>,
 }
 
-/// One partition.
+/// The metadata of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PartitionView {
-    /// Its number.
     pub index: i32,
-    /// Broker that leads it; none: it cannot be written now.
+    /// The leader's broker ID, or `None` if the partition has no leader.
     pub leader: Option<i32>,
-    /// Epoch of that leader; -1 for unknown.
+    /// -1 if unknown.
     pub leader_epoch: i32,
-    /// Its error; 9 (replica not available) does not hinder writing.
+    /// REPLICA_NOT_AVAILABLE does not prevent writing.
     pub error: ErrorCode,
 }
 
 impl ClusterView {
-    /// Checks and copies what a broker said.
+    /// Validates and copies a Metadata response.
     pub(super) fn from_wire(response: &metadata::Response<'_>) -> Result<Self, SessionError> {
         let brokers = response
             .brokers
@@ -158,7 +143,8 @@ impl ClusterView {
 }
 
 impl Answer {
-    /// The error, and the broker's own words: the records' where it says the same of all of them.
+    /// Formats the error with the broker's message. The records' message is preferred if all have
+    /// the same one.
     pub(crate) fn reason(&self) -> String {
         let mut of_records = self.record_errors.iter().map(|fault| &fault.message);
         let first = of_records.next().filter(|first| of_records.all(|other| other == *first));
@@ -168,7 +154,7 @@ impl Answer {
         }
     }
 
-    /// Checks and copies what a broker said.
+    /// Validates and copies one partition of a Produce response.
     pub(super) fn from_wire(
         outcome: &produce::PartitionOutcome<'_>,
         endpoints: &[produce::NodeEndpoint<'_>],
@@ -177,10 +163,8 @@ impl Answer {
             let index = u32::try_from(fault.batch_index).ok()?;
             Some(RecordFault { index, message: fault.message.map(str::to_owned) })
         });
-        let negative_index = SessionError::ImpossibleAnswer {
-            api: ApiKey::Produce,
-            reason: "negative record index",
-        };
+        let negative_index =
+            SessionError::InvalidResponse { api: ApiKey::Produce, reason: "negative record index" };
         Ok(Self {
             error: outcome.error,
             base_offset: outcome.base_offset,
@@ -225,5 +209,5 @@ fn broker_view(id: i32, host: &str, port: i32) -> Option<BrokerView> {
 }
 
 fn impossible(reason: &'static str) -> SessionError {
-    SessionError::ImpossibleAnswer { api: ApiKey::Metadata, reason }
+    SessionError::InvalidResponse { api: ApiKey::Metadata, reason }
 }

@@ -1,7 +1,7 @@
-//! One connection to a broker, as a producer uses it; without I/O.
+//! A producer's connection to a broker, without I/O.
 //!
-//! `session` is the state machine, `event` what it reports, `versions` which version of each
-//! request both sides speak, `error` why a connection is of no use any more.
+//! `session` is the state machine, `event` and `error` define what it reports, and `versions`
+//! negotiates the API versions.
 
 mod error;
 mod event;

@@ -1,8 +1,8 @@
-//! The state machine of one connection: what to send, what the answers mean, when to wake.
+//! The state machine of a producer's connection: correlation IDs, deadlines, throttling and the
+//! order of requests.
 //!
-//! Owns correlation ids, deadlines, throttling and the order of requests. Knows nothing of
-//! sequences, retries or other connections. Invariants: responses answer requests strictly in
-//! order; an error ends the session for ever; nothing is sent while the broker wants silence.
+//! Sequence numbers and retries are the sender's job. Responses must arrive in request order, any
+//! error ends the session, and no request starts while the broker is throttling.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -40,93 +40,86 @@ pub(crate) use sasl::Authentication;
 /// Which acknowledgement a batch waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Acks {
-    /// Of all replicas in sync.
+    /// All in-sync replicas have the batch.
     All,
-    /// Of the partition's leader.
+    /// The partition's leader has the batch.
     Leader,
-    /// None at all: the broker answers nothing.
+    /// The broker sends no response.
     None,
 }
 
-/// How a session behaves.
+/// The settings of a session.
 #[derive(Clone, Debug)]
 pub(crate) struct SessionOptions {
-    /// What the broker calls us in its logs and quotas; at most 32,767 bytes.
+    /// Identifies the client in the broker's logs and quotas; at most 32,767 bytes.
     pub client_id: String,
-    /// Which acknowledgement batches wait for.
     pub acks: Acks,
     /// How long a response may take; also how long the broker may wait for replicas.
     pub request_timeout: Duration,
-    /// Largest response that is accepted.
+    /// The size limit of a response.
     pub frame_bytes_max: u32,
-    /// Bytes at which a Produce request takes no further batch.
+    /// A Produce request takes no further batch once it has this many bytes.
     pub request_bytes_max: usize,
     /// Produce requests that may be in flight however small they are; see [`Session::has_room`].
     pub small_requests_max: usize,
-    /// Whether the first request is of its version 0. A service may close the connection at a
-    /// version that it does not know, where it should answer with an error.
-    pub greets_plainly: bool,
-    /// How to prove who we are, where the broker asks for it.
+    /// Whether to send ApiVersions as version 0. Some services disconnect at an unknown version
+    /// instead of returning an error.
+    pub uses_api_versions_v0: bool,
+    /// `None` without SASL.
     pub authentication: Option<Authentication>,
 }
 
 /// A batch to send.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProduceRequest<'a> {
-    /// The topic.
     pub topic: &'a str,
-    /// The partition.
     pub partition: i32,
-    /// The driver's name for the batch; unique among those in flight.
+    /// Identifies this attempt among those in flight.
     pub token: u64,
-    /// The batch's header, bound.
+    /// The batch's header, including its producer fields.
     pub header: [u8; HEADER_BYTES],
-    /// Bytes of its body, which the driver finds by `token`.
+    /// The length of its body, which the driver supplies by `token`.
     pub body_bytes: u32,
 }
 
-/// Requests that a session keeps without an answer: far more than a window allows, and a bound.
+/// A safety limit on unanswered requests, far above what the sender's windows allow.
 const REQUESTS_MAX: usize = 1024;
 
 /// Keeps a request well within the protocol's 31-bit frame size.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
-/// The longest silence that a broker can ask for: whatever it says, we try again after this.
+/// The longest throttle that is honoured.
 const THROTTLE_MAX: Duration = Duration::from_secs(300);
 
-/// Buffers that are kept for reuse.
+/// The limit on request buffers that are kept for reuse.
 const SPARE_HEADS_MAX: usize = 8;
 
-/// One connection to a broker, from its first byte to its last.
+/// The protocol state of one connection to a broker.
 ///
-/// Four families of methods:
+/// Its methods fall into three groups:
 ///
-/// * `handle_*` tell what happened: [`handle_bytes`](Self::handle_bytes) (bytes arrived),
-///   [`handle_timeout`](Self::handle_timeout) (the moment of `poll_timeout` has come),
-///   [`handle_written`](Self::handle_written) (a batch is written).
-/// * Commands tell what is wanted: [`request_metadata`](Self::request_metadata),
+/// * `handle_*` methods report received bytes, timers and completed writes.
+/// * Commands queue requests: [`request_metadata`](Self::request_metadata),
 ///   [`request_producer_id`](Self::request_producer_id),
-///   [`request_heartbeat`](Self::request_heartbeat), [`produce`](Self::produce). They are refused
+///   [`request_heartbeat`](Self::request_heartbeat) and [`produce`](Self::produce). They fail
 ///   before [`Event::Ready`].
-/// * `poll_*` tell what to do: [`poll_transmit`](Self::poll_transmit) (write this),
-///   [`poll_event`](Self::poll_event), [`poll_timeout`](Self::poll_timeout) (wake me then).
+/// * `poll_*` methods return bytes to write, events and the next timer.
 ///
-/// After any `handle_*` or command, drain `poll_transmit` and `poll_event` until they return none,
-/// then ask `poll_timeout`. The order among the three does not matter, except that transmits must
-/// be written in the order in which they are polled. Each moment passed in must not lie before the
-/// one passed in last. When a `handle_*` returns an error the session has ended: drain the events
-/// and close the connection. The batches in flight are then in doubt.
+/// After any event or command, drain `poll_transmit` and `poll_event`, then call `poll_timeout`.
+/// Transmits must be written in the order in which they are polled, and `now` must never decrease.
+/// If a `handle_*` method returns an error, the session has ended: drain its events and close the
+/// connection. The batches in flight are then in doubt.
 #[derive(Debug)]
 pub(crate) struct Session {
     options: SessionOptions,
     phase: Phase,
     frames: FrameBuffer,
     next_correlation_id: i32,
-    /// Requests whose response is due, in the order of their correlation ids and deadlines.
+    /// Requests that await a response, in order of correlation ID and deadline.
     unanswered: VecDeque<Request>,
-    /// Batches that get no response and are not written yet, in the same order.
+    /// Produce requests with acks=0 that are not completely written, in the same order.
     unwritten: VecDeque<Request>,
-    /// What is not written yet, by correlation id.
+    /// The transmits that the driver has not polled yet, with their correlation IDs.
     outbox: VecDeque<(i32, Transmit)>,
     /// The Produce request that still takes batches, and when it got its first one.
     open: Option<(Moment, Batches)>,
@@ -136,7 +129,7 @@ pub(crate) struct Session {
     muted_until: Option<Moment>,
     /// Added to the timeout of new requests.
     pub(crate) extra_timeout: Duration,
-    /// When the driver is told that the authentication will not hold much longer.
+    /// When to emit [`Event::Expiring`].
     expires_at: Option<Moment>,
     spare_heads: Vec<Vec<u8>>,
 }
@@ -169,8 +162,8 @@ enum Kind {
 }
 
 impl Session {
-    /// A session on a connection that was just established. The first request is ready to be
-    /// transmitted. An error means that the client id is too long.
+    /// Creates the session of a new connection, and queues its ApiVersions request. Fails if the
+    /// client ID is too long.
     pub(crate) fn new(options: SessionOptions, now: Moment) -> Result<Self, EncodeError> {
         let mut session = Self {
             frames: FrameBuffer::new(options.frame_bytes_max),
@@ -188,12 +181,12 @@ impl Session {
             expires_at: None,
             spare_heads: Vec::new(),
         };
-        let version = if session.options.greets_plainly { 0 } else { versions::API_VERSIONS };
+        let version = if session.options.uses_api_versions_v0 { 0 } else { versions::API_VERSIONS };
         session.request_versions(now, version)?;
         Ok(session)
     }
 
-    /// Takes bytes that arrived, in any cut.
+    /// Processes received bytes, which need not be whole frames.
     pub(crate) fn handle_bytes(&mut self, now: Moment, bytes: &[u8]) -> Result<(), SessionError> {
         self.check_alive()?;
         self.unmute(now);
@@ -205,7 +198,7 @@ impl Session {
         outcome.map_err(|error| self.end(error))
     }
 
-    /// Notes that time has passed: ends a throttle, or the session if a response is overdue.
+    /// Ends an expired throttle, and fails if a response is overdue.
     pub(crate) fn handle_timeout(&mut self, now: Moment) -> Result<(), SessionError> {
         self.check_alive()?;
         self.unmute(now);
@@ -221,8 +214,8 @@ impl Session {
         Ok(())
     }
 
-    /// Notes that the last byte of a batch was handed to the operating system. With acks=0 that is
-    /// the batch's outcome; with other acks the answer is, and nothing happens here.
+    /// Reports that the kernel has accepted the last byte of a batch. With acks=0 that is the
+    /// batch's outcome; otherwise this does nothing.
     pub(crate) fn handle_written(&mut self, token: u64) {
         // A broker ignores a partial request, so only its last batch completes it.
         let is_last = |request: &mut Request| request.kind.tokens().next_back() == Some(token);
@@ -236,27 +229,27 @@ impl Session {
         }));
     }
 
-    /// Asks for the brokers and for these topics; none asks for the brokers alone. Brokers older
-    /// than Kafka 0.11 may create a topic whatever `allow_auto_create` says.
+    /// Requests the brokers and `topics`, which may be empty. Brokers before Kafka 0.11 may create
+    /// a topic regardless of `allow_auto_create`.
     pub(crate) fn request_metadata(
         &mut self,
         now: Moment,
         topics: &[&str],
         allow_auto_create: bool,
     ) -> Result<(), CommandError> {
-        self.ask_metadata(now, topics, allow_auto_create, Kind::Metadata)
+        self.queue_metadata(now, topics, allow_auto_create, Kind::Metadata)
     }
 
-    /// Asks for nothing, so that an idle connection proves that it is alive.
+    /// Sends a Metadata request without topics, to check that an idle connection is alive.
     pub(crate) fn request_heartbeat(&mut self, now: Moment) -> Result<(), CommandError> {
-        self.ask_metadata(now, &[], false, Kind::Heartbeat)
+        self.queue_metadata(now, &[], false, Kind::Heartbeat)
     }
 
-    /// Asks for a producer id.
+    /// Requests a producer ID.
     pub(crate) fn request_producer_id(&mut self, now: Moment) -> Result<(), CommandError> {
         let offered = self.accept_command(now)?.init_producer_id;
         let version = offered.ok_or(CommandError::NotOffered(ApiKey::InitProducerId))?;
-        self.ask(now, version, Kind::ProducerId, |writer| {
+        self.queue_request(now, version, Kind::ProducerId, |writer| {
             init_producer_id::Request::IDEMPOTENT.encode(version, writer);
         })?;
         Ok(())
@@ -319,8 +312,8 @@ impl Session {
         self.enqueue(since, version, Kind::Produce(batches), transmits);
     }
 
-    /// What to write next; nothing while the broker wants silence. After writing it the driver may
-    /// give `head` back with [`Session::recycle`].
+    /// Returns the next bytes to write, or `None` if there are none or the broker is throttling.
+    /// The driver may return a written `head` with [`Session::recycle`].
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit> {
         self.check_alive().ok()?;
         self.close_request();
@@ -332,22 +325,22 @@ impl Session {
         Some(transmit)
     }
 
-    /// What happened, oldest first.
+    /// Returns the oldest pending event.
     pub(crate) fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// When to call [`Session::handle_timeout`]; never if none.
+    /// Returns when to call [`Session::handle_timeout`], if at all.
     pub(crate) fn poll_timeout(&self) -> Option<Moment> {
         self.check_alive().ok()?;
-        // Also with nothing to send: who asked [`Session::muted_until`] waits for the end.
+        // Even with nothing queued, the driver may be waiting for the throttle to end.
         let silence_ends = self.muted_until;
         let due = |requests: &VecDeque<Request>| requests.front().map(|request| request.deadline);
         let due = [due(&self.unanswered), due(&self.unwritten)];
         due.into_iter().chain([silence_ends, self.expires_at]).flatten().min()
     }
 
-    /// Takes a buffer back for reuse; wiped, for it may have held a secret.
+    /// Takes a buffer back for reuse, and wipes it because it may have held a secret.
     pub(crate) fn recycle(&mut self, mut head: Vec<u8>) {
         head.zeroize();
         if self.spare_heads.len() < SPARE_HEADS_MAX {
@@ -355,7 +348,7 @@ impl Session {
         }
     }
 
-    /// The versions in use; none before [`Event::Ready`] and after the end.
+    /// Returns the negotiated versions, or `None` before [`Event::Ready`] and after an error.
     pub(crate) fn versions(&self) -> Option<Versions> {
         match &self.phase {
             Phase::Ready(versions) => Some(*versions),
@@ -363,12 +356,12 @@ impl Session {
         }
     }
 
-    /// Whether the answer to the first request is due.
+    /// Whether it is waiting for the ApiVersions response.
     pub(crate) fn is_negotiating(&self) -> bool {
         matches!(self.phase, Phase::Negotiating)
     }
 
-    /// Until when the broker wants silence (KIP-219), if it does: what is sent now waits.
+    /// Returns when the broker's throttle (KIP-219) ends, if there is one.
     pub(crate) fn muted_until(&self) -> Option<Moment> {
         self.muted_until
     }
@@ -386,7 +379,7 @@ impl Session {
         }
     }
 
-    /// Ends the session. What was not transmitted stays listed as such, but never will be.
+    /// Ends the session. Queued requests are never transmitted.
     fn end(&mut self, error: SessionError) -> SessionError {
         self.close_request();
         self.phase = Phase::Ended(error.clone());
@@ -394,17 +387,19 @@ impl Session {
     }
 }
 
-/// Requests that become frames in the outbox.
+/// Encoding and queueing requests.
 impl Session {
     fn request_versions(&mut self, now: Moment, version: i16) -> Result<(), EncodeError> {
         let request = api_versions::Request {
             software_name: env!("CARGO_PKG_NAME"),
             software_version: env!("CARGO_PKG_VERSION"),
         };
-        self.ask(now, version, Kind::ApiVersions, |writer| request.encode(version, writer))
+        self.queue_request(now, version, Kind::ApiVersions, |writer| {
+            request.encode(version, writer)
+        })
     }
 
-    fn ask_metadata(
+    fn queue_metadata(
         &mut self,
         now: Moment,
         topics: &[&str],
@@ -414,11 +409,11 @@ impl Session {
         let version = self.accept_command(now)?.metadata;
         let request =
             metadata::Request { topics: Some(topics.to_vec()), allow_auto_topic_creation };
-        self.ask(now, version, kind, |writer| request.encode(version, writer))?;
+        self.queue_request(now, version, kind, |writer| request.encode(version, writer))?;
         Ok(())
     }
 
-    /// The versions to speak, or why no command can be taken.
+    /// Returns the negotiated versions, or why the session cannot take a command.
     fn accept_command(&mut self, now: Moment) -> Result<Versions, CommandError> {
         self.unmute(now);
         match &self.phase {
@@ -432,7 +427,7 @@ impl Session {
     }
 
     /// Encodes a request that carries no batch.
-    fn ask(
+    fn queue_request(
         &mut self,
         now: Moment,
         version: i16,
@@ -455,7 +450,7 @@ impl Session {
         Ok(())
     }
 
-    /// Queues an encoded request. While the broker wants silence its time starts afterwards.
+    /// Queues an encoded request. During a throttle, its timeout starts when the throttle ends.
     fn enqueue(&mut self, now: Moment, version: i16, kind: Kind, transmits: Vec<Transmit>) {
         let correlation_id = self.next_correlation_id;
         self.next_correlation_id = correlation_id.wrapping_add(1);

@@ -1,35 +1,34 @@
-//! Which version of each request both sides speak: the highest common one.
+//! Negotiates the highest version of each API that both sides support.
 //!
-//! What a broker calls its lowest version is ignored where it is below ours: Kafka 4 lists Produce
-//! from 0 and closes the connection when 0 is used (KAFKA-18659).
+//! A broker's minimum version is ignored if it is below ours. Kafka 4 advertises Produce from
+//! version 0, but disconnects if that is used (KAFKA-18659).
 
 use crate::outputs::kafka::client::error::SessionError;
 use crate::outputs::kafka::wire::ApiKey;
 use crate::outputs::kafka::wire::api_versions::ApiRange;
 
-/// The versions of a session.
+/// The negotiated version of each API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Versions {
-    /// Of Metadata.
     pub metadata: i16,
-    /// Of Produce; zstd needs 7.
+    /// zstd needs version 7.
     pub produce: i16,
-    /// Of InitProducerId; none where the broker has no idempotence.
+    /// `None` if the broker does not support idempotence.
     pub init_producer_id: Option<i16>,
 }
 
-/// Lowest and highest version of Produce that we speak; 13 names topics by id.
+/// Our range of Produce versions. Version 13 identifies topics by ID.
 const PRODUCE: (i16, i16) = (3, 12);
-/// Of Metadata; version 0 cannot ask for no topics, as a heartbeat does.
+/// Version 0 cannot request an empty topic list, which a heartbeat needs.
 const METADATA: (i16, i16) = (1, 13);
-/// Of InitProducerId; 5 differs only for transactions.
+/// Version 5 differs only for transactions.
 const INIT_PRODUCER_ID: (i16, i16) = (0, 4);
 
-/// The version of ApiVersions that a session opens with; a broker that does not know it says so.
+/// The ApiVersions version that a session tries first. An older broker returns an error.
 pub(super) const API_VERSIONS: i16 = 3;
 
 impl Versions {
-    /// Chooses from what the broker offers.
+    /// Chooses from the broker's ranges.
     pub(super) fn negotiate(offered: &[ApiRange]) -> Result<Self, SessionError> {
         let required = |api: ApiKey, ours: (i16, i16)| {
             highest_common(offered, api, ours).ok_or(SessionError::NotSupported { api })
@@ -42,7 +41,7 @@ impl Versions {
     }
 }
 
-/// The highest version that both sides speak.
+/// Returns the highest version that both sides support.
 pub(super) fn highest_common(
     offered: &[ApiRange],
     api: ApiKey,
@@ -53,8 +52,8 @@ pub(super) fn highest_common(
     (version >= min && version >= range.version_min).then_some(version)
 }
 
-/// Whether the broker answers a request of this version at once and expects the client to keep
-/// silent for the time that it names (KIP-219); before, it held the answer back itself.
+/// Whether the client must enforce the throttle time of this version's responses (KIP-219). In
+/// older versions, the broker delays the response itself.
 pub(super) fn client_throttles(api: ApiKey, version: i16) -> bool {
     match api {
         ApiKey::Produce | ApiKey::Metadata => version >= 6,

@@ -1,7 +1,7 @@
-//! ApiVersions (18), versions 0-3: which requests the peer speaks, in which versions.
+//! ApiVersions (18), versions 0-3: lists the APIs and versions that a peer supports.
 //!
 //! It is the first request on every connection. A peer that does not know the requested version
-//! answers error 35 in the layout of version 0, whatever was asked for.
+//! returns UNSUPPORTED_VERSION (35) in the layout of version 0.
 
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::ApiKey;
@@ -50,7 +50,7 @@ impl<'a> Request<'a> {
 pub struct ApiRange {
     /// Number of the API.
     pub api_key: i16,
-    /// Lowest version. Kafka 4 lists versions it refuses (KAFKA-18659): read nothing into it.
+    /// The lowest version. It is unreliable: Kafka 4 lists versions that it refuses (KAFKA-18659).
     pub version_min: i16,
     /// Highest version.
     pub version_max: i16,
@@ -59,16 +59,16 @@ pub struct ApiRange {
 /// The response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// The outcome; 35 means that the list holds at best this API's own range.
+    /// After UNSUPPORTED_VERSION, `apis` has at most this API's own range.
     pub error: ErrorCode,
-    /// What the peer speaks.
+    /// The supported APIs.
     pub apis: Vec<ApiRange>,
     /// How long the client must send nothing, in ms (version 1).
     pub throttle_ms: i32,
 }
 
 impl Response {
-    /// Writes the body; one that says "unsupported version" in the layout of version 0.
+    /// Writes the body. An UNSUPPORTED_VERSION response uses the layout of version 0.
     pub fn encode(&self, version: i16, writer: &mut Writer<'_>) {
         let version = self.layout(version);
         writer.set_flexible(API.is_flexible(version));
@@ -85,9 +85,8 @@ impl Response {
         writer.no_tags();
     }
 
-    /// Reads the body of the answer to a request of `version`. What follows error 35 is dropped
-    /// where it cannot be read: some brokers send nothing of use there, librdkafka's mock a list of
-    /// its own making.
+    /// Reads the body of the response to a request of `version`. Malformed data after
+    /// UNSUPPORTED_VERSION is ignored, because some brokers and librdkafka's mock send that.
     pub fn decode(version: i16, reader: &mut Reader<'_>) -> Result<Self, WireError> {
         let mut response = Self { error: reader.i16()?.into(), apis: Vec::new(), throttle_ms: 0 };
         match response.decode_rest(version, reader) {

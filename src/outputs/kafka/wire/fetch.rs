@@ -10,15 +10,15 @@ use crate::outputs::kafka::wire::Writer;
 /// The request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// How long the answer may wait for records, in ms.
+    /// How long the response may wait for records, in ms.
     pub wait_ms_max: i32,
-    /// Bytes of all records in the answer, at most; a single batch may have more.
+    /// The limit on record bytes in the response, which a single batch may exceed.
     pub bytes_max: i32,
-    /// The partitions asked for, by topic.
+    /// The requested partitions, by topic.
     pub topics: Vec<TopicWanted<'a>>,
 }
 
-/// The partitions asked for of one topic.
+/// The requested partitions of one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicWanted<'a> {
     /// The topic.
@@ -27,34 +27,34 @@ pub struct TopicWanted<'a> {
     pub partitions: Vec<PartitionWanted>,
 }
 
-/// What is asked for of one partition.
+/// The request for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionWanted {
     /// The partition.
     pub index: i32,
-    /// The first record that is wanted.
+    /// The offset of the first record to return.
     pub offset: i64,
-    /// Bytes of its records in the answer, as [`Request::bytes_max`].
+    /// Like [`Request::bytes_max`], for this partition.
     pub bytes_max: i32,
 }
 
-/// What is answered for one partition.
+/// The response for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionFound {
     /// The partition.
     pub index: i32,
     /// The outcome.
     pub error: ErrorCode,
-    /// Where its records begin; -1 if unknown.
+    /// The log start offset; -1 if unknown.
     pub start: i64,
-    /// Where they end; -1 if unknown.
+    /// The high watermark; -1 if unknown.
     pub end: i64,
     /// Whole batches.
     pub records: Vec<u8>,
 }
 
 impl PartitionFound {
-    /// Nothing but an error.
+    /// Returns a response with only an error.
     pub fn failed(index: i32, error: ErrorCode) -> Self {
         Self { index, error, start: -1, end: -1, records: Vec::new() }
     }
@@ -91,7 +91,7 @@ impl<'a> Request<'a> {
         Ok(Self { wait_ms_max, bytes_max, topics })
     }
 
-    /// Writes the body of an answer with what `find` says of each partition asked for.
+    /// Writes the body of the response. `find` supplies the data of each partition.
     pub fn encode_answer(
         &self,
         version: i16,

@@ -26,7 +26,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Writes the body of an answer that names no coordinator.
+/// Writes the body of a response without a coordinator.
 pub fn encode_refusal(version: i16, error: ErrorCode, writer: &mut Writer<'_>) {
     encode_response(version, error, (-1, "", -1), writer);
 }

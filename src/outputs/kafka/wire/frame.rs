@@ -1,12 +1,11 @@
-//! Cutting a byte stream into frames.
+//! Splits a byte stream into frames.
 //!
-//! A frame is a 32-bit size and that many bytes. Invariants: a size is compared with the limit as
-//! soon as its four bytes are there, and memory grows with the bytes that arrived, never with the
-//! size that was announced.
+//! A frame is a 32-bit size followed by that many bytes. The size is checked as soon as it arrives,
+//! and memory grows only with the bytes received, never with the announced size.
 
 use thiserror::Error;
 
-/// Why the stream cannot be cut into frames; the connection is of no use any more.
+/// Why the stream is not a valid sequence of frames. The connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
     /// The peer announced a frame that is larger than the limit.
@@ -20,7 +19,7 @@ pub enum FrameError {
         /// The limit in force.
         limit: u32,
     },
-    /// What came instead of a size is how another protocol begins.
+    /// The first bytes belong to another protocol.
     #[error("the peer seems to speak {0}")]
     Foreign(&'static str),
     /// The peer announced a negative size: it does not speak this protocol.
@@ -28,11 +27,11 @@ pub enum FrameError {
     Negative(i32),
 }
 
-/// Collects bytes as they arrive and hands out whole frames, without their size.
+/// Buffers received bytes and returns complete frames, without their size prefix.
 #[derive(Debug)]
 pub struct FrameBuffer {
     bytes: Vec<u8>,
-    /// Start of the first byte that was not handed out yet.
+    /// The offset of the first byte that has not been returned.
     start: usize,
     frame_bytes_max: u32,
 }
@@ -43,15 +42,15 @@ impl FrameBuffer {
         Self { bytes: Vec::new(), start: 0, frame_bytes_max }
     }
 
-    /// Appends bytes that arrived. Take out what is complete with [`FrameBuffer::next_frame`]
-    /// after every push: then the buffer never holds more than one frame and the last push.
+    /// Appends received bytes. Drain [`FrameBuffer::next_frame`] after every push, so that the
+    /// buffer holds at most one frame plus the last push.
     pub fn push(&mut self, bytes: &[u8]) {
         self.bytes.drain(..self.start);
         self.start = 0;
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// The next whole frame, or none as long as bytes are missing.
+    /// Returns the next complete frame, if there is one.
     pub fn next_frame(&mut self) -> Result<Option<&[u8]>, FrameError> {
         let rest = &self.bytes[self.start..];
         let Some((size, body)) = rest.split_first_chunk::<4>() else { return Ok(None) };
@@ -75,12 +74,12 @@ pub fn frame_size(prefix: [u8; 4], frame_bytes_max: u32) -> Result<usize, FrameE
     if announced <= frame_bytes_max {
         return Ok(announced as usize);
     }
-    let foreign = language(prefix).map(FrameError::Foreign);
+    let foreign = detect_protocol(prefix).map(FrameError::Foreign);
     Err(foreign.unwrap_or(FrameError::TooLarge { announced, limit: frame_bytes_max }))
 }
 
-/// Whose first bytes these are, where they cannot be a size.
-fn language(prefix: [u8; 4]) -> Option<&'static str> {
+/// Recognizes another protocol from a prefix that is not a valid size.
+fn detect_protocol(prefix: [u8; 4]) -> Option<&'static str> {
     match &prefix {
         // An alert or a handshake of version 3.x.
         [0x15 | 0x16, 3, ..] => Some("TLS; enable it on both sides (+tls in the URL scheme)"),

@@ -17,7 +17,7 @@ pub enum ApiKey {
     Produce = 0,
     /// Read record batches.
     Fetch = 1,
-    /// Where a partition begins and ends.
+    /// Look up the offsets of partitions.
     ListOffsets = 2,
     /// Brokers, topics, partitions and their leaders.
     Metadata = 3,
@@ -27,7 +27,7 @@ pub enum ApiKey {
     JoinGroup = 11,
     /// Choose a SASL mechanism.
     SaslHandshake = 17,
-    /// Which requests the peer speaks, in which versions.
+    /// List the supported APIs and versions.
     ApiVersions = 18,
     /// A producer id for idempotence.
     InitProducerId = 22,
@@ -55,7 +55,7 @@ impl ApiKey {
         self as i16
     }
 
-    /// The key with this number, if it is one of ours.
+    /// Returns the key with this number, if it is supported.
     pub fn from_number(number: i16) -> Option<Self> {
         Self::ALL.into_iter().find(|key| key.number() == number)
     }
@@ -73,22 +73,22 @@ impl ApiKey {
     }
 }
 
-/// What stands in front of every request.
+/// The header of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestHeader<'a> {
-    /// Number of the API; not an [`ApiKey`], since a stranger may ask for anything.
+    /// The API's number. It is not an [`ApiKey`], since a client may send any value.
     pub api_key: i16,
     /// Version of the API.
     pub api_version: i16,
     /// Chosen by the client, echoed by the response.
     pub correlation_id: i32,
-    /// Who asks; for the peer's logs and quotas.
+    /// Identifies the client in the broker's logs and quotas.
     pub client_id: Option<&'a str>,
 }
 
 impl<'a> RequestHeader<'a> {
-    /// Reads a header and leaves the reader at the body. Of an API that is not ours the header's
-    /// own tagged fields are not skipped: the body cannot be read anyway.
+    /// Reads a header and leaves the reader at the body. For an unknown API, the header's tagged
+    /// fields are not skipped, since the body cannot be read anyway.
     pub fn decode(reader: &mut Reader<'a>) -> Result<Self, WireError> {
         let header = Self {
             api_key: reader.i16()?,

@@ -11,9 +11,9 @@ const API: ApiKey = ApiKey::InitProducerId;
 /// The request for a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// Null for a producer without transactions; only then any broker may answer.
+    /// Null for a producer without transactions, which any broker can serve.
     pub transactional_id: Option<&'a str>,
-    /// Without transactions it has no meaning; Java sends the maximum.
+    /// Unused without transactions. Java sends the maximum.
     pub transaction_timeout_ms: i32,
 }
 
@@ -28,7 +28,7 @@ impl<'a> Request<'a> {
         writer.nullable_string(self.transactional_id);
         writer.i32(self.transaction_timeout_ms);
         if version >= 3 {
-            // No id and no epoch to continue from: epochs of ours are bumped locally.
+            // No previous ID or epoch: we bump epochs locally.
             writer.i64(-1);
             writer.i16(-1);
         }

@@ -5,25 +5,24 @@ use crate::outputs::kafka::wire::Reader;
 use crate::outputs::kafka::wire::WireError;
 use crate::outputs::kafka::wire::Writer;
 
-/// The time that stands for the end of a partition.
+/// The special timestamp for the end of a partition.
 pub const LATEST: i64 = -1;
-/// The time that stands for its beginning.
+/// The special timestamp for its beginning.
 pub const EARLIEST: i64 = -2;
 
 /// The request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// The partitions asked for, by topic.
+    /// The requested partitions, by topic.
     pub topics: Vec<TopicWanted<'a>>,
 }
 
-/// The partitions asked for of one topic.
+/// The requested partitions of one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicWanted<'a> {
     /// The topic.
     pub name: &'a str,
-    /// Partitions, and the time from which on records are wanted: [`LATEST`], [`EARLIEST`], or in
-    /// ms since 1970.
+    /// Each partition with the time to look up: [`LATEST`], [`EARLIEST`], or ms since 1970.
     pub partitions: Vec<(i32, i64)>,
 }
 
@@ -49,7 +48,7 @@ impl<'a> Request<'a> {
         Ok(Self { topics })
     }
 
-    /// Writes the body of an answer with the offset that `find` gives for each partition and time.
+    /// Writes the body of the response. `find` supplies the offset for each partition and time.
     pub fn encode_answer(
         &self,
         version: i16,

@@ -11,9 +11,9 @@ const API: ApiKey = ApiKey::Metadata;
 /// The request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// The topics asked for; none asks for all of them, an empty list for no topic.
+    /// The requested topics. `None` requests all topics, and an empty list none.
     pub topics: Option<Vec<&'a str>>,
-    /// Whether asking may create a topic. Before version 4 it always may.
+    /// Whether the request may create a topic. Before version 4 it always may.
     pub allow_auto_topic_creation: bool,
 }
 
@@ -77,7 +77,7 @@ pub struct Broker<'a> {
     pub node_id: i32,
     /// Host name or address.
     pub host: &'a str,
-    /// Port; out of a stranger's mouth, so it may be no port at all.
+    /// The port, which is not validated.
     pub port: i32,
     /// Rack (version 1).
     pub rack: Option<&'a str>,
@@ -86,7 +86,7 @@ pub struct Broker<'a> {
 /// One partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// The partition's error; 5 and 72 go with leader -1.
+    /// The partition's error. LEADER_NOT_AVAILABLE and LISTENER_NOT_FOUND come with leader -1.
     pub error: ErrorCode,
     /// Number of the partition.
     pub index: i32,
@@ -109,9 +109,9 @@ pub struct Topic<'a> {
     pub error: ErrorCode,
     /// Its name.
     pub name: &'a str,
-    /// Its id (version 10), another one each time that it is made; zero for unknown.
+    /// The topic ID (version 10), which changes when the topic is recreated; zeros if unknown.
     pub id: [u8; 16],
-    /// Whether it is Kafka's own (version 1).
+    /// Whether it is one of Kafka's internal topics (version 1).
     pub is_internal: bool,
     /// Its partitions, in any order.
     pub partitions: Vec<Partition>,
@@ -124,13 +124,13 @@ pub struct Response<'a> {
     pub throttle_ms: i32,
     /// The brokers.
     pub brokers: Vec<Broker<'a>>,
-    /// Name of the cluster (version 2).
+    /// The cluster ID (version 2).
     pub cluster_id: Option<&'a str>,
     /// Broker that is the controller (version 1); -1 for unknown.
     pub controller_id: i32,
     /// The topics.
     pub topics: Vec<Topic<'a>>,
-    /// The error of the whole request (version 13). A proxy asks with 129 for a new bootstrap.
+    /// The error of the whole request (version 13), such as a proxy's REBOOTSTRAP_REQUIRED.
     pub error: ErrorCode,
 }
 
@@ -173,7 +173,7 @@ impl<'a> Response<'a> {
             reader.i32()?;
         }
         reader.skip_tags()?;
-        // Bytes behind it are ignored, as Java does: librdkafka's mock cluster sends one too many.
+        // Trailing bytes are ignored, as in Java's client. librdkafka's mock cluster sends one.
         Ok(response)
     }
 }
@@ -266,7 +266,7 @@ impl Partition {
     }
 }
 
-/// From version 10 on a topic may be named by its id; we always name it by its name.
+/// The null topic ID. Our requests always identify topics by name.
 pub const NO_TOPIC_ID: [u8; 16] = [0; 16];
 
 /// Kafka's value for "the permitted operations were not asked for" (versions 8 and up).

@@ -1,11 +1,10 @@
-//! The bytes of Kafka's messages, both directions, one file per API.
+//! Encodes and decodes Kafka's messages, with one file per API.
 //!
-//! Owns layouts and versions only; which version to speak is the session's choice. Every message
-//! has `encode(&self, version, &mut Writer)` and `decode(version, &mut Reader)`, of which those
-//! exist that a producer (requests out, responses in) or our receiver (the reverse) needs. Both
-//! borrow: a decoded message points into the frame. Integers are big-endian. From an API's first
-//! flexible version on, lengths are varints and every structure ends in tagged fields; [`Reader`]
-//! and [`Writer`] know which of the two encodings they are in, so a layout is written down once.
+//! A message has `encode(&self, version, &mut Writer)` and `decode(version, &mut Reader)` as far as
+//! a producer or our receiver needs them. A decoded message borrows from its frame. Integers are
+//! big-endian. From an API's first *flexible* version on, lengths are varints and every structure
+//! ends in tagged fields. [`Reader`] and [`Writer`] handle both encodings, so each layout is
+//! written once.
 //!
 //! Layouts: apache/kafka `clients/src/main/resources/common/message/*.json`.
 

@@ -18,7 +18,7 @@ const API: ApiKey = ApiKey::Produce;
 pub struct RequestHead<'a> {
     /// Echoed by the response.
     pub correlation_id: i32,
-    /// Who sends.
+    /// Identifies the client in the broker's logs and quotas.
     pub client_id: &'a str,
     /// -1: all replicas in sync, 1: the leader, 0: no response at all.
     pub acks: i16,
@@ -35,7 +35,7 @@ pub struct BatchHead<'a> {
     pub topic: &'a str,
     /// The partition.
     pub partition: i32,
-    /// Bytes of the batch: its header of 61 and its body.
+    /// The length of the batch, including its 61-byte header.
     pub batch_bytes: u32,
 }
 
@@ -100,7 +100,7 @@ pub struct Request<'a> {
 /// What to append to one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicData<'a> {
-    /// The topic, as the client spells it; not checked.
+    /// The topic name, which is not validated.
     pub name: &'a str,
     /// What to append, by partition.
     pub partitions: Vec<PartitionData<'a>>,
@@ -148,7 +148,7 @@ pub struct Response<'a> {
     pub topics: Vec<TopicOutcome<'a>>,
     /// How long the client must send nothing, in ms.
     pub throttle_ms: i32,
-    /// Addresses of the leaders hinted at (version 10).
+    /// The addresses of the leaders that the partitions name (version 10).
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
@@ -161,7 +161,7 @@ pub struct TopicOutcome<'a> {
     pub partitions: Vec<PartitionOutcome<'a>>,
 }
 
-/// What became of one partition's batch.
+/// The outcome of one partition's batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionOutcome<'a> {
     /// The partition.
@@ -170,37 +170,37 @@ pub struct PartitionOutcome<'a> {
     pub error: ErrorCode,
     /// Offset of the first record; -1 for unknown.
     pub base_offset: i64,
-    /// When the broker appended it, if the topic says so; else -1.
+    /// The time of the append if the topic uses LogAppendTime, otherwise -1.
     pub log_append_time_ms: i64,
     /// First offset that the log still has (version 5); -1 for unknown.
     pub log_start_offset: i64,
-    /// The records that were at fault (version 8).
+    /// The invalid records (version 8).
     pub record_errors: Vec<RecordError<'a>>,
-    /// What was at fault (version 8).
+    /// The broker's error message (version 8).
     pub error_message: Option<&'a str>,
-    /// Who leads the partition now (version 10).
+    /// The partition's current leader (version 10).
     pub current_leader: Option<LeaderHint>,
 }
 
-/// A record at fault.
+/// A record that the broker has rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordError<'a> {
-    /// Its place in the batch, from 0.
+    /// Its index in the batch.
     pub batch_index: i32,
-    /// Why.
+    /// The broker's reason.
     pub message: Option<&'a str>,
 }
 
-/// Who leads a partition (KIP-951).
+/// A partition's current leader (KIP-951).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderHint {
     /// The broker.
     pub leader_id: i32,
-    /// Its epoch; a hint counts only if it is newer than what is known.
+    /// The leader's epoch. The hint applies only if this is newer than the known one.
     pub leader_epoch: i32,
 }
 
-/// Where a broker is to be found (KIP-951).
+/// The address of a broker (KIP-951).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeEndpoint<'a> {
     /// The broker.
@@ -258,7 +258,7 @@ impl<'a> Response<'a> {
 }
 
 impl<'a> PartitionOutcome<'a> {
-    /// An outcome that has nothing to tell but its error.
+    /// Returns an outcome with only an error.
     pub fn failed(index: i32, error: ErrorCode) -> Self {
         Self {
             index,

@@ -1,11 +1,10 @@
-//! Reading big-endian primitives from a borrowed slice that a stranger sent.
+//! Reads big-endian primitives from an untrusted slice.
 //!
-//! Invariants: nothing is read beyond the slice, no length or count is trusted before it is
-//! compared with what is left, and nothing panics.
+//! Every length and count is checked against the remaining bytes, and no input causes a panic.
 
 use thiserror::Error;
 
-/// Why bytes are not the message they should be.
+/// Why a message is malformed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum WireError {
     /// A length or a fixed field reaches beyond the end.
@@ -220,7 +219,7 @@ impl<'a> Reader<'a> {
         self.tags(|_, _| Ok(()))
     }
 
-    /// Shows each tagged field to `field`, with a reader over exactly its bytes.
+    /// Calls `field` for each tagged field, with a reader over exactly its bytes.
     pub fn tags(
         &mut self,
         mut field: impl FnMut(u32, &mut Reader<'a>) -> Result<(), WireError>,

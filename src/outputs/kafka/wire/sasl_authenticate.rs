@@ -8,7 +8,7 @@ use crate::outputs::kafka::wire::Writer;
 
 const API: ApiKey = ApiKey::SaslAuthenticate;
 
-/// The request. Its `Debug` shows nothing: what it holds is secret.
+/// The request. Its `Debug` output omits the message, which is secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Request<'a> {
     /// The mechanism's message.
@@ -39,14 +39,14 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The response. It has no `Debug`: what it holds may help to guess a secret.
+/// The response. It has no `Debug`, because its contents could help to guess a secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Response<'a> {
-    /// The outcome; 58 for a failed authentication.
+    /// SASL_AUTHENTICATION_FAILED if the credentials are wrong.
     pub error: ErrorCode,
     /// Why it failed.
     pub error_message: Option<&'a str>,
-    /// The mechanism's answer.
+    /// The server's SASL message.
     pub message: &'a [u8],
     /// After how long the client must authenticate again, in ms (version 1); 0 for never.
     pub session_lifetime_ms: i64,

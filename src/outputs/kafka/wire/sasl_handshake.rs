@@ -29,9 +29,9 @@ impl<'a> Request<'a> {
 /// The response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
-    /// The outcome; 33 for a mechanism that the broker does not have.
+    /// UNSUPPORTED_SASL_MECHANISM if the broker lacks the requested mechanism.
     pub error: ErrorCode,
-    /// The mechanisms that it has.
+    /// The mechanisms that the broker supports.
     pub mechanisms: Vec<&'a str>,
 }
 

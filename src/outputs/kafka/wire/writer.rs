@@ -1,23 +1,23 @@
-//! Writing big-endian primitives and whole frames behind the bytes of a vector.
+//! Appends big-endian primitives and whole frames to a vector.
 //!
-//! Invariant: a frame that cannot be written correctly (a string too long for its length field)
-//! is reported by [`Writer::finish`] and leaves no bytes behind, so it is never half sent.
+//! If a frame cannot be encoded, for example because a string is too long, [`Writer::finish`]
+//! reports that and removes its bytes, so a partial frame is never sent.
 
 use thiserror::Error;
 
 /// Why a frame could not be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum EncodeError {
-    /// A string, byte field or array is longer than its length field can say.
+    /// A string, byte field or array is too long for its length field.
     #[error("a field of {0} bytes or elements is longer than the protocol can express")]
     FieldTooLong(usize),
-    /// The frame is longer than its 32-bit size can say.
+    /// The frame is too long for its 32-bit size.
     #[error("a frame of {0} bytes is longer than the protocol can express")]
     FrameTooLong(u64),
 }
 
-/// What follows a request's last byte field at the most: counts of tagged fields.
-const BEHIND_BYTES: usize = 8;
+/// The most bytes that follow a request's last byte field: the counts of tagged fields.
+const TRAILER_BYTES: usize = 8;
 
 /// Appends one frame to a vector.
 ///
@@ -32,16 +32,15 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Starts a frame behind what `out` holds; its size is filled in by [`Writer::finish`].
+    /// Starts a frame at the end of `out`. [`Writer::finish`] fills in its size.
     pub fn frame(out: &'a mut Vec<u8>) -> Self {
         let frame_start = out.len();
         out.extend_from_slice(&[0; SIZE_BYTES]);
         Self { out, frame_start, flexible: false, failed: None }
     }
 
-    /// Ends the frame, of which `bytes_elsewhere` more follow that are sent from somewhere else
-    /// (a record batch and what comes after it). On an error nothing of the frame is left in the
-    /// vector.
+    /// Ends the frame. Its size includes `bytes_elsewhere` that are sent from other buffers, such
+    /// as record batches. After an error, the frame is removed from the vector.
     pub fn finish(self, bytes_elsewhere: u64) -> Result<(), EncodeError> {
         let bytes = (self.out.len() - self.frame_start - SIZE_BYTES) as u64 + bytes_elsewhere;
         let outcome = match self.failed {
@@ -71,7 +70,7 @@ impl<'a> Writer<'a> {
         self.flexible = flexible;
     }
 
-    /// Bytes as they are.
+    /// Appends bytes without a length.
     pub fn raw(&mut self, bytes: &[u8]) {
         self.out.extend_from_slice(bytes);
     }
@@ -141,8 +140,9 @@ impl<'a> Writer<'a> {
     /// A byte field.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.length(Some(bytes.len()));
-        // With what follows it: a buffer that grew behind a secret leaves a copy in freed memory.
-        self.out.reserve(bytes.len() + BEHIND_BYTES);
+        // Room for the rest is reserved now, because a reallocation would leave a secret in freed
+        // memory.
+        self.out.reserve(bytes.len() + TRAILER_BYTES);
         self.raw(bytes);
     }
 

@@ -38,7 +38,7 @@ fn lanes_to_one_address_share_it_evenly() {
     network.add_host(options, milliseconds(5));
     network.run(seconds(20));
     let lanes: Vec<u64> =
-        network.hosts[0].fleet.lanes().map(|lane| lane.acknowledged.bytes).collect();
+        network.hosts[0].balancer.lanes().map(|lane| lane.acknowledged.bytes).collect();
     assert_eq!(lanes.len(), 8);
     assert!(ratio(&lanes) <= 1.2, "{lanes:?}");
 }

@@ -7,7 +7,7 @@ use crate::sender::fleet::Batch;
 use crate::sender::fleet::CloseReason;
 use crate::sender::fleet::LaneState;
 use crate::sender::fleet::Options;
-use crate::sender::fleet::candidate::CandidateState;
+use crate::sender::fleet::server::ServerState;
 
 #[test]
 fn a_dead_receiver_takes_nothing_and_the_others_do_not_notice() {
@@ -79,12 +79,12 @@ fn a_stalled_lane_gets_nothing_new_even_when_the_healthy_one_is_full() {
     network.run(seconds(3));
     network.settle();
     let mut now = network.now;
-    let fleet = &mut network.hosts[0].fleet;
+    let balancer = &mut network.hosts[0].balancer;
     let batch = |token| Batch { token, bytes: 1000, records: 1 };
-    let stalled = fleet.assign(now, batch(1_000_000), None, |_| true).unwrap();
+    let stalled = balancer.assign(now, batch(1_000_000), None, |_| true).unwrap();
     now = now.after(seconds(6));
     let placed: Vec<_> = (0..20)
-        .map_while(|token| fleet.assign(now, batch(2_000_000 + token), None, |_| true))
+        .map_while(|token| balancer.assign(now, batch(2_000_000 + token), None, |_| true))
         .collect();
     assert_eq!(placed.len(), 5, "the window of the healthy lane");
     assert!(placed.iter().all(|lane| *lane != stalled));
@@ -97,18 +97,21 @@ fn a_receiver_that_wanted_silence_is_not_late_before_its_end() {
     network.run(seconds(3));
     network.settle();
     let now = network.now;
-    let fleet = &mut network.hosts[0].fleet;
+    let balancer = &mut network.hosts[0].balancer;
     let batch = |token| Batch { token, bytes: 1000, records: 1 };
-    let lane = fleet.assign(now, batch(1_000_000), None, |_| true).unwrap();
+    let lane = balancer.assign(now, batch(1_000_000), None, |_| true).unwrap();
     let end = now.after(seconds(40));
-    fleet.handle_silence(now, lane, end);
-    assert_eq!(fleet.assign(now.after(seconds(1)), batch(1_000_001), None, |_| true), Some(lane));
+    balancer.handle_silence(now, lane, end);
+    assert_eq!(
+        balancer.assign(now.after(seconds(1)), batch(1_000_001), None, |_| true),
+        Some(lane)
+    );
     let deadline = end.after(Options::default().acknowledgement_deadline);
-    fleet.handle_timeout(Moment(deadline.0 - 1));
-    assert_eq!(fleet.poll_action(), None);
-    fleet.handle_timeout(deadline);
+    balancer.handle_timeout(Moment(deadline.0 - 1));
+    assert_eq!(balancer.poll_action(), None);
+    balancer.handle_timeout(deadline);
     let reason = CloseReason::AcknowledgementDeadline;
-    assert_eq!(fleet.poll_action(), Some(Action::Close { lane, reason }));
+    assert_eq!(balancer.poll_action(), Some(Action::Close { lane, reason }));
 }
 
 #[test]
@@ -142,11 +145,11 @@ fn only_an_acknowledgement_ends_the_backoff() {
         // 93 s with a mean delay of 5 s; three times as many would be five standard deviations off.
         assert!(attempts <= 60, "seed {seed}: {attempts} attempts");
         let host = &mut network.hosts[0];
-        assert!(host.fleet.candidates().all(|candidate| candidate.state != CandidateState::Active));
+        assert!(host.balancer.candidates().all(|server| server.state != ServerState::Active));
         network.restart(0);
         network.settle();
         let host = &mut network.hosts[0];
-        assert!(host.fleet.candidates().all(|candidate| candidate.state == CandidateState::Active));
+        assert!(host.balancer.candidates().all(|server| server.state == ServerState::Active));
     }
 }
 
@@ -156,11 +159,11 @@ fn shutdown_drains_and_leaves_nothing_behind() {
     network.add_host(Options::default(), milliseconds(1));
     network.run(seconds(2));
     network.stop_offering();
-    network.hosts[0].fleet.shutdown(network.now);
+    network.hosts[0].balancer.shutdown(network.now);
     network.run(seconds(15));
     let host = &network.hosts[0];
-    assert!(host.fleet.is_idle(), "{:?}", host.fleet.lanes().collect::<Vec<_>>());
-    assert!(host.fleet.lanes().all(|lane| lane.state == LaneState::Idle));
+    assert!(host.balancer.is_idle(), "{:?}", host.balancer.lanes().collect::<Vec<_>>());
+    assert!(host.balancer.lanes().all(|lane| lane.state == LaneState::Idle));
     assert_eq!(host.doubtful, 0);
-    assert_eq!(host.fleet.poll_timeout(), None);
+    assert_eq!(host.balancer.poll_timeout(), None);
 }

@@ -1,4 +1,4 @@
-//! The fleet in virtual time, by theme. Every failure names the seed of its run.
+//! The balancer in virtual time, by theme. Every failure names the seed of its run.
 
 mod balance;
 mod discovery;

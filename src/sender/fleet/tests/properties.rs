@@ -79,7 +79,7 @@ fn options() -> impl Strategy<Value = Options> {
 /// What the driver believes: where each token is.
 struct Model {
     options: Options,
-    fleet: Fleet,
+    balancer: Fleet,
     now: Moment,
     next_token: u64,
     lanes: BTreeMap<LaneId, Vec<Batch>>,
@@ -87,8 +87,8 @@ struct Model {
 
 impl Model {
     fn new(options: Options, seed: u64) -> Self {
-        let fleet = Fleet::new(Moment(0), options.clone(), seed);
-        Self { options, fleet, now: Moment(0), next_token: 0, lanes: BTreeMap::new() }
+        let balancer = Fleet::new(Moment(0), options.clone(), seed);
+        Self { options, balancer, now: Moment(0), next_token: 0, lanes: BTreeMap::new() }
     }
 
     fn apply(&mut self, step: &Step) {
@@ -97,58 +97,58 @@ impl Model {
             Step::Acknowledge { lane, token } => {
                 let lane = LaneId(lane);
                 let known = self.take(lane, |batch| batch.token == token).is_some();
-                assert_eq!(self.fleet.handle_acknowledged(now, lane, token), known);
+                assert_eq!(self.balancer.handle_acknowledged(now, lane, token), known);
             }
             Step::AcknowledgeOldest { lane } => {
                 if let Some(batch) = self.take(LaneId(lane), |_| true) {
-                    assert!(self.fleet.handle_acknowledged(now, LaneId(lane), batch.token));
+                    assert!(self.balancer.handle_acknowledged(now, LaneId(lane), batch.token));
                 }
             }
             Step::Assign { bytes, endpoint } => {
                 let batch = Batch { token: self.next_token, bytes, records: bytes / 10 };
                 let allowed = endpoint.map(|endpoint| [EndpointId(endpoint)]);
                 let allowed = allowed.as_ref().map(|allowed| allowed.as_slice());
-                if let Some(lane) = self.fleet.assign(now, batch, allowed, |_| true) {
+                if let Some(lane) = self.balancer.assign(now, batch, allowed, |_| true) {
                     self.next_token += 1;
                     self.lanes.entry(lane).or_default().push(batch);
                 }
             }
             Step::Closed { lane, clean } => self.closed(LaneId(lane), clean),
-            Step::Connected { lane } => self.fleet.handle_connected(now, LaneId(lane)),
+            Step::Connected { lane } => self.balancer.handle_connected(now, LaneId(lane)),
             Step::Endpoints { count, port } => {
                 let endpoints: Vec<Endpoint> = (0..count).map(|id| endpoint(id, port)).collect();
-                self.fleet.set_endpoints(now, &endpoints).unwrap();
+                self.balancer.set_endpoints(now, &endpoints).unwrap();
             }
-            Step::Failed { lane } => self.fleet.handle_connecting_failed(now, LaneId(lane)),
+            Step::Failed { lane } => self.balancer.handle_connecting_failed(now, LaneId(lane)),
             Step::Obey => self.obey(),
-            Step::Progress { lane } => self.fleet.handle_progress(now, LaneId(lane)),
-            Step::Ready { lane } => self.fleet.handle_ready(now, LaneId(lane)),
+            Step::Progress { lane } => self.balancer.handle_progress(now, LaneId(lane)),
+            Step::Ready { lane } => self.balancer.handle_ready(now, LaneId(lane)),
             Step::Resolved { endpoint: id, port, first, count } => {
                 let addresses: Vec<_> = (first..first + count).map(address).collect();
-                self.fleet.handle_resolved(now, &endpoint(id, port), &addresses);
+                self.balancer.handle_resolved(now, &endpoint(id, port), &addresses);
             }
             Step::ReturnOldest { lane } => {
                 if let Some(batch) = self.take(LaneId(lane), |_| true) {
-                    assert!(self.fleet.handle_returned(now, LaneId(lane), batch.token));
+                    assert!(self.balancer.handle_returned(now, LaneId(lane), batch.token));
                 }
             }
-            Step::Shutdown => self.fleet.shutdown(now),
+            Step::Shutdown => self.balancer.shutdown(now),
             Step::Wait { milliseconds } => {
                 self.now = now.after(Duration::from_millis(milliseconds));
-                self.fleet.handle_timeout(self.now);
+                self.balancer.handle_timeout(self.now);
             }
             Step::WaitForTimer => {
-                if let Some(at) = self.fleet.poll_timeout() {
+                if let Some(at) = self.balancer.poll_timeout() {
                     self.now = at;
-                    self.fleet.handle_timeout(at);
+                    self.balancer.handle_timeout(at);
                 }
             }
         }
     }
 
-    /// Does what the fleet asks for, as a network without faults would.
+    /// Does what the balancer asks for, as a network without faults would.
     fn obey(&mut self) {
-        while let Some(action) = self.fleet.poll_action() {
+        while let Some(action) = self.balancer.poll_action() {
             match action {
                 Action::Close { lane, reason } => {
                     let is_empty = self.lanes.get(&lane).is_none_or(Vec::is_empty);
@@ -156,15 +156,15 @@ impl Model {
                     self.closed(lane, true);
                 }
                 Action::Connect { lane, .. } => {
-                    self.fleet.handle_connected(self.now, lane);
-                    self.fleet.handle_ready(self.now, lane);
+                    self.balancer.handle_connected(self.now, lane);
+                    self.balancer.handle_ready(self.now, lane);
                 }
-                Action::Heartbeat { lane } => self.fleet.handle_progress(self.now, lane),
+                Action::Heartbeat { lane } => self.balancer.handle_progress(self.now, lane),
                 Action::Resolve(endpoint) => {
                     let first = endpoint.0 as usize;
                     let addresses = [address(first), address(first + 1)];
-                    if let Some(asked) = self.fleet.endpoint(endpoint).cloned() {
-                        self.fleet.handle_resolved(self.now, &asked, &addresses);
+                    if let Some(asked) = self.balancer.endpoint(endpoint).cloned() {
+                        self.balancer.handle_resolved(self.now, &asked, &addresses);
                     }
                 }
             }
@@ -172,7 +172,7 @@ impl Model {
     }
 
     fn closed(&mut self, lane: LaneId, clean: bool) {
-        let tokens = self.fleet.handle_closed(self.now, lane, clean);
+        let tokens = self.balancer.handle_closed(self.now, lane, clean);
         if !tokens.is_empty() {
             let expected: Vec<u64> =
                 self.lanes.remove(&lane).unwrap().iter().map(|batch| batch.token).collect();
@@ -188,7 +188,7 @@ impl Model {
 
     fn check(&self) {
         let mut lanes = 0;
-        for view in self.fleet.lanes() {
+        for view in self.balancer.lanes() {
             lanes += 1;
             let here = self.lanes.get(&view.id).map_or(&[][..], Vec::as_slice);
             let bytes: u64 = here.iter().map(|batch| u64::from(batch.bytes)).sum();
@@ -198,16 +198,13 @@ impl Model {
         }
         assert!(lanes <= 6, "{lanes} slots");
         let by_candidate: usize =
-            self.fleet.candidates().map(|candidate| candidate.in_flight_batches).sum();
+            self.balancer.candidates().map(|server| server.in_flight_batches).sum();
         assert_eq!(by_candidate, self.lanes.values().map(Vec::len).sum::<usize>());
-        let settled = self.fleet.lanes.iter().filter(|lane| lane.is_settled()).count();
-        assert_eq!(
-            self.fleet.candidates().map(|candidate| candidate.lanes).sum::<usize>(),
-            settled
-        );
-        let connecting = self.fleet.lanes.iter().filter(|lane| lane.is_connecting()).count();
+        let settled = self.balancer.lanes.iter().filter(|lane| lane.is_attached()).count();
+        assert_eq!(self.balancer.candidates().map(|server| server.lanes).sum::<usize>(), settled);
+        let connecting = self.balancer.lanes.iter().filter(|lane| lane.is_connecting()).count();
         assert!(connecting <= self.options.concurrent_connects_max, "{connecting} connect at once");
-        assert!(self.fleet.poll_timeout().is_none_or(|at| at > self.now), "a timer in the past");
+        assert!(self.balancer.poll_timeout().is_none_or(|at| at > self.now), "a timer in the past");
     }
 }
 
@@ -233,6 +230,6 @@ proptest! {
             model.apply(&Step::Wait { milliseconds: 3_000 });
             model.check();
         }
-        prop_assert!(model.fleet.is_idle());
+        prop_assert!(model.balancer.is_idle());
     }
 }

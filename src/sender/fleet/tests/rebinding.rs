@@ -18,7 +18,7 @@ fn rebinding_leaves_no_batch_in_doubt_and_moves_a_quarter_at_most() {
         network.add_host(options, milliseconds(2));
         network.run(seconds(30));
         let host = &network.hosts[0];
-        let rebinds: u64 = host.fleet.lanes().map(|lane| lane.rebinds).sum();
+        let rebinds: u64 = host.balancer.lanes().map(|lane| lane.rebinds).sum();
         // 30 s at 50 MB/s in portions of 5 MB.
         assert!((200..=400).contains(&rebinds), "seed {seed}: {rebinds} rebinds");
         assert!(host.moving_most <= 2, "seed {seed}: {} lanes drained at once", host.moving_most);
@@ -34,7 +34,7 @@ fn a_single_lane_rebinds_by_records_too() {
     network.add_host(options, milliseconds(10));
     network.run(seconds(20));
     let host = &network.hosts[0];
-    let lane = host.fleet.lanes().next().unwrap();
+    let lane = host.balancer.lanes().next().unwrap();
     let expected = lane.acknowledged.records / 10_000;
     assert!(lane.rebinds.abs_diff(expected) <= expected / 4, "{lane:?}");
     assert_eq!(host.doubtful, 0);
@@ -84,7 +84,7 @@ fn an_added_receiver_gets_its_share_within_one_period() {
         (0..4).for_each(|_| network.add_host(rebinding(0), milliseconds(25)));
         network.run(seconds(45));
         network.add_receiver();
-        network.names.insert(EndpointId(0), (0..5).collect());
+        network.endpoints_by_id.insert(EndpointId(0), (0..5).collect());
         network.run(seconds(PERIOD));
         let shares = network.shares_over(seconds(PERIOD));
         assert!(ratio(&shares) <= 1.2, "seed {seed}: {shares:?}");
@@ -113,7 +113,7 @@ fn with_fewer_lanes_a_new_receiver_has_its_share_after_one_period() {
         (0..4).for_each(|_| network.add_host(rebinding(2), milliseconds(100)));
         network.run(seconds(45));
         network.add_receiver();
-        network.names.insert(EndpointId(0), (0..5).collect());
+        network.endpoints_by_id.insert(EndpointId(0), (0..5).collect());
         // The longest period that the jitter allows.
         let shares = network.shares_over(seconds(PERIOD + PERIOD * 3 / 20 + 1));
         assert!(shares[4] > 0, "seed {seed}: nobody went there: {shares:?}");
@@ -133,12 +133,12 @@ fn crowded_lanes_make_room_for_a_new_receiver_without_any_quota() {
     // Nothing rebinds here, so the names are learned from a lane that fails.
     network.add_receiver();
     network.add_receiver();
-    network.names.insert(EndpointId(0), (0..4).collect());
+    network.endpoints_by_id.insert(EndpointId(0), (0..4).collect());
     network.kill(0);
     network.restart(0);
     network.run(seconds(10));
     let lanes: Vec<usize> =
-        network.hosts[0].fleet.candidates().map(|candidate| candidate.lanes).collect();
+        network.hosts[0].balancer.candidates().map(|server| server.lanes).collect();
     assert_eq!(lanes, [1, 1, 1, 1]);
     assert_eq!(network.hosts[0].doubtful_by_rebinding, 0);
     network.settle();
@@ -166,7 +166,7 @@ fn a_returned_receiver_has_its_share_within_a_short_rebind_period() {
 #[test]
 fn in_kafka_mode_no_quota_moves_a_lane_and_new_credentials_do() {
     let mut network = Network::new(SEEDS[1], 2);
-    (0..2).for_each(|id| drop(network.names.insert(EndpointId(id), vec![id as usize])));
+    (0..2).for_each(|id| drop(network.endpoints_by_id.insert(EndpointId(id), vec![id as usize])));
     let options = Options {
         one_lane_per_endpoint: true,
         rebind_bytes: Some(5_000_000),
@@ -177,12 +177,12 @@ fn in_kafka_mode_no_quota_moves_a_lane_and_new_credentials_do() {
     network.run(seconds(3 * PERIOD));
     assert_eq!(network.hosts[0].closes, []);
     let now = network.now;
-    let fleet = &mut network.hosts[0].fleet;
-    let renewed = fleet.lanes().next().unwrap().id;
-    fleet.renew(now, renewed);
+    let balancer = &mut network.hosts[0].balancer;
+    let renewed = balancer.lanes().next().unwrap().id;
+    balancer.renew(now, renewed);
     network.run(seconds(PERIOD));
     let host = &network.hosts[0];
-    let rebinds: Vec<u64> = host.fleet.lanes().map(|lane| lane.rebinds).collect();
+    let rebinds: Vec<u64> = host.balancer.lanes().map(|lane| lane.rebinds).collect();
     assert_eq!((rebinds, host.doubtful), (vec![1, 0], 0));
     network.settle();
 }

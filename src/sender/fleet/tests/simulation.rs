@@ -1,5 +1,5 @@
 //! A network in virtual time: receivers that answer late, die, freeze or crawl, names that change,
-//! and hosts (a fleet with a trivial driver each) that offer batches at a steady rate.
+//! and hosts (a balancer with a trivial driver each) that offer batches at a steady rate.
 //!
 //! Invariants: one seed, one run; each batch is queued at its host, in flight on one lane, or done.
 
@@ -43,7 +43,7 @@ struct Connection {
 }
 
 pub(super) struct Host {
-    pub(super) fleet: Fleet,
+    pub(super) balancer: Fleet,
     connections: BTreeMap<LaneId, Connection>,
     closing: BTreeMap<LaneId, CloseReason>,
     queue: VecDeque<(Batch, Moment)>,
@@ -83,7 +83,7 @@ pub(super) struct Network {
     pub(super) receivers: Vec<Receiver>,
     pub(super) hosts: Vec<Host>,
     /// What each name resolves to: receivers' numbers. A name that is missing does not resolve.
-    pub(super) names: BTreeMap<EndpointId, Vec<usize>>,
+    pub(super) endpoints_by_id: BTreeMap<EndpointId, Vec<usize>>,
     pub(super) resolver_delay: Duration,
     pub(super) resolves: usize,
     random: Rng,
@@ -98,7 +98,7 @@ impl Network {
             now: Moment(1_000_000_000),
             receivers: Vec::new(),
             hosts: Vec::new(),
-            names: BTreeMap::new(),
+            endpoints_by_id: BTreeMap::new(),
             resolver_delay: Duration::from_millis(2),
             resolves: 0,
             random: Rng::with_seed(seed),
@@ -125,14 +125,14 @@ impl Network {
     /// Adds a host that offers a batch of about 100 kB every `offer_every` to endpoint 0, whose
     /// name resolves to all receivers, unless the test has set names before.
     pub(super) fn add_host(&mut self, options: Options, offer_every: Duration) {
-        if self.names.is_empty() {
-            self.names.insert(EndpointId(0), (0..self.receivers.len()).collect());
+        if self.endpoints_by_id.is_empty() {
+            self.endpoints_by_id.insert(EndpointId(0), (0..self.receivers.len()).collect());
         }
         let seed = self.random.u64(..);
-        let mut fleet = Fleet::new(self.now, options, seed);
-        fleet.set_endpoints(self.now, &endpoints(self.names.keys())).unwrap();
+        let mut balancer = Fleet::new(self.now, options, seed);
+        balancer.set_endpoints(self.now, &endpoints(self.endpoints_by_id.keys())).unwrap();
         self.hosts.push(Host {
-            fleet,
+            balancer,
             connections: BTreeMap::new(),
             closing: BTreeMap::new(),
             queue: VecDeque::new(),
@@ -224,41 +224,51 @@ impl Network {
             Event::Wake(number) => {
                 let host = &mut self.hosts[number];
                 host.next_wake = None;
-                host.fleet.handle_timeout(now);
+                host.balancer.handle_timeout(now);
             }
             Event::Resolved(number, endpoint) => {
-                let addresses: Vec<SocketAddr> =
-                    self.names.get(&endpoint).into_iter().flatten().copied().map(address).collect();
+                let addresses: Vec<SocketAddr> = self
+                    .endpoints_by_id
+                    .get(&endpoint)
+                    .into_iter()
+                    .flatten()
+                    .copied()
+                    .map(address)
+                    .collect();
                 let asked = &endpoints([endpoint].iter())[0];
-                self.hosts[number].fleet.handle_resolved(now, asked, &addresses);
+                self.hosts[number].balancer.handle_resolved(now, asked, &addresses);
             }
             Event::Connected(number, lane, serial) => {
                 if self.is_alive(number, lane, serial) {
-                    self.hosts[number].fleet.handle_connected(now, lane);
+                    self.hosts[number].balancer.handle_connected(now, lane);
                 }
             }
             Event::Ready(number, lane, serial) => {
                 if self.is_alive(number, lane, serial) {
-                    self.hosts[number].fleet.handle_ready(now, lane);
+                    self.hosts[number].balancer.handle_ready(now, lane);
                 }
             }
             Event::Refused(number, lane, serial) => {
                 if self.take_connection(number, lane, serial) {
-                    self.hosts[number].fleet.handle_connecting_failed(now, lane);
+                    self.hosts[number].balancer.handle_connecting_failed(now, lane);
                 }
             }
             Event::Arrived(number, lane, serial, token) => self.arrive(number, lane, serial, token),
             Event::Acknowledged(number, lane, serial, token) => {
                 if self.is_alive(number, lane, serial) {
                     let host = &mut self.hosts[number];
-                    assert!(host.fleet.handle_acknowledged(now, lane, token), "seed {}", self.seed);
+                    assert!(
+                        host.balancer.handle_acknowledged(now, lane, token),
+                        "seed {}",
+                        self.seed
+                    );
                     assert!(host.done.insert(token), "acknowledged twice, seed {}", self.seed);
                     host.sizes.remove(&token);
                 }
             }
             Event::Answered(number, lane, serial) => {
                 if self.is_alive(number, lane, serial) {
-                    self.hosts[number].fleet.handle_progress(now, lane);
+                    self.hosts[number].balancer.handle_progress(now, lane);
                 }
             }
             Event::Closed(number, lane) => {
@@ -319,7 +329,7 @@ impl Network {
 
     fn closed(&mut self, number: usize, lane: LaneId, reason: Option<CloseReason>) {
         let host = &mut self.hosts[number];
-        let tokens = host.fleet.handle_closed(self.now, lane, false);
+        let tokens = host.balancer.handle_closed(self.now, lane, false);
         host.doubtful += tokens.len();
         if reason.is_some_and(CloseReason::is_clean) {
             host.doubtful_by_rebinding += tokens.len();
@@ -329,15 +339,15 @@ impl Network {
         }
     }
 
-    /// Does what the host's fleet asks for and places what it can.
+    /// Does what the host's balancer asks for and places what it can.
     fn pump(&mut self, number: usize) {
         loop {
-            while let Some(action) = self.hosts[number].fleet.poll_action() {
+            while let Some(action) = self.hosts[number].balancer.poll_action() {
                 self.act(number, action);
             }
             let host = &mut self.hosts[number];
             let Some((batch, since)) = host.queue.front().copied() else { break };
-            let Some(lane) = host.fleet.assign(self.now, batch, None, |_| true) else { break };
+            let Some(lane) = host.balancer.assign(self.now, batch, None, |_| true) else { break };
             host.queue.pop_front();
             host.longest_wait = host.longest_wait.max(self.now.since(since));
             let connection = &host.connections[&lane];
@@ -346,9 +356,9 @@ impl Network {
             self.after(delay, Event::Arrived(number, lane, serial, batch.token));
         }
         let host = &mut self.hosts[number];
-        let moving = host.fleet.lanes.iter().filter(|lane| lane.is_moving).count();
+        let moving = host.balancer.lanes.iter().filter(|lane| lane.is_rebinding).count();
         host.moving_most = host.moving_most.max(moving);
-        if let Some(at) = host.fleet.poll_timeout() {
+        if let Some(at) = host.balancer.poll_timeout() {
             assert!(at > self.now, "seed {}: a timer in the past", self.seed);
             if host.next_wake.is_none_or(|wake| at < wake) {
                 host.next_wake = Some(at);

@@ -20,7 +20,7 @@ fn a_thousand_fleets_reconnect_within_the_formula_and_evenly() {
     for (number, receiver) in network.receivers.iter().enumerate() {
         let connects = &receiver.connects[killed_at..];
         // Full jitter: ceilings 0.1, 0.2, .. 6.4, then 10 s, with half of it as the mean. So in the
-        // first second each fleet has at most its first tries (the sum of their means passes 1 s
+        // first second each balancer has at most its first tries (the sum of their means passes 1 s
         // with the fifth), and from the tenth on about one in 5 s.
         assert!(connects[..2].iter().all(|count| *count <= 5 * FLEETS), "{number}: {connects:?}");
         let later = &connects[10..30];

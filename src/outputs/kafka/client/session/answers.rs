@@ -1,4 +1,4 @@
-//! What a session makes of the broker's answers.
+//! Handling responses.
 
 use std::time::Duration;
 
@@ -37,7 +37,8 @@ impl Session {
             let mut reader = Reader::new(frame);
             let request = self.match_request(&mut reader)?;
             if let Err(error) = self.handle_answer(now, &request, &mut reader) {
-                // Its answer is worth nothing: the request stays in flight, its fate in doubt.
+                // The response is unusable, so the request stays unanswered and its batches in
+                // doubt.
                 self.unanswered.push_front(request);
                 return Err(error);
             }
@@ -45,7 +46,7 @@ impl Session {
         Ok(())
     }
 
-    /// The request that a response answers: the oldest one that was transmitted, or it is an error.
+    /// Removes and returns the request for a response, which must be the oldest one and fully sent.
     fn match_request(&mut self, reader: &mut Reader<'_>) -> Result<Request, SessionError> {
         let received =
             header::decode_correlation_id(reader).map_err(|_| SessionError::NoCorrelationId)?;
@@ -109,12 +110,12 @@ impl Session {
             }
             Kind::SaslHandshake => {
                 let response = sasl_handshake::Response::decode(reader).map_err(malformed)?;
-                self.take_mechanisms(now, &response)
+                self.handle_sasl_handshake(now, &response)
             }
             Kind::SaslAuthenticate => {
                 let response =
                     sasl_authenticate::Response::decode(version, reader).map_err(malformed)?;
-                self.take_step(now, &response)
+                self.handle_sasl_step(now, &response)
             }
         }
     }
@@ -139,8 +140,8 @@ impl Session {
         Ok(())
     }
 
-    /// Keeps silent for as long as the broker asks, and gives all requests that much more time.
-    /// Returns the time that the broker named.
+    /// Pauses sending for the broker's throttle time, and extends all deadlines accordingly.
+    /// Returns the time that the broker asked for.
     fn mute(&mut self, now: Moment, api: ApiKey, version: i16, throttle_ms: i32) -> Duration {
         let throttle = Duration::from_millis(u64::try_from(throttle_ms).unwrap_or(0));
         if throttle.is_zero() || !versions::client_throttles(api, version) {
@@ -168,7 +169,7 @@ fn producer_id_event(response: &init_producer_id::Response) -> Result<Event, Ses
     }
     if producer_id < 0 || producer_epoch < 0 {
         let reason = "a negative producer id or epoch";
-        return Err(SessionError::ImpossibleAnswer { api: ApiKey::InitProducerId, reason });
+        return Err(SessionError::InvalidResponse { api: ApiKey::InitProducerId, reason });
     }
     Ok(Event::ProducerId { producer_id, producer_epoch })
 }

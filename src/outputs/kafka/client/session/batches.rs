@@ -89,7 +89,7 @@ impl Batches {
         response: &produce::Response<'_>,
     ) -> Result<BTreeMap<u64, Outcome>, SessionError> {
         let reason = "its partitions differ from those of the request";
-        let mismatch = || SessionError::ImpossibleAnswer { api: ApiKey::Produce, reason };
+        let mismatch = || SessionError::InvalidResponse { api: ApiKey::Produce, reason };
         let mut answers = BTreeMap::new();
         for topic in &response.topics {
             let batches = self.by_topic.get(topic.name).ok_or_else(mismatch)?;

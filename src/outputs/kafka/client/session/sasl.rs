@@ -1,8 +1,8 @@
-//! Authentication between the negotiation of versions and the first command.
+//! SASL authentication, between version negotiation and the first command.
 //!
-//! Each connection authenticates once. Where the broker limits how long that holds (KIP-368), the
-//! session says so in time ([`Event::Expiring`]), and the driver drains it and opens another one:
-//! no request is ever mixed with an authentication.
+//! Each connection authenticates once. If the broker limits the session's lifetime (KIP-368),
+//! [`Event::Expiring`] makes the driver replace the connection in time, so requests never
+//! interleave with a re-authentication.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,46 +27,45 @@ use crate::outputs::sasl::Exchange;
 use crate::outputs::sasl::NONCE_BYTES;
 use crate::outputs::sasl::Step;
 
-/// Of SaslHandshake; 0 is followed by messages without a header.
+/// Our SaslHandshake versions. After version 0, messages would have no Kafka header.
 const HANDSHAKE: (i16, i16) = (1, 1);
-/// Of SaslAuthenticate; 0 does not say how long it holds.
+/// Our SaslAuthenticate versions. Version 0 reports no session lifetime.
 const AUTHENTICATE: (i16, i16) = (0, 2);
-/// Characters of a broker's own words that are passed on.
-const WORDS_MAX: usize = 300;
+/// A broker's error message is cut to this many characters.
+const MESSAGE_CHARS_MAX: usize = 300;
 
-/// How a session proves who we are.
+/// The SASL parameters of a session.
 #[derive(Clone, Debug)]
 pub(crate) struct Authentication {
-    /// Who we are.
     pub credentials: Arc<Credentials>,
     /// Random bytes, fresh for each session.
     pub nonce: [u8; NONCE_BYTES],
-    /// After how much of the time that the broker grants [`Event::Expiring`] comes, in percent;
-    /// drawn at random, so that not all connections of a fleet are renewed at once.
+    /// The percentage of the session's lifetime after which [`Event::Expiring`] is emitted. It is
+    /// random, so that connections are not all renewed at once.
     pub renew_percent: u32,
 }
 
-/// An authentication under way, and the versions that count after it.
+/// An authentication in progress, and the versions to use after it.
 #[derive(Debug)]
 pub(super) struct Pending {
     versions: Versions,
     authenticate: i16,
     exchange: Exchange,
-    /// What is sent when the broker has accepted the mechanism.
-    first: Option<Secretly>,
+    /// The first message, which is sent once the broker has accepted the mechanism.
+    first: Option<SecretMessage>,
 }
 
-/// A message that holds a secret, in a shape that cannot be printed.
-pub(super) struct Secretly(Zeroizing<Vec<u8>>);
+/// A message with a secret, which `Debug` does not print.
+pub(super) struct SecretMessage(Zeroizing<Vec<u8>>);
 
-impl std::fmt::Debug for Secretly {
+impl std::fmt::Debug for SecretMessage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Secretly(..)")
     }
 }
 
 impl Session {
-    /// Ready at once, or after an authentication.
+    /// Starts the SASL handshake, or makes the session ready if there are no credentials.
     pub(super) fn authenticate(
         &mut self,
         now: Moment,
@@ -85,16 +84,16 @@ impl Session {
         let Authentication { credentials, nonce, .. } = authentication;
         let mechanism = credentials.mechanism();
         let (exchange, first) = Exchange::start(credentials, nonce);
-        let first = Some(Secretly(first));
+        let first = Some(SecretMessage(first));
         let pending = Pending { versions, authenticate, exchange, first };
         self.phase = Phase::Authenticating(Box::new(pending));
         let request = sasl_handshake::Request { mechanism };
-        self.ask(now, handshake, Kind::SaslHandshake, |writer| request.encode(writer))?;
+        self.queue_request(now, handshake, Kind::SaslHandshake, |writer| request.encode(writer))?;
         Ok(())
     }
 
-    /// The broker has the mechanism, or says which ones it has.
-    pub(super) fn take_mechanisms(
+    /// Handles the SaslHandshake response.
+    pub(super) fn handle_sasl_handshake(
         &mut self,
         now: Moment,
         response: &sasl_handshake::Response<'_>,
@@ -106,24 +105,24 @@ impl Session {
             });
         }
         match pending.first.take() {
-            Some(Secretly(first)) => self.say(now, &first),
+            Some(SecretMessage(first)) => self.send_sasl(now, &first),
             None => Ok(()),
         }
     }
 
-    /// One step of the exchange.
-    pub(super) fn take_step(
+    /// Handles a SaslAuthenticate response.
+    pub(super) fn handle_sasl_step(
         &mut self,
         now: Moment,
         response: &sasl_authenticate::Response<'_>,
     ) -> Result<(), SessionError> {
         if response.error != ErrorCode::None {
-            let words = response.error_message.unwrap_or("no reason given");
-            return Err(SessionError::AuthenticationFailed { words: printable(words) });
+            let reason = response.error_message.unwrap_or("no reason given");
+            return Err(SessionError::AuthenticationFailed { reason: printable(reason) });
         }
         let Phase::Authenticating(pending) = &mut self.phase else { return Ok(()) };
         match pending.exchange.answer(response.message)? {
-            Step::Send(message) => self.say(now, &message),
+            Step::Send(message) => self.send_sasl(now, &message),
             Step::Done => {
                 self.phase = Phase::Ready(pending.versions);
                 self.events.push_back(Event::Ready);
@@ -140,18 +139,20 @@ impl Session {
         }
     }
 
-    fn say(&mut self, now: Moment, message: &[u8]) -> Result<(), SessionError> {
+    fn send_sasl(&mut self, now: Moment, message: &[u8]) -> Result<(), SessionError> {
         let Phase::Authenticating(pending) = &self.phase else { return Ok(()) };
         let version = pending.authenticate;
         let request = sasl_authenticate::Request { message };
-        self.ask(now, version, Kind::SaslAuthenticate, |writer| request.encode(version, writer))?;
+        self.queue_request(now, version, Kind::SaslAuthenticate, |writer| {
+            request.encode(version, writer)
+        })?;
         Ok(())
     }
 }
 
-/// What a broker says, as far as it may stand in a line of ours.
-fn printable(words: &str) -> String {
-    words.chars().take(WORDS_MAX).flat_map(char::escape_debug).collect()
+/// Truncates and escapes a broker's text for use in our messages.
+fn printable(reason: &str) -> String {
+    reason.chars().take(MESSAGE_CHARS_MAX).flat_map(char::escape_debug).collect()
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ fn options(acks: Acks) -> SessionOptions {
         frame_bytes_max: 4096,
         request_bytes_max: 1_000,
         small_requests_max: 5,
-        greets_plainly: false,
+        uses_api_versions_v0: false,
         authentication: None,
     }
 }
@@ -200,7 +200,7 @@ fn an_answer_about_another_partition_is_a_lie() {
     let bytes = produced_in("other", 1, ErrorCode::None, 0);
     let outcome = session.handle_bytes(START, &bytes);
     let api = ApiKey::Produce;
-    assert!(matches!(outcome, Err(SessionError::ImpossibleAnswer { api: of, .. }) if of == api));
+    assert!(matches!(outcome, Err(SessionError::InvalidResponse { api: of, .. }) if of == api));
     assert_eq!((session.poll_event(), session.in_flight()), (None, 1), "it is in doubt");
 }
 
@@ -373,13 +373,14 @@ fn empty_metadata(correlation_id: i32) -> Vec<u8> {
 
 #[test]
 fn metadata_becomes_a_view_by_rising_partition_or_is_refused_as_impossible() {
-    let ask = |bytes: &[u8]| {
+    let queue_request = |bytes: &[u8]| {
         let mut session = ready(Acks::All);
         session.request_metadata(START, &["logs"], true).unwrap();
         session.poll_transmit().unwrap();
         session.handle_bytes(START, bytes).map(|()| session.poll_event())
     };
-    let view = match ask(&metadata_answer(9092, vec![partition(1, -1), partition(0, 1)])) {
+    let view = match queue_request(&metadata_answer(9092, vec![partition(1, -1), partition(0, 1)]))
+    {
         Ok(Some(Event::Metadata(view))) => view,
         other => panic!("{other:?}"),
     };
@@ -391,7 +392,7 @@ fn metadata_becomes_a_view_by_rising_partition_or_is_refused_as_impossible() {
         metadata_answer(9092, vec![partition(-1, 1)]),
         metadata_answer(9092, vec![partition(0, 1), partition(0, 1)]),
     ] {
-        assert!(matches!(ask(&impossible), Err(SessionError::ImpossibleAnswer { .. })));
+        assert!(matches!(queue_request(&impossible), Err(SessionError::InvalidResponse { .. })));
     }
 }
 

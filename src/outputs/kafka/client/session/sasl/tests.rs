@@ -28,7 +28,7 @@ fn session(password: &str) -> Session {
         frame_bytes_max: 4096,
         request_bytes_max: 1_000,
         small_requests_max: 5,
-        greets_plainly: false,
+        uses_api_versions_v0: false,
         authentication,
     };
     Session::new(options, START).unwrap()
@@ -61,8 +61,8 @@ fn the_right_password_makes_both_sides_content() {
 #[test]
 fn a_wrong_password_ends_the_session_with_the_brokers_words() {
     let (mut session, mut broker) = (session("wander"), broker());
-    let words = "wrong user or password".to_owned();
-    let failed = SessionError::AuthenticationFailed { words };
+    let reason = "wrong user or password".to_owned();
+    let failed = SessionError::AuthenticationFailed { reason };
     assert_eq!(talk(&mut session, &mut broker), Err(failed));
     assert!(!broker.is_passed());
     assert!(session.poll_transmit().is_none());

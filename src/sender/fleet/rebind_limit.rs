@@ -9,13 +9,13 @@ use crate::sender::fleet::Options;
 
 /// The bytes, records and time that remain for a connection. Each connection gets its own jitter.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Quota {
+pub(super) struct RebindLimit {
     bytes: Option<u64>,
     records: Option<u64>,
     until: Option<Moment>,
 }
 
-impl Quota {
+impl RebindLimit {
     pub(super) fn draw(now: Moment, options: &Options, random: &mut Rng) -> Self {
         Self {
             bytes: options.rebind_bytes.map(|bytes| jittered(bytes, random)),
@@ -65,12 +65,12 @@ mod tests {
             rebind_interval: Some(Duration::from_secs(10)),
             ..Options::default()
         };
-        let fresh = Quota::draw(Moment(0), &options, &mut Rng::with_seed(1));
+        let fresh = RebindLimit::draw(Moment(0), &options, &mut Rng::with_seed(1));
         assert!(!fresh.is_spent(Moment(0)));
         let spent = |bytes, records| {
-            let mut quota = fresh.clone();
-            quota.spend(bytes, records);
-            quota.is_spent(Moment(0))
+            let mut rebind_limit = fresh.clone();
+            rebind_limit.spend(bytes, records);
+            rebind_limit.is_spent(Moment(0))
         };
         assert!(!spent(849, 84));
         assert!(spent(1150, 0));

@@ -26,7 +26,7 @@ struct Record {
     suspicion: Suspicion,
 }
 
-pub(super) struct Triage {
+pub(super) struct Bisection {
     records: Vec<Record>,
     /// If false, all records are sent and judged together.
     pub(super) is_divisible: bool,
@@ -41,7 +41,7 @@ pub(super) struct Triage {
     failed_after: Option<u64>,
 }
 
-impl Triage {
+impl Bisection {
     /// Starts with all `records` selected.
     pub(super) fn new(records: impl Iterator<Item = u64>, is_divisible: bool) -> Self {
         let records: Vec<Record> =

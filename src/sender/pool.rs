@@ -2,7 +2,7 @@
 //!
 //! It also owns name resolution and credentials, and reports every connection event to the
 //! balancer. When a connection closes, the tokens of its unanswered attempts wait in
-//! [`Lanes::take_lost`].
+//! [`ConnectionPool::take_lost`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -31,12 +31,12 @@ use crate::sender::fleet::Action;
 use crate::sender::fleet::CloseReason;
 use crate::sender::fleet::Endpoint;
 use crate::sender::fleet::Fleet;
-use crate::sender::fleet::{CANDIDATES_MAX, LaneState, Target};
+use crate::sender::fleet::{LaneState, SERVERS_MAX, Target};
 use crate::sender::hosts::Hosts;
 use crate::sender::hosts::is_host;
-use crate::sender::options::fleet_options;
+use crate::sender::options::balancer_options;
 use crate::sender::payload::Payload;
-use crate::sender::world::World;
+use crate::sender::runtime::Runtime;
 use crate::stats::{ANSWER_SECONDS, ReceiverStats, SenderStats};
 use crate::transport::Resolved;
 use crate::transport::Resolver;
@@ -53,31 +53,32 @@ const UNWRITTEN_BYTES_MAX: usize = 1_000_000;
 const UNWRITTEN_BYTES_TOTAL: usize = 8 << 20;
 
 /// The error for a server that accepts the connection but never answers the handshake.
-const MUTE: &str = "the server accepts connections but does not respond; check that it speaks";
+const NO_HANDSHAKE: &str =
+    "the server accepts connections but does not respond; check that it speaks";
 
 /// Appended to the error when a server disconnects before it has acknowledged any batch.
-const UNHEARD: &str =
+const SASL_HINT: &str =
     " before acknowledging anything; it may require authentication (sasl.mechanism)";
 
 /// The connections of one sender, indexed by lane.
-pub(crate) struct Lanes {
+pub(crate) struct ConnectionPool {
     pub(super) settings: Arc<Settings>,
     connect: Connect,
     encoders: Encoders,
-    world: Box<dyn World>,
+    runtime: Box<dyn Runtime>,
     waker: Waker,
     resolver: Resolver,
     resolved_at: Option<Moment>,
     pub(super) credentials: Watch,
     pub(super) hosts: Hosts,
     pub(super) endpoints: Vec<Endpoint>,
-    pub(super) fleet: Fleet,
+    pub(super) balancer: Fleet,
     /// The balancer's random seed.
     seed: u64,
-    fleet_options: fleet::Options,
+    balancer_options: fleet::Options,
     connections: Vec<Option<Connection>>,
     /// The unanswered attempts of closed connections. `None` if no connection has closed since
-    /// [`Lanes::take_lost`].
+    /// [`ConnectionPool::take_lost`].
     lost: Option<Vec<u64>>,
     /// The lane that gets the next metadata or producer ID request. It rotates, so that one hanging
     /// server cannot block them all.
@@ -89,18 +90,18 @@ pub(crate) struct Lanes {
     read_buffer: Vec<u8>,
 }
 
-impl Lanes {
+impl ConnectionPool {
     /// Creates an empty pool. `seed` must differ between processes, so that they do not act in
     /// step.
     pub(crate) fn new(
         settings: Arc<Settings>,
-        world: Box<dyn World>,
+        runtime: Box<dyn Runtime>,
         waker: Waker,
         credentials: Watch,
         seed: u64,
         in_flight_bytes_total: u64,
     ) -> Self {
-        let fleet_options = fleet_options(&settings, in_flight_bytes_total);
+        let balancer_options = balancer_options(&settings, in_flight_bytes_total);
         let hosts = Hosts::new(&settings);
         Self {
             connect: settings.connect(),
@@ -111,10 +112,10 @@ impl Lanes {
             credentials,
             endpoints: hosts.endpoints(),
             hosts,
-            fleet: Fleet::new(world.now(), fleet_options.clone(), seed),
-            fleet_options,
+            balancer: Fleet::new(runtime.now(), balancer_options.clone(), seed),
+            balancer_options,
             settings,
-            world,
+            runtime,
             seed,
             connections: Vec::new(),
             lost: None,
@@ -132,11 +133,11 @@ impl Lanes {
     }
 
     /// Drops every connection and resets the load balancer.
-    pub(crate) fn start_over(&mut self, now: Moment) {
+    pub(crate) fn reset(&mut self, now: Moment) {
         self.connections.clear();
         self.lost = None;
         self.seed = self.seed.wrapping_add(1);
-        self.fleet = Fleet::new(now, self.fleet_options.clone(), self.seed);
+        self.balancer = Fleet::new(now, self.balancer_options.clone(), self.seed);
     }
 
     /// Closes every connection gracefully.
@@ -146,20 +147,21 @@ impl Lanes {
     }
 
     /// Handles due timers, credential reloads, discovery results and name lookups.
-    pub(crate) fn tend(&mut self, now: Moment) {
-        self.fleet.handle_timeout(now);
+    pub(crate) fn maintain(&mut self, now: Moment) {
+        self.balancer.handle_timeout(now);
         self.check_sessions(now);
         self.check_credentials(now);
-        self.take_hosts(now);
+        self.apply_discovery(now);
         self.resolve_again(now);
     }
 
-    /// Returns when [`Lanes::tend`] must run next.
+    /// Returns when [`ConnectionPool::maintain`] must run next.
     pub(crate) fn poll_timeout(&mut self) -> Option<Moment> {
         let sessions = self.connections.iter_mut().flatten().filter_map(Connection::session);
         let sessions = sessions.filter_map(|session| session.poll_timeout()).min();
         let resolve = self.resolved_at.map(|at| at.after(self.settings.transport.resolve_interval));
-        let all = [sessions, self.fleet.poll_timeout(), resolve, self.credentials.poll_timeout()];
+        let all =
+            [sessions, self.balancer.poll_timeout(), resolve, self.credentials.poll_timeout()];
         all.into_iter().flatten().min()
     }
 
@@ -168,18 +170,18 @@ impl Lanes {
     }
 
     pub(crate) fn now(&self) -> Moment {
-        self.world.now()
+        self.runtime.now()
     }
 
     /// Returns the wall-clock time in milliseconds since 1970.
     pub(crate) fn wall_ms(&self) -> i64 {
-        self.world.wall_ms()
+        self.runtime.wall_ms()
     }
 
     /// Waits for a socket event, a wake-up or the timeout. Returns the lanes that have events, and
     /// whether each is readable.
     pub(crate) fn wait(&mut self, timeout: Option<Duration>) -> io::Result<Vec<(LaneId, bool)>> {
-        self.world.wait(timeout)
+        self.runtime.wait(timeout)
     }
 
     /// Returns the tokens of the unanswered attempts on closed connections, or `None` if no
@@ -190,7 +192,7 @@ impl Lanes {
 }
 
 /// Sending batches.
-impl Lanes {
+impl ConnectionPool {
     /// Reserves a lane for a batch, preferably one with an open request that it can join. If
     /// `joins` is set, only that lane's open request is considered.
     pub(super) fn assign(
@@ -201,10 +203,10 @@ impl Lanes {
         joins: Option<LaneId>,
         allows: impl Fn(Target) -> bool,
     ) -> Option<(LaneId, Target)> {
-        let Self { fleet, connections, .. } = self;
+        let Self { balancer, connections, .. } = self;
         let target = |lane: LaneId| Some(connections.get(lane.0 as usize)?.as_ref()?.target);
         let lane = [Room::Joins, Room::Free].into_iter().find_map(|wanted| {
-            fleet.assign(now, batch, None, |lane| {
+            balancer.assign(now, batch, None, |lane| {
                 joins.is_none_or(|joined| (joined, Room::Joins) == (lane, wanted))
                     && room(connections, lane, offer) == wanted
                     && target(lane).is_some_and(&allows)
@@ -223,13 +225,13 @@ impl Lanes {
         leaders: &[EndpointId],
         partitions: &[i32],
     ) -> Option<(LaneId, usize)> {
-        let Self { fleet, connections, .. } = self;
+        let Self { balancer, connections, .. } = self;
         let index_of = |lane: LaneId| {
             let connection =
                 connections.get(lane.0 as usize)?.as_ref().filter(|it| !it.is_muted())?;
             leaders.iter().position(|leader| *leader == connection.target.endpoint)
         };
-        let lane = fleet.assign(now, batch, Some(leaders), |lane| {
+        let lane = balancer.assign(now, batch, Some(leaders), |lane| {
             let offer =
                 index_of(lane).map(|index| Offer { partition: partitions[index], ..*offer });
             offer.is_some_and(|offer| room(connections, lane, &offer) == Room::Free)
@@ -247,7 +249,7 @@ impl Lanes {
     ) {
         let connection = self.connections.get_mut(lane.0 as usize).and_then(Option::as_mut);
         if !connection.is_some_and(|connection| connection.send(now, batch, payload)) {
-            self.fleet.handle_returned(now, lane, batch.token);
+            self.balancer.handle_returned(now, lane, batch.token);
             self.lost.get_or_insert_default().push(batch.token);
         }
         self.drain_full(now, lane);
@@ -256,28 +258,28 @@ impl Lanes {
     /// Drains a full session whose protocol confirms batches only when the connection closes.
     fn drain_full(&mut self, now: Moment, lane: LaneId) {
         if self.session(lane).is_some_and(|session| session.is_full()) {
-            self.fleet.drain(now, lane);
+            self.balancer.drain(now, lane);
         }
     }
 
     /// Frees a batch's place on its lane after an acknowledgement, or after the write if the
     /// protocol has none.
     pub(crate) fn handle_acknowledged(&mut self, now: Moment, lane: LaneId, token: u64) {
-        self.fleet.handle_acknowledged(now, lane, token);
+        self.balancer.handle_acknowledged(now, lane, token);
     }
 
     /// Frees a batch's place on its lane after it was refused or not sent. The connection stays
     /// open.
     pub(crate) fn handle_returned(&mut self, now: Moment, lane: LaneId, token: u64) {
-        self.fleet.handle_returned(now, lane, token);
+        self.balancer.handle_returned(now, lane, token);
     }
 
     /// Returns how many batches were acknowledged by the servers that could take this lane's
     /// batches: its own broker for Kafka, and otherwise all servers.
-    pub(crate) fn taken_batches(&self, lane: LaneId) -> u64 {
+    pub(crate) fn acknowledged_batches(&self, lane: LaneId) -> u64 {
         let pinned = self.settings.target.scheme.routing == Routing::Partitions;
         let target = self.connection(lane).map(|connection| connection.target);
-        let asked = self.fleet.candidates().filter(|it| !pinned || Some(it.target) == target);
+        let asked = self.balancer.candidates().filter(|it| !pinned || Some(it.target) == target);
         asked.map(|candidate| candidate.acknowledged.batches).sum()
     }
 
@@ -285,28 +287,28 @@ impl Lanes {
     pub(super) fn has_alternative(&self, server: Target) -> bool {
         self.settings.transport.standby.is_some()
             || self.endpoints.len() > 1
-            || self.fleet.candidates().any(|it| it.target != server)
+            || self.balancer.candidates().any(|it| it.target != server)
     }
 
     /// Adds lanes for a backlog, if the protocol allows only one request at a time per connection.
     pub(super) fn scale_out(&mut self, now: Moment) {
         if self.settings.target.scheme.is_serial {
-            self.fleet.scale_out(now);
+            self.balancer.scale_out(now);
         }
     }
 
     /// Whether a lane that is not throttled has the `wanted` kind of room for a batch.
     pub(super) fn has_room(&self, offer: &Offer<'_>, wanted: Room) -> bool {
         let bytes = u32::try_from(offer.bytes).unwrap_or(u32::MAX);
-        self.fleet.lanes_with_room(bytes).any(|lane| {
-            self.connection(lane).is_some_and(Connection::speaks)
+        self.balancer.lanes_with_room(bytes).any(|lane| {
+            self.connection(lane).is_some_and(Connection::can_send)
                 && room(&self.connections, lane, offer) == wanted
         })
     }
 }
 
 /// Connections.
-impl Lanes {
+impl ConnectionPool {
     pub(crate) fn connections(&self) -> impl Iterator<Item = &Connection> {
         self.connections.iter().flatten()
     }
@@ -337,7 +339,7 @@ impl Lanes {
     pub(crate) fn open(&mut self, now: Moment, lane: LaneId) {
         let Some(Some(connection)) = self.connections.get_mut(lane.0 as usize) else { return };
         if !std::mem::replace(&mut connection.is_open, true) {
-            self.fleet.handle_ready(now, lane);
+            self.balancer.handle_ready(now, lane);
             self.renew_outdated(now, lane);
         }
     }
@@ -345,12 +347,12 @@ impl Lanes {
     /// Schedules a reconnect, because the session has reported that it will expire.
     pub(crate) fn renew(&mut self, now: Moment, lane: LaneId) {
         self.drain_full(now, lane);
-        self.fleet.renew(now, lane);
+        self.balancer.renew(now, lane);
     }
 
     /// Records that the server is alive.
     pub(crate) fn handle_progress(&mut self, now: Moment, lane: LaneId) {
-        self.fleet.handle_progress(now, lane);
+        self.balancer.handle_progress(now, lane);
     }
 
     /// Handles a socket event, which may complete the connection attempt. Returns whether the lane
@@ -368,30 +370,30 @@ impl Lanes {
             }
             Ok(false) => false,
             Err(refused) => {
-                self.note_failure(lane, refused.to_string());
+                self.record_failure(lane, refused.to_string());
                 self.drop_connection(lane);
-                self.fleet.handle_connecting_failed(now, lane);
+                self.balancer.handle_connecting_failed(now, lane);
                 self.lost.get_or_insert_default();
                 false
             }
         }
     }
 
-    /// Whether every event of the lane must go to [`Lanes::read`], even if it is not readable.
-    pub(crate) fn is_proving(&self, lane: LaneId) -> bool {
-        self.connection(lane).is_some_and(Connection::is_proving)
+    /// Whether every event of the lane must go to [`ConnectionPool::read`], even if it is not readable.
+    pub(crate) fn is_checking_close(&self, lane: LaneId) -> bool {
+        self.connection(lane).is_some_and(Connection::is_checking_close)
     }
 
     /// Reads all available bytes. The caller must handle the session's events before
-    /// [`Lanes::finish_read`].
+    /// [`ConnectionPool::finish_read`].
     pub(crate) fn read(&mut self, now: Moment, lane: LaneId) -> Result<bool, ConnectionError> {
         let slot = self.connections.get_mut(lane.0 as usize);
         let Some(Some(connection)) = slot else { return Ok(false) };
         let outcome = connection.read(now, &mut self.read_buffer);
-        if connection.wants_proof() {
+        if connection.wants_close_check() {
             let options = SocketOptions { user_timeout: self.settings.transport.tcp_user_timeout };
             let address = connection.target.address;
-            connection.prove(self.world.connect(lane, address, &options)?);
+            connection.start_close_check(self.runtime.connect(lane, address, &options)?);
         }
         outcome
     }
@@ -405,13 +407,13 @@ impl Lanes {
         outcome: Result<bool, ConnectionError>,
     ) {
         match outcome {
-            Ok(true) => self.fleet.handle_progress(now, lane),
+            Ok(true) => self.balancer.handle_progress(now, lane),
             Ok(false) => {}
-            Err(ConnectionError::Left) => return self.close(now, lane, true),
+            Err(ConnectionError::ClosedIdle) => return self.close(now, lane, true),
             Err(failed) => return self.fail(now, lane, &failed),
         }
         if let Some(until) = self.session(lane).and_then(|session| session.muted_until()) {
-            self.fleet.handle_silence(now, lane, until);
+            self.balancer.handle_silence(now, lane, until);
         }
     }
 
@@ -441,8 +443,8 @@ impl Lanes {
 
     /// Executes the load balancer's pending actions. Returns whether there were any.
     pub(crate) fn act(&mut self, now: Moment) -> bool {
-        let mut happened = self.take_answers(now);
-        while let Some(action) = self.fleet.poll_action() {
+        let mut happened = self.take_lookups(now);
+        while let Some(action) = self.balancer.poll_action() {
             happened = true;
             match action {
                 Action::Resolve(endpoint) => self.resolve(endpoint),
@@ -453,10 +455,12 @@ impl Lanes {
                         let is_mute = reason == CloseReason::ConnectDeadline
                             && self.connection(lane).is_some_and(Connection::has_session);
                         let text = match is_mute {
-                            true => format!("{MUTE} {}", self.settings.target.scheme.protocol),
+                            true => {
+                                format!("{NO_HANDSHAKE} {}", self.settings.target.scheme.protocol)
+                            }
                             false => reason.text().to_owned(),
                         };
-                        self.note_failure(lane, text);
+                        self.record_failure(lane, text);
                     }
                     self.close(now, lane, reason.is_clean());
                 }
@@ -467,44 +471,44 @@ impl Lanes {
                 }
             }
         }
-        for lane in self.fleet.draining() {
+        for lane in self.balancer.draining() {
             if let Some(Some(connection)) = self.connections.get_mut(lane.0 as usize) {
                 happened |= connection.finish(now);
             }
         }
-        if self.hosts.fail_over(&self.fleet) {
-            self.try_hosts_again(now);
+        if self.hosts.fail_over(&self.balancer) {
+            self.restore_hosts(now);
             happened = true;
         }
         // Literal IP addresses resolve immediately.
-        self.take_answers(now) || happened
+        self.take_lookups(now) || happened
     }
 
-    /// Closes a lane's connection. Its unanswered attempts go to [`Lanes::take_lost`].
+    /// Closes a lane's connection. Its unanswered attempts go to [`ConnectionPool::take_lost`].
     pub(crate) fn close(&mut self, now: Moment, lane: LaneId, is_clean: bool) {
         if is_clean && let Some(Some(connection)) = self.connections.get_mut(lane.0 as usize) {
             connection.close();
         }
         self.drop_connection(lane);
-        let tokens = self.fleet.handle_closed(now, lane, is_clean);
+        let tokens = self.balancer.handle_closed(now, lane, is_clean);
         self.lost.get_or_insert_default().extend(tokens);
     }
 
     /// Records the error and closes the connection. The load balancer may eject the server.
     pub(crate) fn fail(&mut self, now: Moment, lane: LaneId, reason: &ConnectionError) {
-        let is_ended = matches!(reason, ConnectionError::Ended);
-        let text = if is_ended && self.is_unheard(lane) { UNHEARD } else { "" };
-        self.note_failure(lane, format!("{reason}{text}"));
+        let is_ended = matches!(reason, ConnectionError::Closed);
+        let text = if is_ended && self.may_need_sasl(lane) { SASL_HINT } else { "" };
+        self.record_failure(lane, format!("{reason}{text}"));
         self.close(now, lane, false);
     }
 
     /// Whether missing authentication could explain a disconnect: SASL is off, and the server has
     /// never acknowledged a batch.
-    fn is_unheard(&self, lane: LaneId) -> bool {
+    fn may_need_sasl(&self, lane: LaneId) -> bool {
         let Some(connection) = self.connection(lane).filter(|it| it.is_ready()) else {
             return false;
         };
-        let mut candidates = self.fleet.candidates();
+        let mut candidates = self.balancer.candidates();
         let own = candidates.find(|it| it.target == connection.target);
         own.is_some_and(|it| it.acknowledged.batches == 0)
             && self.settings.sasl.mechanism == SaslMechanism::None
@@ -514,7 +518,7 @@ impl Lanes {
     fn drop_connection(&mut self, lane: LaneId) {
         let slot = self.connections.get_mut(lane.0 as usize);
         if let Some(connection) = slot.and_then(Option::take) {
-            connection.into_streams().for_each(|stream| self.world.disconnect(stream));
+            connection.into_streams().for_each(|stream| self.runtime.disconnect(stream));
         }
     }
 
@@ -528,8 +532,8 @@ impl Lanes {
                 self.connections[index] = Some(connection);
             }
             Err(refused) => {
-                self.note_failure_of(self.label(target), refused.to_string());
-                self.fleet.handle_connecting_failed(now, lane);
+                self.record_failure_at(self.label(target), refused.to_string());
+                self.balancer.handle_connecting_failed(now, lane);
             }
         }
     }
@@ -539,14 +543,14 @@ impl Lanes {
         let keyring = self.credentials.keyring().ok_or(ConnectionError::NoToken)?;
         let options = SocketOptions { user_timeout: self.settings.transport.tcp_user_timeout };
         let Endpoint { host, port, .. } =
-            self.fleet.endpoint(target.endpoint).ok_or(ConnectionError::Nameless)?;
-        let mut stream = self.world.connect(lane, target.address, &options)?;
+            self.balancer.endpoint(target.endpoint).ok_or(ConnectionError::EndpointRemoved)?;
+        let mut stream = self.runtime.connect(lane, target.address, &options)?;
         keyring.prepare(&self.settings, &mut *stream, (host, *port))?;
         Ok(Connection::new(target, (host.clone(), *port), self.credentials.generation, stream))
     }
 
     fn start_session(&mut self, now: Moment, lane: LaneId) {
-        self.fleet.handle_connected(now, lane);
+        self.balancer.handle_connected(now, lane);
         match self.new_session(now, lane) {
             Ok(session) => {
                 if let Some(Some(connection)) = self.connections.get_mut(lane.0 as usize) {
@@ -563,7 +567,7 @@ impl Lanes {
         lane: LaneId,
     ) -> Result<Box<dyn Session>, ConnectionError> {
         let keyring = self.credentials.keyring().ok_or(ConnectionError::NoToken)?;
-        let (host, port) = self.connection(lane).ok_or(ConnectionError::Ended)?.server.clone();
+        let (host, port) = self.connection(lane).ok_or(ConnectionError::Closed)?.server.clone();
         Ok((self.connect)(keyring.opening(now, (&host, port))?)?)
     }
 
@@ -580,29 +584,29 @@ impl Lanes {
 }
 
 /// Statistics.
-impl Lanes {
+impl ConnectionPool {
     /// A server's name in the statistics. Behind a proxy, all servers have the same address.
     pub(super) fn label(&self, target: Target) -> String {
         let Target { endpoint, address } = target;
         if self.settings.proxy.url.is_none() {
             return address.to_string();
         }
-        match self.fleet.endpoint(endpoint).or(self.hosts.standby(endpoint)) {
+        match self.balancer.endpoint(endpoint).or(self.hosts.standby(endpoint)) {
             Some(server) => format!("{} via {address}", authority(&server.host, server.port)),
             None => format!("removed server {} via {address}", endpoint.0),
         }
     }
 
     /// Records a failure in the statistics of the lane's server.
-    pub(crate) fn note_failure(&mut self, lane: LaneId, reason: String) {
+    pub(crate) fn record_failure(&mut self, lane: LaneId, reason: String) {
         if let Some(connection) = self.connection(lane) {
-            self.note_failure_of(self.label(connection.target), reason);
+            self.record_failure_at(self.label(connection.target), reason);
         }
     }
 
     /// Records the last error of the server at `address`.
-    pub(super) fn note_failure_of(&mut self, address: String, reason: String) {
-        if self.failures.len() >= CANDIDATES_MAX && !self.failures.contains_key(&address) {
+    pub(super) fn record_failure_at(&mut self, address: String, reason: String) {
+        if self.failures.len() >= SERVERS_MAX && !self.failures.contains_key(&address) {
             self.failures.pop_first();
         }
         self.failures.insert(address, reason);
@@ -610,21 +614,21 @@ impl Lanes {
 
     /// Returns true if some servers are ready but none can issue a producer ID, and records their
     /// reasons.
-    pub(crate) fn note_lack_of_producers(&mut self) -> bool {
+    pub(crate) fn record_missing_producer_support(&mut self) -> bool {
         let mut lacking = Vec::new();
         for lane in self.ids() {
             if let Some(cluster) = self.cluster(lane) {
-                let Some(words) = ClusterSession::lacks_producers(cluster) else { return false };
-                lacking.push((lane, words));
+                let Some(reason) = ClusterSession::lacks_producers(cluster) else { return false };
+                lacking.push((lane, reason));
             }
         }
         let some_lack = !lacking.is_empty();
-        lacking.into_iter().for_each(|(lane, words)| self.note_failure(lane, words));
+        lacking.into_iter().for_each(|(lane, reason)| self.record_failure(lane, reason));
         some_lack
     }
 
     pub(super) fn stats(&self) -> SenderStats {
-        let (receivers, answers) = (self.receivers(), self.fleet.answers());
+        let (receivers, answers) = (self.receivers(), self.balancer.answers());
         SenderStats {
             answers: ANSWER_SECONDS
                 .into_iter()
@@ -646,12 +650,12 @@ impl Lanes {
 
     fn receivers(&self) -> Vec<ReceiverStats> {
         let connected: Vec<_> = self
-            .fleet
+            .balancer
             .lanes()
             .filter(|lane| matches!(lane.state, LaneState::Ready | LaneState::Draining))
             .filter_map(|lane| lane.target)
             .collect();
-        let known = self.fleet.candidates().map(|candidate| {
+        let known = self.balancer.candidates().map(|candidate| {
             let address = self.label(candidate.target);
             ReceiverStats {
                 is_connected: connected.contains(&candidate.target),
@@ -663,12 +667,12 @@ impl Lanes {
                 address,
             }
         });
-        known.chain(self.nameless()).collect()
+        known.chain(self.unresolved_endpoints()).collect()
     }
 
     /// Returns the statistics of endpoints whose names did not resolve.
-    fn nameless(&self) -> impl Iterator<Item = ReceiverStats> {
-        let found: BTreeSet<_> = self.fleet.candidates().map(|it| it.target.endpoint).collect();
+    fn unresolved_endpoints(&self) -> impl Iterator<Item = ReceiverStats> {
+        let found: BTreeSet<_> = self.balancer.candidates().map(|it| it.target.endpoint).collect();
         let names = self.endpoints.iter().filter(move |endpoint| !found.contains(&endpoint.id));
         names.filter_map(|endpoint| {
             let address = authority(&endpoint.host, endpoint.port);
@@ -684,7 +688,7 @@ fn room(connections: &[Option<Connection>], lane: LaneId, offer: &Offer<'_>) -> 
 }
 
 /// Endpoints, name resolution and credentials.
-impl Lanes {
+impl ConnectionPool {
     pub(crate) fn endpoints(&self) -> &[Endpoint] {
         &self.endpoints
     }
@@ -696,18 +700,18 @@ impl Lanes {
     }
 
     /// Adds the current hosts from the URL or discovery to the brokers from cluster metadata.
-    pub(crate) fn try_hosts_again(&mut self, now: Moment) {
+    pub(crate) fn restore_hosts(&mut self, now: Moment) {
         self.hosts.replace_in(&mut self.endpoints);
         self.set_endpoints(now);
     }
 
     /// Applies a new discovery result. For Kafka, hosts are only bootstrap servers, so the result
     /// is used only while the client is bootstrapping.
-    fn take_hosts(&mut self, now: Moment) {
+    fn apply_discovery(&mut self, now: Moment) {
         let uses_hosts =
             self.endpoints.is_empty() || self.endpoints.iter().any(|it| is_host(it.id));
         if self.hosts.update() && uses_hosts {
-            self.try_hosts_again(now);
+            self.restore_hosts(now);
         }
     }
 
@@ -717,7 +721,7 @@ impl Lanes {
             return;
         }
         // This fails only if there are too many endpoints. The previous ones then stay in use.
-        let _known_stay = self.fleet.set_endpoints(now, &self.endpoints);
+        let _known_stay = self.balancer.set_endpoints(now, &self.endpoints);
     }
 
     /// Resolves all names periodically, because their addresses can change while connections are
@@ -736,23 +740,23 @@ impl Lanes {
 
     fn resolve(&self, endpoint: EndpointId) {
         // The endpoint may have been removed since the lookup was requested.
-        if let Some(known) = self.fleet.endpoint(endpoint) {
+        if let Some(known) = self.balancer.endpoint(endpoint) {
             self.resolver.request(endpoint, &known.host, known.port);
         }
     }
 
     /// Passes finished lookups to the load balancer. Returns whether there were any.
-    fn take_answers(&mut self, now: Moment) -> bool {
+    fn take_lookups(&mut self, now: Moment) -> bool {
         let answers = self.resolver.answers();
         let happened = !answers.is_empty();
         for Resolved { endpoint, host, port, addresses } in answers {
             let asked = Endpoint { id: endpoint, host, port };
             match addresses {
-                Ok(addresses) => self.fleet.handle_resolved(now, &asked, &addresses),
+                Ok(addresses) => self.balancer.handle_resolved(now, &asked, &addresses),
                 Err(unresolved) => {
                     let name = authority(&asked.host, asked.port);
-                    self.note_failure_of(name, unresolved.to_string());
-                    self.fleet.handle_resolve_failed(now, &asked);
+                    self.record_failure_at(name, unresolved.to_string());
+                    self.balancer.handle_resolve_failed(now, &asked);
                 }
             }
         }
@@ -772,7 +776,7 @@ impl Lanes {
     fn renew_outdated(&mut self, now: Moment, lane: LaneId) {
         let current = self.credentials.generation;
         if self.connection(lane).is_some_and(|connection| connection.generation != current) {
-            self.fleet.renew(now, lane);
+            self.balancer.renew(now, lane);
         }
     }
 }

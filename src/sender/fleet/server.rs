@@ -17,7 +17,7 @@ use crate::common::ids::Moment;
 use crate::sender::backoff::Backoff;
 use crate::sender::backoff::Limits;
 use crate::sender::fleet::meter::Latency;
-use crate::sender::fleet::meter::Recent;
+use crate::sender::fleet::meter::RecentLoad;
 use crate::sender::fleet::meter::Totals;
 use crate::sender::fleet::window::Window;
 
@@ -32,7 +32,7 @@ pub struct Target {
 
 /// Whether lanes may connect to a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CandidateState {
+pub enum ServerState {
     /// It is healthy.
     Active,
     /// It has failed, and its backoff delay has not passed.
@@ -44,10 +44,10 @@ pub enum CandidateState {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Candidate {
+pub(super) struct Server {
     backoff: Backoff,
     /// False from a failure until the next acknowledgement.
-    trusted: bool,
+    is_healthy: bool,
     pub(super) available_at: Moment,
     ejected_at: Option<Moment>,
     /// Limits the bytes in flight to it over all lanes.
@@ -56,25 +56,25 @@ pub(super) struct Candidate {
     pub(super) lanes: usize,
     pub(super) in_flight_batches: usize,
     pub(super) in_flight_bytes: u64,
-    pub(super) recent: Recent,
+    pub(super) recent: RecentLoad,
     pub(super) latency: Latency,
     pub(super) totals: Totals,
     pub(super) failures: u64,
     pub(super) removed_at: Option<Moment>,
 }
 
-impl Candidate {
+impl Server {
     pub(super) fn new(now: Moment) -> Self {
         Self {
             backoff: Backoff::default(),
-            trusted: true,
+            is_healthy: true,
             available_at: now,
             ejected_at: None,
             window: Window::INITIAL,
             lanes: 0,
             in_flight_batches: 0,
             in_flight_bytes: 0,
-            recent: Recent::new(now),
+            recent: RecentLoad::new(now),
             latency: Latency::default(),
             totals: Totals::default(),
             failures: 0,
@@ -82,24 +82,24 @@ impl Candidate {
         }
     }
 
-    pub(super) fn state(&self, now: Moment) -> CandidateState {
+    pub(super) fn state(&self, now: Moment) -> ServerState {
         if self.removed_at.is_some() {
-            CandidateState::Removed
-        } else if self.trusted {
-            CandidateState::Active
+            ServerState::Removed
+        } else if self.is_healthy {
+            ServerState::Active
         } else if now < self.available_at {
-            CandidateState::Ejected
+            ServerState::Ejected
         } else {
-            CandidateState::HalfOpen
+            ServerState::HalfOpen
         }
     }
 
     /// Whether it can take another lane, given a limit of `lanes_max` per server.
-    pub(super) fn is_bindable(&self, now: Moment, lanes_max: usize) -> bool {
+    pub(super) fn is_eligible(&self, now: Moment, lanes_max: usize) -> bool {
         match self.state(now) {
-            CandidateState::Active => self.lanes < lanes_max,
-            CandidateState::HalfOpen => self.lanes == 0,
-            CandidateState::Ejected | CandidateState::Removed => false,
+            ServerState::Active => self.lanes < lanes_max,
+            ServerState::HalfOpen => self.lanes == 0,
+            ServerState::Ejected | ServerState::Removed => false,
         }
     }
 
@@ -107,19 +107,19 @@ impl Candidate {
         self.window.has_room(self.in_flight_batches, self.in_flight_bytes)
     }
 
-    /// Records the failure of a lane that began to connect at `bound_at`.
+    /// Records the failure of a lane that began to connect at `connect_started_at`.
     pub(super) fn eject(
         &mut self,
         now: Moment,
-        bound_at: Moment,
+        connect_started_at: Moment,
         limits: Limits,
         random: &mut Rng,
     ) {
         self.failures += 1;
-        self.trusted = false;
+        self.is_healthy = false;
         self.window = Window::AFTER_FAILURE;
         // A lane that connected before the last ejection is part of the same failure.
-        if self.ejected_at.is_none_or(|ejected_at| bound_at >= ejected_at) {
+        if self.ejected_at.is_none_or(|ejected_at| connect_started_at >= ejected_at) {
             self.ejected_at = Some(now);
             self.available_at = now.after(self.backoff.next_delay(limits, random));
         }
@@ -130,7 +130,7 @@ impl Candidate {
         self.in_flight_batches += 1;
         self.in_flight_bytes += u64::from(bytes);
         self.recent.add(now, bytes);
-        self.window.note_in_flight(self.in_flight_bytes);
+        self.window.record_in_flight(self.in_flight_bytes);
     }
 
     /// Counts a batch as no longer in flight, whatever its outcome.
@@ -149,7 +149,7 @@ impl Candidate {
         deadline: Duration,
     ) {
         self.backoff.reset();
-        self.trusted = true;
+        self.is_healthy = true;
         self.available_at = now;
         self.ejected_at = None;
         self.window.acknowledge(bytes.into(), now.since(since), deadline);

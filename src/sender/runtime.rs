@@ -20,7 +20,7 @@ use crate::transport::tls;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Provides time, connections and readiness events.
-pub(crate) trait World: Send {
+pub(crate) trait Runtime: Send {
     /// Returns the monotonic time.
     fn now(&self) -> Moment;
 
@@ -62,7 +62,7 @@ pub(crate) trait Stream: Send {
     /// Shuts down the write half. Returns false if buffered data must be written first.
     fn finish(&mut self) -> io::Result<bool>;
     /// Whether both sides have closed the connection and the peer has received every byte.
-    fn took_all(&self) -> bool;
+    fn is_clean_close(&self) -> bool;
     /// Sends `close_notify` on a TLS connection.
     fn close(&mut self);
 }
@@ -80,7 +80,7 @@ impl Outside {
     }
 }
 
-impl World for Outside {
+impl Runtime for Outside {
     fn now(&self) -> Moment {
         self.clock.moment()
     }
@@ -150,8 +150,8 @@ impl Stream for Socket {
         Socket::finish(self)
     }
 
-    fn took_all(&self) -> bool {
-        Socket::took_all(self)
+    fn is_clean_close(&self) -> bool {
+        Socket::is_clean_close(self)
     }
 
     fn close(&mut self) {

@@ -22,9 +22,9 @@ pub(crate) struct ServerError {
 }
 
 /// Remembers what it has emitted, so that only changes produce events.
-pub(crate) struct Announcer {
+pub(crate) struct EventEmitter {
     notifier: Notifier,
-    known: BTreeMap<String, Known>,
+    known: BTreeMap<String, ReceiverState>,
     /// The errors of each topic that were emitted since `errors_since`.
     errors: BTreeMap<String, Vec<String>>,
     errors_since: Moment,
@@ -32,38 +32,38 @@ pub(crate) struct Announcer {
 
 /// The last reported state of a receiver.
 #[derive(Clone, Copy, Default)]
-struct Known {
+struct ReceiverState {
     /// `None` until the first connection succeeds or fails.
     is_up: Option<bool>,
     /// The failure count at the last update. A higher count means a new failure.
     failures: u64,
 }
 
-impl Announcer {
+impl EventEmitter {
     pub(crate) fn new(notifier: Notifier) -> Self {
         Self { notifier, known: BTreeMap::new(), errors: BTreeMap::new(), errors_since: Moment(0) }
     }
 
     /// Reports that a server has refused records of `topic`, subject to [`ERROR_INTERVAL`].
-    pub(super) fn announce_error(&mut self, now: Moment, topic: String, error: ServerError) {
+    pub(super) fn emit_error(&mut self, now: Moment, topic: String, error: ServerError) {
         if now.since(self.errors_since) >= ERROR_INTERVAL {
             self.errors.clear();
             self.errors_since = now;
         }
         let ServerError { address, reason } = error;
-        let announced = self.errors.entry(topic.clone()).or_default();
-        if announced.len() < ERRORS_MAX && !announced.contains(&reason) {
-            announced.push(reason.clone());
+        let emitted = self.errors.entry(topic.clone()).or_default();
+        if emitted.len() < ERRORS_MAX && !emitted.contains(&reason) {
+            emitted.push(reason.clone());
             self.notifier.notify(Event::ServerError { address, topic, reason });
         }
     }
 
-    pub(crate) fn announce_loss(&self, loss: Loss) {
+    pub(crate) fn emit_loss(&self, loss: Loss) {
         self.notifier.notify_loss(loss);
     }
 
     /// Emits an event for each receiver that has gone up or down since the last call.
-    pub(crate) fn announce_receivers(&mut self, receivers: &[ReceiverStats]) {
+    pub(crate) fn emit_receiver_changes(&mut self, receivers: &[ReceiverStats]) {
         if !self.notifier.is_heard() {
             return;
         }
@@ -75,12 +75,12 @@ impl Announcer {
                 if known.is_up != Some(true) {
                     self.notifier.notify(Event::ReceiverUp { address: address.clone() });
                 }
-                known = Known { is_up: Some(true), failures: receiver.failures };
+                known = ReceiverState { is_up: Some(true), failures: receiver.failures };
             } else if receiver.failures > known.failures {
                 if known.is_up != Some(false) {
                     self.notifier.notify(Event::ReceiverDown { address: address.clone() });
                 }
-                known = Known { is_up: Some(false), failures: receiver.failures };
+                known = ReceiverState { is_up: Some(false), failures: receiver.failures };
             }
             self.known.insert(address, known);
         }
@@ -102,7 +102,7 @@ mod tests {
         let (sender, told) = mpsc::channel();
         let callback = EventCallback::new(move |event| sender.send(event.clone()).unwrap());
         let notifier = Notifier::new(Some(callback), Arc::default());
-        let mut announcer = Announcer::new(notifier.clone());
+        let mut events = EventEmitter::new(notifier.clone());
         let rounds: [&[(&str, bool, u64)]; 9] = [
             &[("a", false, 0), ("b", false, 1)],
             &[("a", true, 0), ("b", false, 2)],
@@ -124,7 +124,7 @@ mod tests {
                 failures: *failures,
                 ..ReceiverStats::default()
             });
-            announcer.announce_receivers(&receivers.collect::<Vec<_>>());
+            events.emit_receiver_changes(&receivers.collect::<Vec<_>>());
         }
         notifier.start().unwrap();
         notifier.stop(Duration::from_secs(60));

@@ -1,0 +1,86 @@
+//! The instructions that the load balancer gives to its driver.
+
+use crate::common::ids::EndpointId;
+use crate::common::ids::LaneId;
+use crate::sender::fleet::Target;
+
+/// An instruction for the driver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Close the lane's connection, then call `handle_closed`. Batches stay in flight until then.
+    /// If `reason.is_clean()`, nothing is in flight and the connection should close gracefully.
+    Close {
+        /// The lane.
+        lane: LaneId,
+        /// Why it is closed.
+        reason: CloseReason,
+    },
+    /// Open a connection. The load balancer enforces `connect_timeout`.
+    Connect {
+        /// The lane.
+        lane: LaneId,
+        /// The server to connect to.
+        target: Target,
+    },
+    /// Send a request that the server answers, and report the response with `handle_progress`. If
+    /// the protocol has no such request, call `handle_progress` at once.
+    Heartbeat {
+        /// The lane.
+        lane: LaneId,
+    },
+    /// Resolve the host of `Fleet::endpoint`, without blocking the sender's thread.
+    Resolve(EndpointId),
+}
+
+impl Action {
+    /// Returns the lane that the action applies to, if any.
+    pub fn lane(&self) -> Option<LaneId> {
+        match self {
+            Self::Close { lane, .. } | Self::Connect { lane, .. } | Self::Heartbeat { lane } => {
+                Some(*lane)
+            }
+            Self::Resolve(_) => None,
+        }
+    }
+}
+
+/// Why the load balancer closes a lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum CloseReason {
+    /// The oldest batch was not acknowledged in time. The batches in flight are in doubt.
+    AcknowledgementDeadline,
+    /// The lane did not become ready within `connect_timeout`.
+    ConnectDeadline,
+    /// The endpoint or address was removed, or fewer lanes are needed.
+    EndpointRemoved,
+    /// A heartbeat got no response within the acknowledgement deadline.
+    HeartbeatMissed,
+    /// The lane reconnects, possibly to another server.
+    Rebind,
+    /// `Fleet::shutdown` was called.
+    Shutdown,
+}
+
+impl CloseReason {
+    /// Returns the message for the statistics.
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::AcknowledgementDeadline => {
+                "timed out waiting for an acknowledgement (acknowledgement.deadline)"
+            }
+            Self::ConnectDeadline => "timed out while connecting (connect.timeout)",
+            Self::EndpointRemoved => "the address was removed from DNS or discovery",
+            Self::HeartbeatMissed => "no response to a heartbeat",
+            Self::Rebind => "reconnecting to rebalance load",
+            Self::Shutdown => "the client was closed",
+        }
+    }
+
+    /// Whether the lane has drained, so that no batch is in doubt.
+    pub fn is_clean(self) -> bool {
+        match self {
+            Self::EndpointRemoved | Self::Rebind | Self::Shutdown => true,
+            Self::AcknowledgementDeadline | Self::ConnectDeadline | Self::HeartbeatMissed => false,
+        }
+    }
+}
