@@ -9,6 +9,10 @@ pub mod cli {
 }
 
 pub mod client {
+    pub mod levels {
+        pub use crate::client::logger::levels::Thresholds;
+        pub use crate::client::logger::route::Route;
+    }
     pub mod site {
         pub use crate::client::site::{Shortcut, Site};
     }

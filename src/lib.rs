@@ -116,6 +116,7 @@ pub use client::Client;
 pub use client::facade;
 pub use client::flush::FlushReport;
 pub use client::logger::Logger;
+pub use client::logger::context::{Context, Scope};
 pub use client::test_client::{LoggedRecord, TestClient};
 pub use client::to_value::{Bytes, ToValue, ValueWriter};
 pub use common::error::{self, Code, Error};

@@ -3,6 +3,8 @@
 use crate::client::logger::Logger;
 use crate::common::error::Code;
 use crate::common::names::is_reserved;
+use crate::record::context::InContext;
+use crate::record::site::label::Label;
 use crate::record::value::{FIELD_HEAD_BYTES, FieldsBuf, Value};
 use crate::record::{Body, FLAG_ATTRIBUTES, FLAG_EVENT_TIME, Severity, Structured};
 
@@ -66,13 +68,30 @@ impl Logger {
             let bytes = FIELD_HEAD_BYTES + name.len() + value.with_encoded(<[u8]>::len);
             attribute_bytes = attribute_bytes.saturating_add(bytes);
         }
-        let record =
-            self.record(severity, key, &[], Borrowed { attributes, attribute_bytes, time, text });
-        if !(time.is_some() || self.truncates()) || !self.is_oversized(&record) {
-            return self.offer(|producer| producer.push(&record));
-        }
-        let mut buffer = FieldsBuf::default();
-        attributes.iter().for_each(|(name, value)| buffer.push(name, *value));
-        self.log_fields(severity, key, Structured { fields: buffer.fields(), time, text }, true)
+        let body = Borrowed { attributes, attribute_bytes, time, text };
+        self.push_at_once(severity, key, &[], body)
+            .unwrap_or_else(|| self.push_borrowed(severity, key, body))
+    }
+
+    #[inline(never)]
+    fn push_borrowed(
+        &self,
+        severity: Severity,
+        key: Option<&[u8]>,
+        body: Borrowed<'_>,
+    ) -> Result<(), Code> {
+        let Borrowed { attributes, time, text, .. } = body;
+        let label = || Label::of_attributes(attributes.iter().map(|it| (it.0.as_bytes(), it.1)));
+        let Some(route) = self.route(severity, &label) else { return Ok(()) };
+        self.in_context(|context| {
+            let record = self.record(route, key, &[], InContext { context, body });
+            if !(time.is_some() || self.truncates()) || !self.is_oversized(&record) {
+                return self.push_checked(&record);
+            }
+            let mut buffer = FieldsBuf::default();
+            attributes.iter().for_each(|(name, value)| buffer.push(name, *value));
+            let body = Structured { fields: buffer.fields(), time, text };
+            self.push_routed(route, key, &[], body, true)
+        })
     }
 }

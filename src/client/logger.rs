@@ -1,20 +1,28 @@
 //! The log call: from a text to a record in the calling thread's ring.
 //!
-//! Owns the mapping from refusals to [`Code`]s, the level, and the policy of a full ring. Invariant
-//! (I5): a call makes no system call, takes no lock and allocates nothing, except where
-//! `ring.full=block` says wait, a formatted text does not fit its claim, or the thread has no ring
-//! of its own.
+//! A call first tries the fast path ([`Shortcut`]), which writes a record without context to a
+//! ring with room. Every other call takes the second path: `route` applies the level directives
+//! and the rate limit, and the record gets the context of its logger and thread.
+//!
+//! Invariant (I5): after a thread's first record, a call makes no system call, takes no lock and
+//! allocates nothing, unless it waits under `ring.full=block`, a formatted text exceeds its buffer,
+//! or the thread has no ring of its own.
+
+pub(crate) mod context;
+pub(crate) mod levels;
+pub(crate) mod route;
 
 use std::fmt;
 use std::fmt::Write as _;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU8;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+pub(super) use route::Route;
+
 use crate::client::lineage::Lineage;
-use crate::client::site::Shortcut;
+use crate::client::logger::context::Context;
+use crate::client::logger::levels::Levels;
+use crate::client::site::{Shortcut, outcome_of};
 use crate::common::error::Code;
 use crate::common::ids::StreamId;
 use crate::common::names::is_reserved;
@@ -23,12 +31,17 @@ use crate::config::Template;
 use crate::record::Body;
 use crate::record::Record;
 use crate::record::Severity;
+use crate::record::context::{InContext, Section};
+use crate::record::directives::Directives;
 use crate::record::redact::Names;
-use crate::record::value::{FieldsBuf, Value};
+use crate::record::site::label::{self, LOGGER_NAME, Label};
+use crate::record::value::{Fields, FieldsBuf, Value};
+use crate::record::volume::parse_rate;
 use crate::record::{self, Structured, truncate};
 use crate::ring::Producer;
 use crate::ring::Refusal;
 use crate::ring::Registry;
+use crate::ring::registry::{self, scope};
 use crate::sys::cancel;
 
 /// Bytes that a formatted text may have to be written straight into the ring.
@@ -38,28 +51,33 @@ const REDACT_BYTES_MAX: usize = 4 << 20;
 /// How long a call under `ring.full=block` sleeps between two tries.
 const BLOCK_POLL: Duration = Duration::from_micros(200);
 
-static CLIENTS: AtomicU64 = AtomicU64::new(0);
-
 /// Writes records to one stream (Kafka topic) of a client. Thread-safe and cheap to clone.
 #[derive(Clone)]
 pub struct Logger {
     calls: Arc<Calls>,
     stream: StreamId,
+    bound: Option<Arc<Bound>>,
 }
 
-/// What a log call needs, without a lock.
+/// The fields that a logger adds to its records, including its name.
+struct Bound {
+    context: Context,
+    name_hash: u64,
+}
+
+/// The client's state that log calls read, without a lock.
 ///
-/// In this order: each statement of a program has the distance of the level in its code, and what
-/// every call reads lies in one cache line.
+/// The levels come first: each statement of a program has their offset in its code, and the fast
+/// path reads only their first cache line.
 #[repr(C, align(64))]
 pub(crate) struct Calls {
-    level: AtomicU8,
-    /// Whether a text is to say what it was made of.
+    levels: Levels,
+    /// The option `record.thread`.
+    sends_thread: bool,
+    /// Whether records have the attribute `template`.
     sends_templates: bool,
     /// Whether the output keeps the types of attributes.
     sends_types: bool,
-    /// See [`Shortcut::client`].
-    number: u64,
     lineage: Lineage,
     /// How long a call may wait for room; none under `ring.full=refuse`.
     block: Option<Duration>,
@@ -74,7 +92,36 @@ impl fmt::Debug for Logger {
 
 impl Logger {
     pub(crate) fn new(calls: Arc<Calls>, stream: StreamId) -> Self {
-        Self { calls, stream }
+        Self { calls, stream, bound: None }
+    }
+
+    /// Returns a logger that adds the fields of `context` to each record. See [`Context`].
+    #[must_use]
+    pub fn with(&self, context: &Context) -> Self {
+        let context = match &self.bound {
+            Some(bound) => bound.context.with_fields(context.fields()),
+            None => context.clone(),
+        };
+        let name_hash = label::hash(0, name_in(context.fields()));
+        Self { bound: Some(Arc::new(Bound { context, name_hash })), ..self.clone() }
+    }
+
+    /// Returns a logger with a name, which level directives such as `db=debug` select. Its records
+    /// have the attribute `logger`. Names nest: `log.named("db").named("pool")` is `db.pool`.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Self {
+        let parent = String::from_utf8_lossy(self.name());
+        let separator = if parent.is_empty() || name.is_empty() { "" } else { "." };
+        self.with(&Context::new().with(LOGGER_NAME, [&parent, separator, name].concat()))
+    }
+
+    fn name(&self) -> &[u8] {
+        name_in(self.bound_fields())
+    }
+
+    #[inline(always)]
+    fn bound_fields(&self) -> Fields<'_> {
+        self.bound.as_ref().map(|bound| bound.context.fields()).unwrap_or_default()
     }
 
     /// Copies a message to the calling thread's ring buffer. Waits for space only with
@@ -104,7 +151,7 @@ impl Logger {
         if !self.is_enabled(severity) {
             return Ok(());
         }
-        self.push::<false>(severity, None, attributes, text.as_ref())
+        self.push(severity, None, attributes, text.as_ref())
     }
 
     /// Like [`Logger::log_with`], with a record key. Records with the same key go to the same Kafka
@@ -119,7 +166,7 @@ impl Logger {
         if !self.is_enabled(severity) {
             return Ok(());
         }
-        self.push::<false>(severity, Some(key.as_ref()), attributes, text.as_ref())
+        self.push(severity, Some(key.as_ref()), attributes, text.as_ref())
     }
 
     /// Formats directly into the ring: `logger.write(Severity::Info, format_args!("{x} of {y}"))`.
@@ -133,19 +180,46 @@ impl Logger {
         if let Some(plain) = text.as_str() {
             return self.log_text(severity, plain.as_bytes());
         }
-        let record = self.record(severity, None, &[], [].as_slice());
+        let (route, mut fits) = (Route { severity, stream: self.stream }, true);
+        let pushed = self.shortcut(severity).and_then(|Shortcut { client, .. }| {
+            registry::with_bound::<false>(client, self.stream, |producer, ticks| {
+                let head = empty_record(route, ticks, &[], Section::EMPTY);
+                format_in_place(producer, &head, text).is_ok_and(|is_written| {
+                    fits = is_written;
+                    is_written
+                })
+            })
+        });
+        pushed.map_or_else(|| self.write_slowly(severity, text, fits), outcome_of)
+    }
+
+    #[cold]
+    fn write_slowly(
+        &self,
+        severity: Severity,
+        text: fmt::Arguments<'_>,
+        may_fit: bool,
+    ) -> Result<(), Code> {
+        let Some(route) = self.route(severity, &Label::default) else { return Ok(()) };
         let mut is_written = false;
-        self.offer(|producer| {
-            is_written = format_in_place(producer, &record, text)?;
-            Ok(())
-        })?;
+        if may_fit {
+            self.in_context(|context| {
+                let head = empty_record(route, self.calls.lineage.clock().ticks(), &[], context);
+                self.offer(|producer| {
+                    is_written = format_in_place(producer, &head, text)?;
+                    Ok(())
+                })
+            })?;
+        }
         if is_written {
+            self.bind_for_fast_path(severity);
             return Ok(());
         }
         let mut formatted = String::new();
         // A value that cannot be formatted is the caller's defect, never a panic of ours.
         formatted.write_fmt(text).map_err(|_| Code::InvalidArgument)?;
-        self.log_text(severity, formatted.as_bytes())
+        let body = Structured { text: formatted.as_bytes(), ..Structured::default() };
+        self.push_routed(route, None, &[], body, false)
     }
 
     /// Logs at TRACE. Refused records are counted in [`Client::stats`](crate::Client::stats).
@@ -180,11 +254,11 @@ impl Logger {
         self.count(Severity::Fatal, text);
     }
 
-    /// Returns whether this severity is enabled.
+    /// Returns whether this severity is enabled. With level directives, it returns whether any of
+    /// them enables it, and the log call decides.
     #[inline(always)]
     pub fn is_enabled(&self, severity: Severity) -> bool {
-        // Relaxed: see `set_level`.
-        severity as u8 >= self.calls.level.load(Ordering::Relaxed)
+        self.calls.levels.may_enable(severity)
     }
 
     /// Whether a text that was made of a format is to have that as its attribute `template`.
@@ -206,8 +280,9 @@ impl Logger {
     /// For bindings of languages that format text themselves; in Rust use [`Logger::write`].
     ///
     /// Until then, records of this thread are refused as `Reentrant`. The room stays valid even if
-    /// the client is closed; a forked child has no part in it. Whether the severity is enabled is
-    /// not looked at.
+    /// the client is closed; a forked child has no part in it. The caller checks
+    /// [`Logger::is_enabled`]. The pointer is null if a level directive or the rate limit rejects
+    /// the record.
     ///
     /// # Errors
     ///
@@ -224,16 +299,23 @@ impl Logger {
         if has_reserved_name(attributes) {
             return self.refuse_as_invalid().map(|()| std::ptr::null_mut());
         }
-        let record = self.record(severity, None, attributes, [].as_slice());
+        let route = match self.is_enabled(severity) {
+            true => self.route(severity, &|| label_of(attributes)),
+            false => Some(Route { severity, stream: self.stream }),
+        };
+        let Some(route) = route else { return Ok(std::ptr::null_mut()) };
         let mut room = Err(Code::RecordTooLarge);
-        self.offer(|producer| {
-            match producer.begin(&record, bytes_max) {
-                Ok(body) => room = Ok(body),
-                // Nothing was offered yet; the caller logs it in another way.
-                Err(Refusal::TooLarge) => {}
-                Err(other) => return Err(other),
-            }
-            Ok(())
+        self.in_context(|context| {
+            let head = empty_record(route, self.calls.lineage.clock().ticks(), attributes, context);
+            self.offer(|producer| {
+                match producer.begin(&head, bytes_max) {
+                    Ok(body) => room = Ok(body),
+                    // Nothing was offered yet; the caller logs it in another way.
+                    Err(Refusal::TooLarge) => {}
+                    Err(other) => return Err(other),
+                }
+                Ok(())
+            })
         })
         .inspect_err(|code| room.iter().for_each(|room| self.forget_if_closed(*code, *room)))?;
         room
@@ -272,20 +354,45 @@ impl Logger {
     #[cold]
     pub(crate) fn refuse_as_reentrant(&self) {
         // Counted is all that there is to it.
-        let _counted = self.offer(|_| Err(Refusal::Reentrant));
+        let _counted = self.refuse(Refusal::Reentrant);
+    }
+
+    /// Returns the fast path, which a logger with bound fields does not have.
+    #[inline(always)]
+    pub(super) fn shortcut(&self, severity: Severity) -> Option<Shortcut> {
+        let client = self.calls.levels.direct_key(severity);
+        self.bound.is_none().then_some(Shortcut { client, stream: self.stream.0 })
+    }
+
+    /// For bindings: sets the value of [`Shortcut::client`] that selects this logger's client. It
+    /// must be unique in the process and at least 2^48.
+    #[doc(hidden)]
+    pub fn set_shortcut_key(&self, key: u64) {
+        self.calls.levels.set_key(key);
     }
 
     #[inline(always)]
-    pub(super) fn shortcut(&self) -> Shortcut {
-        Shortcut { client: self.calls.number, stream: self.stream.0 }
+    pub(super) fn shortcut_key(&self) -> u64 {
+        self.calls.levels.key()
     }
 
-    /// Makes `shortcut` work on this thread, which has logged before. A client has only one number.
-    #[doc(hidden)]
-    pub fn bind(&self, shortcut: Shortcut) {
+    /// Lets later calls find the ring of this thread, which has just logged, by the client's key.
+    pub(super) fn bind(&self) {
         if let Some(node) = self.calls.lineage.node() {
-            node.registry().bind(shortcut.client, self.stream, *self.calls.lineage.clock());
+            node.registry().bind(self.shortcut_key(), self.stream, *self.calls.lineage.clock());
         }
+    }
+
+    /// Binds the thread, unless such calls cannot take the fast path anyway.
+    fn bind_for_fast_path(&self, severity: Severity) {
+        if self.shortcut(severity).is_some_and(|shortcut| shortcut.client != 0) {
+            self.bind();
+        }
+    }
+
+    /// Returns the number of this client's records that `site.rate_max` has suppressed.
+    pub fn suppressed_records(&self) -> u64 {
+        self.calls.lineage.node().map_or(0, |node| node.registry().suppressed())
     }
 
     /// Which stream its records go to, for sources that do not log by calls.
@@ -302,51 +409,48 @@ impl Logger {
 
     /// A function of its own: most records have neither key nor attributes.
     fn log_text(&self, severity: Severity, text: &[u8]) -> Result<(), Code> {
-        self.push::<true>(severity, None, &[], text)
+        self.push(severity, None, &[], text)
     }
 
     #[inline(always)]
     pub(super) fn record<'a, B>(
         &self,
-        severity: Severity,
+        Route { severity, stream }: Route,
         key: Option<&'a [u8]>,
         attributes: &'a [(&'a str, &'a [u8])],
         body: B,
     ) -> Record<'a, B> {
         let ticks = self.calls.lineage.clock().ticks();
-        Record { severity, stream: self.stream, ticks, key, attributes, body }
+        Record { severity, stream, ticks, key, attributes, body }
     }
 
-    /// The way of nearly all records, and so a straight one: the thread has a ring with room in it.
-    ///
-    /// `IS_TEXT` says that there is neither key nor attribute, so that nothing looks for them.
     #[inline(always)]
-    fn push<const IS_TEXT: bool>(
+    fn push(
         &self,
         severity: Severity,
         key: Option<&[u8]>,
         attributes: &[(&str, &[u8])],
         body: &[u8],
     ) -> Result<(), Code> {
-        let record = self.record(severity, key, attributes, body);
         if !has_reserved_name(attributes)
-            && let Some(outcome) = self.push_at_once::<IS_TEXT, _>(&record)
+            && let Some(outcome) = self.push_at_once(severity, key, attributes, body)
         {
             return outcome;
         }
         self.push_slowly(severity, key, attributes, body)
     }
 
-    /// None, and nothing is done, where the thread has no ring with room for the record.
-    ///
-    /// No closure: it would be a function that all calls share, with every case in it.
+    /// The fast path for a formatted record. Returns `None` if it has done nothing.
     #[inline(always)]
-    fn push_at_once<const IS_TEXT: bool, B: Body>(
+    pub(super) fn push_at_once(
         &self,
-        record: &Record<'_, B>,
+        severity: Severity,
+        key: Option<&[u8]>,
+        attributes: &[(&str, &[u8])],
+        body: impl Body,
     ) -> Option<Result<(), Code>> {
-        let registry = self.calls.lineage.first_node()?.registry();
-        Some(registry.push_at_once::<IS_TEXT, _>(record)?.map_err(code_of))
+        let record = Record { severity, stream: self.stream, ticks: 0, key, attributes, body };
+        registry::push_record(self.shortcut(severity)?.client, record).map(outcome_of)
     }
 
     #[cold]
@@ -355,22 +459,48 @@ impl Logger {
         severity: Severity,
         key: Option<&[u8]>,
         attributes: &[(&str, &[u8])],
-        body: &[u8],
+        text: &[u8],
     ) -> Result<(), Code> {
-        let record = self.record(severity, key, attributes, body);
-        if self.truncates() && self.is_oversized(&record) {
-            return self.push_truncated(&record);
+        if has_reserved_name(attributes) {
+            return self.refuse_as_invalid();
         }
-        self.push_checked(&record)
+        let Some(route) = self.route(severity, &|| label_of(attributes)) else { return Ok(()) };
+        self.push_routed(route, key, attributes, Structured { text, ..Default::default() }, false)
     }
 
-    fn push_checked(&self, record: &Record<'_, impl Body>) -> Result<(), Code> {
-        self.offer(|producer| {
-            if has_reserved_name(record.attributes) {
-                return Err(Refusal::Invalid);
-            }
-            producer.push(record)
-        })
+    /// Calls `then` with the context of this logger's records on this thread.
+    #[inline(always)]
+    pub(super) fn with_context<T>(&self, then: impl FnOnce(Section<'_>) -> Option<T>) -> Option<T> {
+        scope::with_context(self.bound_fields(), self.calls.sends_thread, then)
+    }
+
+    /// Like [`Logger::with_context`]. Refuses a record whose context is being changed.
+    #[inline(always)]
+    pub(super) fn in_context(
+        &self,
+        then: impl FnOnce(Section<'_>) -> Result<(), Code>,
+    ) -> Result<(), Code> {
+        self.with_context(|context| Some(then(context)))
+            .unwrap_or_else(|| self.refuse(Refusal::Reentrant))
+    }
+
+    /// Counts a refused record, and returns its error.
+    #[cold]
+    pub(super) fn refuse(&self, reason: Refusal) -> Result<(), Code> {
+        self.offer(|_| Err(reason))
+    }
+
+    /// Writes a record of any size, whose attribute names are valid.
+    #[inline(always)]
+    pub(super) fn push_checked<B: Body>(
+        &self,
+        record: &Record<'_, InContext<'_, B>>,
+    ) -> Result<(), Code> {
+        self.offer(|producer| producer.push(record))?;
+        if record.body.context.is_empty() {
+            self.bind_for_fast_path(record.severity);
+        }
+        Ok(())
     }
 
     /// For bindings: the names in the `redact` option.
@@ -393,14 +523,6 @@ impl Logger {
         record.encoded_bytes() > self.encoded_bytes_max()
     }
 
-    #[cold]
-    fn push_truncated(&self, record: &Record<'_>) -> Result<(), Code> {
-        let mut buffer = FieldsBuf::default();
-        record.attributes.iter().for_each(|(name, value)| buffer.push(name, Value::String(value)));
-        let body = Structured { fields: buffer.fields(), time: None, text: record.body };
-        self.log_fields(record.severity, record.key, body, true)
-    }
-
     /// For bindings: logs a message with typed attributes. With `truncates`, an oversized record is
     /// truncated regardless of `record.truncate`.
     #[doc(hidden)]
@@ -417,33 +539,61 @@ impl Logger {
         if body.fields.pairs().any(|(name, _)| is_reserved(name)) {
             return self.refuse_as_invalid();
         }
-        let record = self.record(severity, key, &[], body);
-        self.push_at_once::<false, _>(&record)
-            .unwrap_or_else(|| self.push_fields_slowly(&record, truncates))
+        self.push_at_once(severity, key, &[], body).unwrap_or_else(|| {
+            let route = self.route(severity, &|| Label::of_attributes(body.fields));
+            route.map_or(Ok(()), |route| self.push_routed(route, key, &[], body, truncates))
+        })
     }
 
-    #[cold]
-    fn push_fields_slowly(
+    /// The second path for a formatted record: adds the context, and truncates if necessary.
+    #[inline(never)]
+    pub(super) fn push_routed(
         &self,
-        record: &Record<'_, Structured<'_>>,
+        route: Route,
+        key: Option<&[u8]>,
+        attributes: &[(&str, &[u8])],
+        body: Structured<'_>,
         truncates: bool,
     ) -> Result<(), Code> {
-        let Structured { fields, time, text } = record.body;
-        let fixed_bytes = record.encoded_bytes() - fields.as_bytes().len() - text.len();
-        let budget = self.encoded_bytes_max().saturating_sub(fixed_bytes);
-        if !(truncates || self.truncates()) || !self.is_oversized(record) {
-            return self.push_checked(record);
+        self.in_context(|context| {
+            let record = self.record(route, key, attributes, InContext { context, body });
+            match (truncates || self.truncates()) && self.is_oversized(&record) {
+                true => self.push_truncated(&record),
+                false => self.push_structured(&record),
+            }
+        })
+    }
+
+    #[inline(never)]
+    fn push_structured(&self, record: &Record<'_, Formatted<'_>>) -> Result<(), Code> {
+        self.push_checked(record)
+    }
+
+    /// Shortens the message and the record's own attributes. The context stays whole.
+    #[cold]
+    fn push_truncated(&self, record: &Record<'_, Formatted<'_>>) -> Result<(), Code> {
+        let InContext { context, body: Structured { mut fields, time, text } } = record.body;
+        let mut strings = FieldsBuf::default();
+        if !record.attributes.is_empty() {
+            record.attributes.iter().for_each(|it| strings.push(it.0, Value::String(it.1)));
+            fields = strings.fields();
         }
+        let with = |fields, text| {
+            let body = InContext { context, body: Structured { fields, time, text } };
+            Record { attributes: &[], body, ..*record }
+        };
+        let fixed_bytes = with(Fields::default(), &[]).encoded_bytes();
+        let budget = self.encoded_bytes_max().saturating_sub(fixed_bytes);
         // The end of a value could hold a secret whose name is cut out, so redaction comes first.
         let names = self.redacted_names().filter(|_| record.encoded_bytes() <= REDACT_BYTES_MAX);
         let redacted = names.map(|names| names.redacted(fields, text));
         let (fields, text) = redacted.as_ref().map_or((fields, text), |it| (it.0.fields(), &it.1));
         let keeps_end = redacted.is_some() || self.calls.redacted.is_none();
-        if let Some(short) = truncate::fit(text, fields, budget, keeps_end) {
-            let body = Structured { fields: short.attributes.fields(), time, text: &short.body };
-            return self.push_checked(&Record { body, ..*record });
+        let short = truncate::fit(text, fields, budget, keeps_end);
+        match &short {
+            Some(short) => self.push_structured(&with(short.attributes.fields(), &short.body)),
+            None => self.push_structured(record),
         }
-        self.push_checked(record)
     }
 
     /// Calls `write` with this thread's producer, again where the policy says to wait for room.
@@ -471,6 +621,31 @@ impl Logger {
     }
 }
 
+/// The body of a formatted record on the second path.
+type Formatted<'a> = InContext<'a, Structured<'a>>;
+
+/// A record whose text is written in place.
+fn empty_record<'a>(
+    Route { severity, stream }: Route,
+    ticks: u64,
+    attributes: &'a [(&'a str, &'a [u8])],
+    context: Section<'a>,
+) -> Record<'a, InContext<'a, &'a [u8]>> {
+    let body = InContext { context, body: [].as_slice() };
+    Record { severity, stream, ticks, key: None, attributes, body }
+}
+
+fn name_in(fields: Fields<'_>) -> &[u8] {
+    match fields.get(LOGGER_NAME) {
+        Some(Value::String(name)) => name,
+        _ => &[],
+    }
+}
+
+fn label_of<'a>(attributes: &[(&'a str, &'a [u8])]) -> Label<'a> {
+    Label::of_attributes(attributes.iter().map(|it| (it.0.as_bytes(), Value::String(it.1))))
+}
+
 fn has_reserved_name(attributes: &[(&str, &[u8])]) -> bool {
     attributes.iter().any(|(name, _)| is_reserved(name.as_bytes()))
 }
@@ -478,23 +653,28 @@ fn has_reserved_name(attributes: &[(&str, &[u8])]) -> bool {
 impl Calls {
     pub(crate) fn new(lineage: Lineage) -> Self {
         let settings = lineage.settings();
-        let (ring, level) = (&settings.ring, settings.client.level);
+        let ring = &settings.ring;
         let block = (ring.full == RingFull::Block).then_some(ring.full_deadline);
         let sends_templates = settings.batch.template != Template::None;
-        let (level, sends_types) = (AtomicU8::new(level as u8), settings.sends_types());
+        let (sends_types, sends_thread) = (settings.sends_types(), ring.record_thread);
         let redacted = settings.batch.redact.as_deref().map(Names::new);
-        // Relaxed: only uniqueness matters.
-        let number = CLIENTS.fetch_add(1, Ordering::Relaxed) + 1;
-        Self { number, lineage, level, block, redacted, sends_templates, sends_types }
+        let levels = Levels::new(&settings.client.directives, settings.level_floor(), sends_thread);
+        levels.set_rate_max(parse_rate(&settings.client.site_rate_max).unwrap_or(0));
+        Self { levels, sends_thread, sends_templates, sends_types, lineage, block, redacted }
     }
 
     pub(crate) fn lineage(&self) -> &Lineage {
         &self.lineage
     }
 
+    /// Replaces the default level, and keeps the rules of the directives.
     pub(crate) fn set_level(&self, level: Severity) {
-        // Relaxed: a filter; threads may see it a moment later.
-        self.level.store(level as u8, Ordering::Relaxed);
+        self.levels.set_default(level);
+    }
+
+    /// See [`Logger::set_directives`].
+    pub(crate) fn set_directives(&self, directives: &Directives) -> bool {
+        self.levels.set_directives(directives)
     }
 
     /// Tries again until there is room or the policy's deadline has passed.
@@ -532,7 +712,7 @@ impl Calls {
 /// False where the text does not fit a claim; nothing was logged: format it elsewhere.
 fn format_in_place(
     producer: &mut Producer,
-    record: &Record<'_>,
+    record: &Record<'_, InContext<'_, &[u8]>>,
     text: fmt::Arguments<'_>,
 ) -> Result<bool, Refusal> {
     let bytes_max = record.encoded_bytes() + FORMAT_BYTES_MAX;

@@ -140,8 +140,9 @@ macro_rules! log_arranged {
             ($($value,)* $($variable,)*) => $log.log_site(
                 $severity,
                 {
-                    static SITE: $crate::statement::Site = $crate::statement::Site::new(
+                    static SITE: $crate::statement::Site = $crate::statement::Site::in_module(
                         $crate::log_arranged!(@descriptor ($($format)*) [$($name)*] [$($key)*]),
+                        ::core::module_path!(),
                     );
                     &SITE
                 },
@@ -159,10 +160,14 @@ macro_rules! log_arranged {
         [$(($passed:ident $($label:ident)?))*]
     ) => {
         match ($(&$attribute,)* $(&$given,)*) {
-            ($($value,)* $($variable,)*) => $log.log_formatted(
+            ($($value,)* $($variable,)*) => $log.log_site_formatted(
                 $severity,
-                &const {
-                    $crate::log_arranged!(@descriptor ($($format)*) ["" $($name)*] [$($key)*])
+                {
+                    static SITE: $crate::statement::Site = $crate::statement::Site::in_module(
+                        $crate::log_arranged!(@descriptor ($($format)*) ["" $($name)*] [$($key)*]),
+                        ::core::module_path!(),
+                    );
+                    &SITE
                 },
                 ::core::format_args!($($format)* $(, $($label =)? *$passed)*),
                 [

@@ -1,19 +1,22 @@
 //! Log calls with a call-site descriptor.
 //!
-//! The fast path writes an ID and raw values. The slow path first prepares the thread's ring and
-//! the arena's table. If the record still cannot be deferred, the call expands it itself.
+//! The fast path writes an ID and raw values. The second path routes the call and adds its context.
+//! If the thread's ring or the arena's table is not ready for it, the slow path prepares them. If
+//! the record still cannot be deferred, the call expands it itself.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::client::logger::Logger;
+use crate::client::logger::{Logger, Route};
 use crate::common::error::Code;
 use crate::common::ids::StreamId;
 use crate::common::names::TEMPLATE_NAME;
+use crate::record::context::InContext;
+use crate::record::site::label::Label;
 use crate::record::site::{self, Descriptor, Kind, Raw, SiteBody, SiteId, VALUES_MAX, Values};
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
-use crate::record::{Severity, Structured};
+use crate::record::{Record, Severity, Structured};
 use crate::ring::{Refusal, registry};
 
 const KINDS_PER_WORD: usize = 16;
@@ -29,17 +32,23 @@ pub struct Site {
     id: AtomicU64,
     /// Four bits per value. Each word is set once.
     kinds: [AtomicU64; VALUES_MAX.div_ceil(KINDS_PER_WORD)],
-    descriptor: Descriptor<'static>,
+    pub(super) descriptor: Descriptor<'static>,
+    pub(super) module: &'static str,
 }
 
 impl Site {
     /// Creates a call site, which registers itself on first use.
     pub const fn new(descriptor: Descriptor<'static>) -> Self {
-        Self { id: AtomicU64::new(0), kinds: [const { AtomicU64::new(0) }; _], descriptor }
+        Self::in_module(descriptor, "")
+    }
+
+    /// Like [`Site::new`], with the module path that level directives match.
+    pub const fn in_module(descriptor: Descriptor<'static>, module: &'static str) -> Self {
+        Self { id: AtomicU64::new(0), kinds: [const { AtomicU64::new(0) }; _], descriptor, module }
     }
 
     #[inline(always)]
-    fn cached(&self, kinds: &[Kind]) -> Option<SiteId> {
+    pub(super) fn cached(&self, kinds: &[Kind]) -> Option<SiteId> {
         // Acquire: pairs with `register`.
         let id = SiteId::from_bits(self.id.load(Ordering::Acquire))?;
         let mut words = self.kinds.iter().zip(kinds.chunks(KINDS_PER_WORD));
@@ -47,8 +56,9 @@ impl Site {
         words.all(|(word, kinds)| word.load(Ordering::Relaxed) == pack(kinds)).then_some(id)
     }
 
-    fn register(&self, kinds: &[Kind]) -> Option<SiteId> {
-        let id = self.descriptor.register(kinds)?;
+    /// Registers `descriptor`, which must depend only on this site and `kinds`.
+    pub(super) fn register(&self, descriptor: &Descriptor<'_>, kinds: &[Kind]) -> Option<SiteId> {
+        let id = descriptor.register_in_module(kinds, self.module.as_bytes())?;
         let is_first = self.kinds.iter().zip(kinds.chunks(KINDS_PER_WORD)).all(|(word, kinds)| {
             let set = |old| (old == 0 || old == pack(kinds)).then(|| pack(kinds));
             // Relaxed: published by the ID.
@@ -69,8 +79,9 @@ fn pack(kinds: &[Kind]) -> u64 {
 
 /// Reaches the calling thread's ring with one thread-local lookup and without a [`Logger`].
 ///
-/// Its methods ignore the level. They return `None`, having done nothing, unless the thread has
-/// called [`Logger::bind`] and its ring has room.
+/// The caller checks that the severity is at least `Thresholds::direct`. The methods return `None`,
+/// having done nothing, unless the thread has logged to the stream before, has no scope, and has
+/// room in its ring.
 #[derive(Clone, Copy, Debug)]
 pub struct Shortcut {
     /// Identifies a client and is never reused. The core uses numbers below 2^48.
@@ -83,8 +94,9 @@ impl Shortcut {
     /// Logs a message.
     #[inline(always)]
     pub fn log(self, severity: Severity, text: &[u8]) -> Option<Result<(), Code>> {
-        let is_open = registry::push_text(self.client, StreamId(self.stream), severity, text)?;
-        Some(if is_open { Ok(()) } else { Err(Code::Closed) })
+        let (stream, attributes) = (StreamId(self.stream), &[]);
+        let record = Record { severity, stream, ticks: 0, key: None, attributes, body: text };
+        registry::push_record(self.client, record).map(outcome_of)
     }
 
     /// Logs the values of a registered descriptor.
@@ -95,10 +107,15 @@ impl Shortcut {
         id: SiteId,
         values: impl Values,
     ) -> Option<Result<(), Code>> {
-        let is_open =
-            registry::push_site(self.client, StreamId(self.stream), severity, id, values)?;
-        Some(if is_open { Ok(()) } else { Err(Code::Closed) })
+        registry::push_site(self.client, StreamId(self.stream), severity, id, values)
+            .map(outcome_of)
     }
+}
+
+/// The result of a call that has published its record.
+#[inline(always)]
+pub(super) fn outcome_of(is_open: bool) -> Result<(), Code> {
+    if is_open { Ok(()) } else { Err(Code::Closed) }
 }
 
 /// For macros and bindings. The caller checks the level.
@@ -115,7 +132,7 @@ impl Logger {
         let (mut kinds, mut raw) = ([Kind::Null; N], [Raw::Word(0); N]);
         for at in 0..N {
             let Some(split) = values[at].to_raw() else {
-                return self.log_described(severity, &site.descriptor, values);
+                return self.log_unregistered(severity, site, values);
             };
             (kinds[at], raw[at]) = split;
         }
@@ -144,10 +161,25 @@ impl Logger {
         kinds: &[Kind],
         values: &[Raw<'_>],
     ) -> Result<(), Code> {
-        match site.register(kinds) {
-            Some(id) => self.log_registered(severity, id, values),
-            None => self.expand_raw(severity, &site.descriptor, kinds, values, POINT),
+        if let Some(id) = site.register(&site.descriptor, kinds) {
+            return self.log_registered(severity, id, values);
         }
+        let Some(route) = self.route_described(severity, site) else { return Ok(()) };
+        self.expand_raw(route, &site.descriptor, kinds, values, POINT)
+    }
+
+    fn log_unregistered(
+        &self,
+        severity: Severity,
+        site: &Site,
+        values: &[Argument<'_>],
+    ) -> Result<(), Code> {
+        let Some(route) = self.route_described(severity, site) else { return Ok(()) };
+        self.expand(route, &site.descriptor, values, POINT)
+    }
+
+    pub(super) fn route_described(&self, severity: Severity, site: &Site) -> Option<Route> {
+        self.route(severity, &|| Label::of_descriptor(&site.descriptor, site.module.as_bytes()))
     }
 
     /// Logs the values of a registered descriptor.
@@ -158,20 +190,17 @@ impl Logger {
         id: SiteId,
         values: &[Raw<'_>],
     ) -> Result<(), Code> {
-        match self.shortcut().log_registered(severity, id, values) {
+        match self.shortcut(severity).and_then(|it| it.log_registered(severity, id, values)) {
             Some(outcome) => outcome,
-            None => self.log_and_bind(severity, id, values),
+            None => {
+                std::hint::cold_path();
+                self.log_registered_slowly(severity, id, values, POINT)
+            }
         }
     }
 
-    #[cold]
-    fn log_and_bind(&self, severity: Severity, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
-        self.log_registered_slowly(severity, id, values, POINT)?;
-        self.bind(self.shortcut());
-        Ok(())
-    }
-
     /// Handles every case that [`Shortcut::log_registered`] declines.
+    #[inline(never)]
     pub fn log_registered_slowly(
         &self,
         severity: Severity,
@@ -179,32 +208,87 @@ impl Logger {
         values: impl Values,
         decimal_point: &[u8],
     ) -> Result<(), Code> {
-        let Some(encoded) = id.encoded().filter(|_| values.words().len() == id.count()) else {
+        let Some(route) = self.route_site(severity, id) else { return Ok(()) };
+        self.push_site(route, id, values, decimal_point)
+    }
+
+    /// The second path for a call that was routed.
+    #[inline(always)]
+    pub(super) fn push_site(
+        &self,
+        route: Route,
+        id: SiteId,
+        values: impl Values,
+        decimal_point: &[u8],
+    ) -> Result<(), Code> {
+        let (client, head) = (self.shortcut_key(), (route.stream, route.severity));
+        if decimal_point == POINT
+            && let Some(is_open) = self.with_context(
+                #[inline(always)]
+                |context| registry::push_site_in_context(client, head, context, id, values),
+            )
+        {
+            return outcome_of(is_open);
+        }
+        self.copy_and_push(route, id, values, decimal_point)
+    }
+
+    /// Converts the values, so that the slow path is compiled only once.
+    #[cold]
+    fn copy_and_push(
+        &self,
+        route: Route,
+        id: SiteId,
+        values: impl Values,
+        decimal_point: &[u8],
+    ) -> Result<(), Code> {
+        let mut copy = [Raw::Word(0); VALUES_MAX];
+        let is_registered = id.encoded().is_some() && values.words().len() == id.count();
+        let Some(raw) = copy.get_mut(..id.count()).filter(|_| is_registered) else {
             return self.refuse_as_invalid();
         };
+        raw.iter_mut().zip(values.words()).for_each(|(place, word)| *place = Raw::Word(word));
+        for at in id.variable() {
+            let Some(bytes) = values.bytes(at) else { return self.refuse_as_invalid() };
+            raw[at] = Raw::Bytes(bytes);
+        }
+        self.push_site_slowly(route, id, raw, decimal_point)
+    }
+
+    #[cold]
+    fn push_site_slowly(
+        &self,
+        route: Route,
+        id: SiteId,
+        values: &[Raw<'_>],
+        decimal_point: &[u8],
+    ) -> Result<(), Code> {
         if let Some(body) = SiteBody::new(id, values).filter(|_| decimal_point == POINT) {
-            let record = self.record(severity, None, &[], body);
             let mut is_pushed = true;
-            self.offer(|producer| {
-                is_pushed = producer.push_site(&record, id)?;
-                Ok(())
+            self.in_context(|context| {
+                let record = self.record(route, None, &[], InContext { context, body });
+                self.offer(|producer| {
+                    is_pushed = producer.push_site(&record, id)?;
+                    Ok(())
+                })
             })?;
             if is_pushed {
+                self.bind();
                 return Ok(());
             }
         }
-        site::decode(encoded, |descriptor, kinds| {
-            self.expand_raw(severity, descriptor, kinds, values, decimal_point)
+        site::decode(id.encoded().unwrap_or_default(), |descriptor, kinds| {
+            self.expand_raw(route, descriptor, kinds, values, decimal_point)
         })
         .unwrap_or_else(|| self.refuse_as_invalid())
     }
 
     fn expand_raw(
         &self,
-        severity: Severity,
+        route: Route,
         descriptor: &Descriptor<'_>,
         kinds: &[Kind],
-        values: impl Values,
+        values: &[Raw<'_>],
         decimal_point: &[u8],
     ) -> Result<(), Code> {
         let (mut few, mut many) = ([Argument::Null; VALUES_MAX], Vec::new());
@@ -218,7 +302,7 @@ impl Logger {
             };
             arguments[at] = argument;
         }
-        self.log_localized(severity, descriptor, arguments, decimal_point)
+        self.expand(route, descriptor, arguments, decimal_point)
     }
 
     /// Logs without registering the descriptor, and formats in the call.
@@ -239,6 +323,18 @@ impl Logger {
         values: &[Argument<'_>],
         decimal_point: &[u8],
     ) -> Result<(), Code> {
+        let route = self.route(severity, &|| Label::of_descriptor(descriptor, b""));
+        route.map_or(Ok(()), |route| self.expand(route, descriptor, values, decimal_point))
+    }
+
+    /// Formats and logs a call that was routed.
+    pub(super) fn expand(
+        &self,
+        route: Route,
+        descriptor: &Descriptor<'_>,
+        values: &[Argument<'_>],
+        decimal_point: &[u8],
+    ) -> Result<(), Code> {
         if !descriptor.is_valid(values.len()) {
             return self.refuse_as_invalid();
         }
@@ -247,7 +343,7 @@ impl Logger {
             _ => false,
         };
         if values.iter().any(is_huge) && !self.truncates() {
-            return self.offer(|_| Err(Refusal::TooLarge));
+            return self.refuse(Refusal::TooLarge);
         }
         let (mut text, mut fields) = (Text::default(), FieldsBuf::default());
         let Ok(message) = descriptor.write_message(values, decimal_point, &mut text) else {
@@ -267,13 +363,13 @@ impl Logger {
         }
         let text = masked.as_deref().unwrap_or(message);
         let body = Structured { fields: fields.fields(), time: None, text };
-        self.log_fields(severity, None, body, false)
+        self.push_routed(route, None, &[], body, false)
     }
 
     /// Counts a call with invalid arguments as a refused record, and returns its error.
     #[cold]
     pub fn refuse_as_invalid(&self) -> Result<(), Code> {
-        self.offer(|_| Err(Refusal::Invalid))
+        self.refuse(Refusal::Invalid)
     }
 }
 
@@ -328,7 +424,8 @@ mod tests {
         let [long, short] = [&[b'x'; 4000][..], b""].map(|text| [Raw::Word(7), Raw::Bytes(text)]);
         let client = open("format=text&ring.bytes_max=16MiB");
         (0..1101).for_each(|_| client.log_registered(Severity::Info, id, &long).unwrap());
-        assert_eq!(client.shortcut().log_registered(Severity::Info, id, &short[..]), Some(Ok(())));
+        let shortcut = client.shortcut(Severity::Info).unwrap();
+        assert_eq!(shortcut.log_registered(Severity::Info, id, &short[..]), Some(Ok(())));
     }
 
     #[test]
@@ -336,7 +433,8 @@ mod tests {
         let id = LOGIN.register(&[Kind::Signed, Kind::Text]).unwrap();
         let values = &[Raw::Word(7), Raw::Bytes(b"ada")][..];
         for client in ["format=text", "format=ecs", "format=otel"].map(open) {
-            let fast = || client.shortcut().log_registered(Severity::Info, id, values);
+            let fast =
+                || client.shortcut(Severity::Info)?.log_registered(Severity::Info, id, values);
             assert_eq!(fast(), None);
             assert_eq!(client.log_registered(Severity::Info, id, values), Ok(()));
             assert_eq!(fast(), Some(Ok(())));

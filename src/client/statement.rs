@@ -1,17 +1,23 @@
 //! The functions that the logging macros expand to, and formats without a call-site descriptor.
 
-use std::fmt::{self, Debug, Display};
+mod throttle;
+
+use std::fmt::{self, Debug, Display, Write as _};
 use std::sync::Arc;
 
 pub use logdrive_macros::{arrange, attribute_name, normalize};
 
-use crate::client::logger::Logger;
+use crate::client::logger::{Logger, Route};
 pub use crate::client::site::Site;
+pub use crate::client::statement::throttle::Throttle;
 use crate::client::to_value::{ToValue, ValueWriter};
 use crate::common::error::Code;
 use crate::record::Severity;
-use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, TYPED_LOCATION};
+use crate::record::site::label::Label;
+use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteId, TYPED_LOCATION};
 pub use crate::record::statement::Argument;
+use crate::record::statement::POINT;
+use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 use crate::sys::downcast::Erased;
 
@@ -122,9 +128,54 @@ impl Buffer {
     }
 }
 
+/// Calls `then` with the descriptor of a message that the caller formats. A named argument that is
+/// null does not become an attribute.
+fn with_message_descriptor<const N: usize, T>(
+    site: &Descriptor<'_>,
+    values: &[Argument<'_>; N],
+    then: impl FnOnce(&Descriptor<'_>) -> T,
+) -> T {
+    let names: [&str; N] = std::array::from_fn(|at| match values[at] {
+        Argument::Null if at < site.arguments => "",
+        _ => site.names[at],
+    });
+    then(&Descriptor { dialect: Dialect::Message, names: &names, ..*site })
+}
+
 impl Logger {
-    /// Logs a message that only the standard library can format. It replaces the first value.
-    /// A named argument that is null does not become an attribute.
+    /// Logs a message that only the standard library can format, in place of the first value.
+    #[doc(hidden)]
+    pub fn log_site_formatted<const N: usize>(
+        &self,
+        severity: Severity,
+        site: &Site,
+        message: fmt::Arguments<'_>,
+        values: [Argument<'_>; N],
+    ) -> Result<(), Code> {
+        let (mut kinds, mut raw) = ([Kind::Text; N], [Raw::Word(0); N]);
+        let is_split = (1..N)
+            .all(|at| values[at].to_raw().map(|split| (kinds[at], raw[at]) = split).is_some());
+        let register =
+            || with_message_descriptor(&site.descriptor, &values, |it| site.register(it, &kinds));
+        let Some(id) = is_split.then(|| site.cached(&kinds).or_else(register)).flatten() else {
+            let Some(route) = self.route_described(severity, site) else { return Ok(()) };
+            return self.expand_formatted(route, &site.descriptor, message, values);
+        };
+        let Some(route) = self.route_site(severity, id) else { return Ok(()) };
+        let mut text = Text::default();
+        if text.write_fmt(message).is_err() || !text.is_whole() {
+            return self.refuse_as_invalid();
+        }
+        raw[0] = Raw::Bytes(text.as_bytes());
+        self.push_formatted(route, id, &raw)
+    }
+
+    #[inline(never)]
+    fn push_formatted(&self, route: Route, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
+        self.push_site(route, id, values, POINT)
+    }
+
+    /// Like [`Logger::log_site_formatted`], without registering the descriptor.
     #[doc(hidden)]
     pub fn log_formatted<const N: usize>(
         &self,
@@ -133,18 +184,20 @@ impl Logger {
         message: fmt::Arguments<'_>,
         values: [Argument<'_>; N],
     ) -> Result<(), Code> {
-        let has_attributes = N > site.arguments || self.sends_types() || self.sends_templates();
-        if !has_attributes && self.redacted_names().is_none() {
-            return self.write(severity, message);
-        }
-        let names: [&str; N] = std::array::from_fn(|at| match values[at] {
-            Argument::Null if at < site.arguments => "",
-            _ => site.names[at],
-        });
+        let route = self.route(severity, &|| Label::of_descriptor(site, b""));
+        route.map_or(Ok(()), |route| self.expand_formatted(route, site, message, values))
+    }
+
+    fn expand_formatted<const N: usize>(
+        &self,
+        route: Route,
+        site: &Descriptor<'_>,
+        message: fmt::Arguments<'_>,
+        values: [Argument<'_>; N],
+    ) -> Result<(), Code> {
         let mut values = values;
         values[0] = Argument::Other(&message);
-        let descriptor = Descriptor { dialect: Dialect::Message, names: &names, ..*site };
-        self.log_described(severity, &descriptor, &values)
+        with_message_descriptor(site, &values, |it| self.expand(route, it, &values, POINT))
     }
 
     /// Logs a format that has no call site to cache its descriptor, for bindings.
@@ -169,6 +222,9 @@ impl Logger {
                 value.to_raw().map(|split| (kinds[at], raw[at]) = split).is_some()
             });
         match is_split.then(|| descriptor.register_dynamic(&kinds[..arguments])).flatten() {
+            Some(id) if decimal_point == POINT => {
+                self.log_registered(severity, id, &raw[..arguments])
+            }
             Some(id) => self.log_registered_slowly(severity, id, &raw[..arguments], decimal_point),
             None => self.log_localized(severity, &descriptor, values, decimal_point),
         }

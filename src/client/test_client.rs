@@ -70,6 +70,8 @@ impl Client {
     /// other clients.
     pub fn take_records(&self) -> Vec<LoggedRecord> {
         let Some(consumer) = &self.shared.capture else { return Vec::new() };
+        // No background thread does this.
+        self.node().inspect(|node| node.registry().tend_rate_limit());
         let mut consumer = consumer.lock();
         let redact = self.shared.calls.lineage().settings().batch.redact.as_deref();
         let (mut slice, mut records) = (Slice::default(), Vec::new());

@@ -10,6 +10,7 @@ use std::time::Instant;
 use std::time::SystemTime;
 
 use crate::common::ids::Moment;
+use crate::sys::set_once::SetOnce;
 use crate::sys::tsc;
 
 /// A rate may change by one part of so many: the first one is good to 0.03 %.
@@ -126,6 +127,14 @@ impl Clock {
         };
         Calibration { ticks, wall_nanos, nanos_per_tick }
     }
+}
+
+/// The monotonic clock in nanoseconds since the first call, for callers without a [`Clock`].
+#[allow(clippy::disallowed_methods, reason = "this module is the reader of clocks")]
+pub(crate) fn monotonic_nanos() -> u64 {
+    static START: SetOnce<Instant> = SetOnce::new();
+    let start = START.get().or_else(|| START.set(Box::new(Instant::now())).ok());
+    start.map_or(0, |start| u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX))
 }
 
 /// Reads a clock and the tick counter at the same time. The fastest reading wins, because a

@@ -14,6 +14,7 @@ use crate::config::accepted::COMMAND;
 use crate::config::accepted::DIRECTIVES;
 use crate::config::accepted::NAME;
 use crate::config::accepted::PLACES;
+use crate::config::accepted::RATE;
 use crate::config::accepted::REDACT;
 use crate::config::accepted::SERVER_NAME;
 use crate::config::accepted::TOPIC;
@@ -73,6 +74,9 @@ options! {
         /// Minimum severity to log. Rules set it per logger, module or source path, as in
         /// `info,db=debug,net/pool.cc=off`. Can be changed at run time.
         directives: Directives = ("level", "trace", DIRECTIVES);
+        /// Maximum records per second from each call site. The rest are suppressed, and a WARN
+        /// record reports their number each second.
+        site_rate_max: String = ("site.rate_max", "off", RATE);
         /// How long closing waits for acknowledgements, including those of recovered records.
         /// Undelivered records stay in the spool for the next process with this `name`.
         close_deadline: Duration = ("close.deadline", "5s", duration(0, 3_600_000));
@@ -122,6 +126,9 @@ options! {
         /// Truncates a record above `record.bytes_max` instead of refusing it, and adds the
         /// attribute `truncated=true`. The framework adapters truncate without this option.
         record_truncate: bool = ("record.truncate", "false", Accepts::of(Kind::Flag));
+        /// Adds `thread.id` and `thread.name`: the system's ID and name of the calling thread, as
+        /// of its first record.
+        record_thread: bool = ("record.thread", "false", Accepts::of(Kind::Flag));
     }
 
     /// How records are drained from the rings, encoded and compressed.

@@ -2,7 +2,7 @@
 //! second.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::common::ids::Moment;
@@ -14,6 +14,7 @@ use crate::pipeline::warnings::Warnings;
 use crate::record::json;
 use crate::ring::Arena;
 use crate::ring::Refusal;
+use crate::ring::Registry;
 use crate::slots::FiguresWriter;
 use crate::slots::Roots;
 use crate::spool;
@@ -155,13 +156,15 @@ pub(crate) struct Notice {
     owner: String,
     writer: FiguresWriter,
     written_at: Option<Moment>,
+    /// Weak, because the registry owns the threads.
+    registry: Weak<Registry>,
 }
 
 impl Notice {
     /// Beside the slots below `roots`.
-    pub(crate) fn new(account: Account, roots: &Roots) -> Self {
+    pub(crate) fn new(account: Account, roots: &Roots, registry: Weak<Registry>) -> Self {
         let writer = FiguresWriter::new(roots, account.shared.instance);
-        Self { account, owner: process::token(), writer, written_at: None }
+        Self { account, owner: process::token(), writer, written_at: None, registry }
     }
 
     /// The slots are below these roots now.
@@ -169,8 +172,9 @@ impl Notice {
         self.writer = FiguresWriter::new(roots, self.account.shared.instance);
     }
 
-    /// Writes the figures once a second.
+    /// Writes the figures, and ends the window of the rate limit, once a second.
     pub(crate) fn tend(&mut self, unread: impl FnOnce() -> Option<Unread>) {
+        self.registry.upgrade().inspect(|registry| registry.tend_rate_limit());
         let now = self.account.shared.clock.moment();
         if self.written_at.is_none_or(|at| now.since(at) >= INTERVAL) {
             self.written_at = Some(now);

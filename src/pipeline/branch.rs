@@ -1,6 +1,6 @@
 //! The part of a pipeline that one destination has to itself: slot, spool, threads and statistics.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crate::common::clock::Clock;
 use crate::config::Settings;
@@ -16,7 +16,7 @@ use crate::pipeline::threads::Threads;
 use crate::pipeline::warnings::Warnings;
 use crate::pipeline::workers::{self, Workers};
 use crate::pipeline::{StartError, adopt, prepare, reclaim};
-use crate::ring::Arena;
+use crate::ring::{Arena, Registry};
 use crate::sender::Refusals;
 use crate::slots::{Roots, Slot};
 
@@ -56,7 +56,7 @@ impl Prepared {
     /// sources beside the rings.
     pub(super) fn connect(
         self,
-        arena: &Arc<Arena>,
+        (arena, registry): (&Arc<Arena>, Weak<Registry>),
         rings: Rings,
         mut others: Vec<Box<dyn Intake>>,
         warnings: Arc<Warnings>,
@@ -64,7 +64,7 @@ impl Prepared {
         let Self { stores, shared, roots, mut encoders } = self;
         encoders.iter_mut().for_each(|encoder| encoder.set_arena_bytes(arena.bytes()));
         let account = Account::new(&shared, arena, &stores.writer, warnings);
-        let notice = Notice::new(account.clone(), &roots);
+        let notice = Notice::new(account.clone(), &roots, registry);
         let promises = Promises::new(&shared, &stores.writer.condition(), &stores.slot);
         let starts_now = roots.has_left_slots() || !others.is_empty();
         if !others.is_empty() {

@@ -36,7 +36,8 @@ use crate::record::Reader;
 use crate::record::RecordView;
 use crate::record::Severity;
 use crate::record::site::Call;
-use crate::record::value::{FieldsBuf, Value};
+use crate::record::value::{Fields, FieldsBuf, Value};
+use crate::record::volume::{SiteCounts, Tally};
 use crate::ring::Slice;
 use crate::spool;
 use crate::spool::CommitError;
@@ -203,7 +204,7 @@ impl OpenBatch {
     }
 }
 
-/// See the module's head.
+/// Encodes the records of slices into sealed batches.
 pub(crate) struct Encoder {
     settings: Arc<Settings>,
     placement: Arc<Placement>,
@@ -213,6 +214,7 @@ pub(crate) struct Encoder {
     /// The call-site descriptors of a recovered arena.
     stored_sites: Option<Arc<[u8]>>,
     mapping: Mapping,
+    tally: Tally,
     /// By stream: first the batches without keys, then those with keys.
     open: Vec<OpenBatch>,
     /// The most partitions of a stream that had keyed records in the last slice.
@@ -258,6 +260,7 @@ impl Encoder {
             reader: None,
             stored_sites: None,
             mapping,
+            tally: Tally::default(),
             open: Vec::from_iter((0..2 * STREAMS_MAX).map(|_| OpenBatch::default())),
             spare_bodies: Vec::new(),
             ratio,
@@ -267,6 +270,11 @@ impl Encoder {
     /// Makes a new encoder read the records of another process, with that arena's descriptors.
     pub(super) fn with_stored_sites(self, table: Arc<[u8]>) -> Self {
         Self { stored_sites: Some(table), ..self }
+    }
+
+    /// Adds the volume of each call site to `counts` from now on.
+    pub(super) fn count_sites_in(&mut self, counts: Arc<SiteCounts>) {
+        self.tally = Tally::new(counts);
     }
 
     /// Raw bytes that the next slice should have.
@@ -392,16 +400,17 @@ impl Encoder {
                 self.keyed_partitions = self.keyed_partitions.max(count.get() as usize);
                 keyed.push((partition_of(key, *count), keyed.len() as u32, encoded));
             } else {
-                self.push(read(&mut reader, encoded), encoded.len(), &mut group)?;
+                self.push(read(&mut reader, encoded), encoded, &mut group)?;
             }
         }
         keyed.sort_unstable_by_key(|(partition, index, _)| {
             u64::from(*partition) << 32 | u64::from(*index)
         });
         for (_, _, encoded) in keyed {
-            self.push(read(&mut reader, encoded), encoded.len(), &mut group)?;
+            self.push(read(&mut reader, encoded), encoded, &mut group)?;
         }
         self.reader = Some(reader);
+        self.tally.end_slice();
         for index in 0..self.open.len() {
             if !self.open[index].builder.is_empty() {
                 self.seal(index, &mut group)?;
@@ -420,26 +429,62 @@ impl Encoder {
         reader: &mut Reader,
         group: &mut SealedGroup,
     ) -> Result<bool, EncodeError> {
-        let call = Call::parse(encoded).filter(|call| usize::from(call.stream.0) < STREAMS_MAX);
-        let Some(call) = call else { return Ok(false) };
+        match Call::parse(encoded) {
+            Some(call) => self.push_planned(&call, None, encoded.len(), reader, group),
+            None if Call::has_context(encoded) => self.push_call_in_context(encoded, reader, group),
+            None => Ok(false),
+        }
+    }
+
+    #[inline(never)]
+    fn push_call_in_context(
+        &mut self,
+        encoded: &[u8],
+        reader: &mut Reader,
+        group: &mut SealedGroup,
+    ) -> Result<bool, EncodeError> {
+        let Some((call, context)) = Call::parse_in_context(encoded) else { return Ok(false) };
+        self.push_planned(&call, Some(context), encoded.len(), reader, group)
+    }
+
+    #[inline(always)]
+    fn push_planned(
+        &mut self,
+        call: &Call<'_>,
+        context: Option<Fields<'_>>,
+        encoded_bytes: usize,
+        reader: &mut Reader,
+        group: &mut SealedGroup,
+    ) -> Result<bool, EncodeError> {
         let index = usize::from(call.stream.0);
-        if self.open[index].is_full(encoded.len()) {
+        if index >= STREAMS_MAX {
+            return Ok(false);
+        }
+        if self.open[index].is_full(encoded_bytes) {
             self.seal(index, group)?;
         }
         let (open, calibration) = (&mut self.open[index], &group.ticket.calibration);
-        let pushed = self.mapping.push_call(&mut open.builder, &call, reader.sites(), calibration);
+        let (bytes_before, builder, sites) =
+            (open.builder.raw_bytes(), &mut open.builder, reader.sites());
+        let pushed = match context {
+            None => self.mapping.push_call(builder, call, sites, calibration),
+            Some(fields) => {
+                self.mapping.push_call_in_context(builder, (call, fields), sites, calibration)
+            }
+        };
         let Some(message_bytes) = pushed else { return Ok(false) };
+        self.tally.count_call(call.index, open.builder.raw_bytes() - bytes_before);
         open.severity_max = open.severity_max.max(call.severity as u8);
         group.bytes_in += message_bytes as u64;
         Ok(true)
     }
 
-    /// Appends a record that was read from `encoded_bytes`, or a placeholder if it is malformed.
+    /// Appends a record that was read from `encoded`, or a placeholder if it is malformed.
     #[inline(always)]
     fn push(
         &mut self,
         read: Result<RecordView<'_>, ParseError>,
-        encoded_bytes: usize,
+        encoded: &[u8],
         group: &mut SealedGroup,
     ) -> Result<(), EncodeError> {
         // By reference: a copy would have to wait until all of it is stored.
@@ -447,25 +492,28 @@ impl Encoder {
             Ok(record) if usize::from(record.stream.0) < STREAMS_MAX => {
                 group.bytes_in += record.body.len() as u64;
                 let bytes =
-                    encoded_bytes.max(record.body.len() + record.encoded_attributes().len());
-                self.append(record, bytes, group)
+                    encoded.len().max(record.body.len() + record.encoded_attributes().len());
+                let appended = self.append(record, bytes, group)?;
+                self.tally.count(encoded, record, appended);
             }
             Ok(_) | Err(_) => {
                 group.malformed += 1;
                 let ticks = group.ticket.calibration.ticks;
                 let body = self.mapping.notice(UNREADABLE);
-                self.append(&RecordView::plain(Severity::Error, ticks, &body), body.len(), group)
+                self.append(&RecordView::plain(Severity::Error, ticks, &body), body.len(), group)?;
             }
         }
+        Ok(())
     }
 
+    /// Appends a record of about `bytes`, and returns its exact size in the batch.
     #[inline]
     fn append(
         &mut self,
         record: &RecordView<'_>,
         bytes: usize,
         group: &mut SealedGroup,
-    ) -> Result<(), EncodeError> {
+    ) -> Result<usize, EncodeError> {
         let is_keyed = record.key.is_some() && self.placement.places_keys();
         let index = usize::from(record.stream.0) + usize::from(is_keyed) * STREAMS_MAX;
         if self.open[index].is_full(bytes) {
@@ -473,8 +521,9 @@ impl Encoder {
         }
         let open = &mut self.open[index];
         open.severity_max = open.severity_max.max(record.severity as u8);
+        let bytes_before = open.builder.raw_bytes();
         self.mapping.push(&mut open.builder, record, &group.ticket.calibration);
-        Ok(())
+        Ok(open.builder.raw_bytes() - bytes_before)
     }
 
     fn seal(&mut self, index: usize, group: &mut SealedGroup) -> Result<(), EncodeError> {

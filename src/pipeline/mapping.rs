@@ -29,9 +29,9 @@ use crate::pipeline::mapping::resource::Resource;
 use crate::pipeline::template::{self, Digits};
 use crate::record::json::{self, Encoder, Schema, Style};
 use crate::record::plan::{Compiler, Outline, Plan, Renderer, Slot};
-use crate::record::site::{Call, Table};
+use crate::record::site::{Call, ExtendedCall, Table};
 use crate::record::value::{Fields, FieldsBuf, Value};
-use crate::record::{Entry, RecordView, Severity, Time};
+use crate::record::{Entry, RecordView, SUPPRESSED_NAME, Severity, Time};
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
@@ -43,6 +43,7 @@ pub(crate) struct Mapping {
     layout: Layout,
     plans: Plans,
     renderer: Box<Renderer>,
+    extended: ExtendedCall,
     /// Whether the messages that logdrive adds become JSON objects.
     wraps_notices: bool,
 }
@@ -68,7 +69,8 @@ impl Mapping {
         let wraps_notices = settings.format == Format::Text && scheme.protocol == KAFKA.protocol;
         let with_template = FieldsBuf::unbounded();
         let (plans, renderer) = (Plans::default(), Renderer::new());
-        Self { template: settings.template, with_template, layout, plans, renderer, wraps_notices }
+        let (template, extended) = (settings.template, ExtendedCall::default());
+        Self { template, with_template, layout, plans, renderer, extended, wraps_notices }
     }
 
     /// Returns the body for a message that logdrive adds to the application's records.
@@ -111,6 +113,30 @@ impl Mapping {
         Some(rendered.message_bytes)
     }
 
+    /// Like [`Mapping::push_call`], for a call with a context.
+    pub(crate) fn push_call_in_context(
+        &mut self,
+        builder: &mut Builder,
+        (call, context): (&Call<'_>, Fields<'_>),
+        sites: &mut Table,
+        calibration: &Calibration,
+    ) -> Option<usize> {
+        let nanos = calibration.wall_nanos_of(call.ticks);
+        let variant = self.layout.variant(call.severity, Time::Ticks(call.ticks), nanos);
+        let compile = |sites: &mut Table| {
+            let (mut outline, format) = sites.outline(call.index)?;
+            outline.push_context(call.words.len(), context)?;
+            add_constant_template(&mut outline, self.template, format)?;
+            self.layout.compile(&outline, variant)
+        };
+        let (plan, mut variable) =
+            self.plans.of_call_in_context((call, context), variant, sites, compile)?;
+        let extended = self.extended.of(call, context, &mut variable)?;
+        let rendered = self.renderer.call(plan, &extended, variable, nanos)?;
+        builder.push_rendered(millis(nanos), None, &rendered);
+        Some(rendered.message_bytes)
+    }
+
     /// Appends `record` to `builder`, its ticks turned into wall time by `calibration`.
     #[inline]
     pub(crate) fn push(
@@ -120,8 +146,8 @@ impl Mapping {
         calibration: &Calibration,
     ) {
         let nanos = wall_nanos(record.time(), calibration);
-        if record.severity == Severity::Error && record.fields().get(loss::HEADER_NAME).is_some() {
-            return self.push_loss_report(builder, record, nanos);
+        if record.severity >= Severity::Warn && is_notice(record) {
+            return self.push_notice(builder, record, nanos);
         }
         let fields = match self.template {
             Template::None => record.fields(),
@@ -141,12 +167,22 @@ impl Mapping {
     }
 
     #[cold]
-    fn push_loss_report(&mut self, builder: &mut Builder, record: &RecordView<'_>, nanos: u64) {
+    fn push_notice(&mut self, builder: &mut Builder, record: &RecordView<'_>, nanos: u64) {
         let body = self.notice(record.body);
         let mut report = *record;
         report.body = &body;
         let is_repeated = self.layout.repeats(report.fields());
         self.layout.push(builder, &report, report.fields(), nanos, is_repeated);
+    }
+}
+
+/// Whether logdrive has added the record: a loss report, or a summary of suppressed records.
+#[inline]
+fn is_notice(record: &RecordView<'_>) -> bool {
+    match record.severity {
+        Severity::Error => record.fields().get(loss::HEADER_NAME).is_some(),
+        // A summary starts with this attribute.
+        _ => record.attribute_pairs().next().is_some_and(|it| it.0 == SUPPRESSED_NAME.as_bytes()),
     }
 }
 

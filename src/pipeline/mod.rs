@@ -199,12 +199,17 @@ impl Pipeline {
         }
         let paths = prepared.iter().map(|it| (it.shared.clone(), it.stores.slot.arena_path()));
         let rings = Rings::open(arena.clone(), options, clock, paths.collect());
-        let branches = Vec::from_iter(prepared.into_iter().zip(rings).map(|(prepared, rings)| {
-            prepared.connect(&arena, rings, std::mem::take(&mut others), warnings.clone())
-        }));
-        let threads = Vec::from_iter(branches.iter().map(|branch| branch.threads.clone()));
-        let starter = Box::new(move || threads.iter().all(|threads| threads.start().is_ok()));
-        Ok(Self { registry: Arc::new(Registry::with_starter(arena, starter)), branches })
+        let mut branches = Vec::new();
+        let registry = Arc::new_cyclic(|registry| {
+            branches.extend(prepared.into_iter().zip(rings).map(|(prepared, rings)| {
+                let others = std::mem::take(&mut others);
+                prepared.connect((&arena, registry.clone()), rings, others, warnings.clone())
+            }));
+            let threads = Vec::from_iter(branches.iter().map(|branch| branch.threads.clone()));
+            let starter = Box::new(move || threads.iter().all(|threads| threads.start().is_ok()));
+            Registry::with_starter(arena, starter)
+        });
+        Ok(Self { registry, branches })
     }
 
     /// Hands each thread its producer.

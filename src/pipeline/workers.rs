@@ -24,6 +24,7 @@ use crate::links::supervise;
 use crate::pipeline::encode::Encoder;
 use crate::pipeline::encode::SealedGroup;
 use crate::pipeline::encode::Ticket;
+use crate::record::volume::SiteCounts;
 use crate::ring::Slice;
 use crate::stats::Counters;
 use crate::sys::mutex::Mutex;
@@ -76,6 +77,7 @@ pub(crate) struct Workers {
     next: u64,
     out: usize,
     slice_bytes: usize,
+    sites: Arc<SiteCounts>,
 }
 
 impl Workers {
@@ -91,8 +93,17 @@ impl Workers {
             batcher: OnceLock::new(),
             counters,
         });
+        let sites = Arc::<SiteCounts>::default();
+        encoders.iter_mut().for_each(|encoder| encoder.count_sites_in(sites.clone()));
         let inline = if encoders.len() == 1 { encoders.pop() } else { None };
-        Self { shared, threads: Vec::new(), parked: encoders, inline, next: 0, out: 0, slice_bytes }
+        let (threads, parked) = (Vec::new(), encoders);
+        Self { shared, threads, parked, inline, next: 0, out: 0, slice_bytes, sites }
+    }
+
+    /// The records and bytes that the encoders have counted per call site.
+    #[expect(dead_code, reason = "nothing publishes the counts yet")]
+    pub(crate) fn site_counts(&self) -> &Arc<SiteCounts> {
+        &self.sites
     }
 
     /// Starts the threads; to be called by the thread that is woken when a group is ready.

@@ -102,6 +102,11 @@ impl Directives {
         self.default = Some(level);
     }
 
+    /// The rules alone.
+    pub(crate) fn without_default(&self) -> Self {
+        Self { default: None, rules: self.rules.clone() }
+    }
+
     /// The selectors with their thresholds.
     pub fn rules(&self) -> impl ExactSizeIterator<Item = (&str, Threshold)> {
         self.rules.iter().map(|(selector, threshold)| (selector.as_str(), *threshold))

@@ -4,9 +4,10 @@
 //! against the available bytes.
 //!
 //! ```text
-//! 0   1  severity        1  1  flags: 1 = key, 2 = attributes, 4 = statement     2  2  stream
+//! 0   1  severity        1  1  flags: see the constants                          2  2  stream
 //! 4   4  attribute bytes 8  8  ticks; with flag 8 nanoseconds since 1970, in no ring
 //! 16 ..  [u32 key length, key]
+//!        [u16 length, context: see `record::context`]
 //!        [attributes: see `record::value`]
 //!        [with flag 32: u64 event time, in nanoseconds since 1970]
 //!        body: a text, or a statement of which the text is made later (`record::statement`)
@@ -19,14 +20,16 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use crate::common::ids::StreamId;
+use crate::record::context::Section;
 use crate::record::redact::Redactor;
 use crate::record::text::Text;
-use crate::record::value::Fields;
+use crate::record::value::{Fields, FieldsBuf};
 
 pub(crate) use entry::Entry;
 
 pub(crate) mod alias;
 mod braces;
+pub(crate) mod context;
 pub(crate) mod directives;
 pub(crate) mod entry;
 #[cfg(any(test, fuzzing))]
@@ -44,6 +47,7 @@ pub(crate) mod stored;
 pub(crate) mod text;
 pub(crate) mod truncate;
 pub(crate) mod value;
+pub(crate) mod volume;
 
 /// Bytes in front of a record's variable part.
 pub const HEAD_BYTES: usize = 16;
@@ -53,6 +57,12 @@ pub(crate) const FLAG_ATTRIBUTES: u8 = 2;
 const FLAG_STATEMENT: u8 = 4;
 const FLAG_WALL_TIME: u8 = 8;
 pub(crate) const FLAG_EVENT_TIME: u8 = 32;
+const FLAG_CONTEXT: u8 = 64;
+const FLAGS: u8 =
+    FLAG_KEY | FLAG_ATTRIBUTES | FLAG_STATEMENT | FLAG_WALL_TIME | FLAG_EVENT_TIME | FLAG_CONTEXT;
+
+/// The first attribute of a summary of `site.rate_max`: the number of suppressed records.
+pub(crate) const SUPPRESSED_NAME: &str = "logdrive.suppressed";
 
 /// How serious a record is. The order is the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -151,6 +161,13 @@ pub trait Body: Copy {
     fn layout(&self) -> (u8, usize) {
         (0, 0)
     }
+
+    /// The record's context section, which is not part of the encoded body.
+    #[doc(hidden)]
+    #[inline(always)]
+    fn context(&self) -> Section<'_> {
+        Section::EMPTY
+    }
 }
 
 /// A message with typed attributes, which follow the string attributes of its [`Record`].
@@ -224,7 +241,8 @@ impl<B: Body> Record<'_, B> {
     /// Bytes of the encoded record; saturating, so that an absurd one is refused by its size.
     #[inline]
     pub fn encoded_bytes(&self) -> usize {
-        let mut bytes = HEAD_BYTES.saturating_add(self.body.encoded_bytes());
+        let before_body = HEAD_BYTES + self.body.context().encoded_bytes();
+        let mut bytes = before_body.saturating_add(self.body.encoded_bytes());
         if let Some(key) = self.key {
             bytes = bytes.saturating_add(4).saturating_add(key.len());
         }
@@ -242,6 +260,7 @@ impl<B: Body> Record<'_, B> {
             put(&(key.len() as u32).to_le_bytes());
             put(key);
         }
+        self.body.context().encode(&mut put);
         for (name, value) in self.attributes {
             let mut head = [0; value::FIELD_HEAD_BYTES];
             head[..2].copy_from_slice(&(name.len() as u16).to_le_bytes());
@@ -264,6 +283,9 @@ impl<B: Body> Record<'_, B> {
         let (mut flags, mut attribute_bytes) = self.body.layout();
         if B::IS_STATEMENT {
             flags |= FLAG_STATEMENT;
+        }
+        if !self.body.context().is_empty() {
+            flags |= FLAG_CONTEXT;
         }
         if self.key.is_some() {
             flags |= FLAG_KEY;
@@ -366,25 +388,25 @@ impl<'a> RecordView<'a> {
         }
     }
 
-    /// Parses one record that fills `bytes` exactly. Its text must be there already.
+    /// Parses one record that fills `bytes` exactly. A statement, or a record with context, needs a
+    /// [`Reader`].
     #[inline]
     pub fn parse(bytes: &'a [u8]) -> Result<Self, ParseError> {
         match Self::split(bytes)? {
-            (view, false) => Ok(view),
-            (_, true) => Err(ParseError::Statement),
+            (_, true, _) => Err(ParseError::Statement),
+            (view, false, context) if context.is_empty() => Ok(view),
+            (_, false, _) => Err(ParseError::Flags(bytes[1])),
         }
     }
 
-    /// The parts of a record, and whether its body is a statement.
+    /// The parts of a record, whether its body is a statement, and its context.
     #[inline]
-    fn split(bytes: &'a [u8]) -> Result<(Self, bool), ParseError> {
+    fn split(bytes: &'a [u8]) -> Result<(Self, bool, Fields<'a>), ParseError> {
         let (head, mut rest) =
             bytes.split_first_chunk::<HEAD_BYTES>().ok_or(ParseError::Truncated("head"))?;
         let severity = Severity::from_number(head[0]).ok_or(ParseError::Severity(head[0]))?;
         let flags = head[1];
-        if flags & !(FLAG_KEY | FLAG_ATTRIBUTES | FLAG_STATEMENT | FLAG_WALL_TIME | FLAG_EVENT_TIME)
-            != 0
-        {
+        if flags & !FLAGS != 0 {
             return Err(ParseError::Flags(flags));
         }
         let stream = StreamId(u16::from_le_bytes([head[2], head[3]]));
@@ -401,6 +423,10 @@ impl<'a> RecordView<'a> {
                 tail.split_at_checked(length).ok_or(ParseError::Truncated("key"))?;
             (key, rest) = (Some(found), tail);
         }
+        let mut context = Fields::default();
+        if flags & FLAG_CONTEXT != 0 {
+            (context, rest) = context::split(rest).ok_or(ParseError::Truncated("context"))?;
+        }
         let (attributes, body) =
             rest.split_at_checked(attribute_bytes).ok_or(ParseError::Truncated("attributes"))?;
         let mut view =
@@ -412,7 +438,7 @@ impl<'a> RecordView<'a> {
             let (time, body) = body.split_first_chunk().ok_or(ParseError::Truncated("time"))?;
             view = Self { ticks: u64::from_le_bytes(*time), is_wall_time: true, body, ..view };
         }
-        Ok((view, flags & FLAG_STATEMENT != 0))
+        Ok((view, flags & FLAG_STATEMENT != 0, context))
     }
 
     /// When the record was written.
@@ -444,11 +470,12 @@ impl<'a> RecordView<'a> {
     }
 }
 
-/// Reads records, and makes the text of those that are statements.
+/// Reads records: formats statements, merges the context into the attributes, and redacts.
 #[derive(Debug, Default)]
 pub struct Reader {
     text: Text,
     sites: site::Table,
+    with_context: FieldsBuf,
     redactor: Option<Redactor>,
 }
 
@@ -471,8 +498,8 @@ impl Reader {
     /// As [`RecordView::parse`], of any record.
     #[inline]
     pub fn read<'a>(&'a mut self, bytes: &'a [u8]) -> Result<RecordView<'a>, ParseError> {
-        let (view, is_statement) = RecordView::split(bytes)?;
-        if !is_statement && self.redactor.is_none() {
+        let (view, is_statement, context) = RecordView::split(bytes)?;
+        if !is_statement && context.is_empty() && self.redactor.is_none() {
             return Ok(view);
         }
         let mut view = view;
@@ -482,6 +509,9 @@ impl Reader {
         } else if is_statement {
             let format = statement::read(view.body, &mut self.text).ok_or(ParseError::Statement)?;
             view = RecordView { body: self.text.as_bytes(), format: Some(format), ..view };
+        }
+        if !context.is_empty() {
+            view.attributes = context::merge(view.fields(), context, &mut self.with_context).0;
         }
         Ok(match &mut self.redactor {
             Some(redactor) => redactor.apply(view),
@@ -518,6 +548,21 @@ mod tests {
         let expected: &[u8] = b"\x03\x03\x07\x00\x0a\x00\x00\x00\x04\x03\x02\x01\x00\x00\x00\x00\
             \x01\x00\x00\x00k\x01\x00\x03\x00\x00\x00nvalbody";
         assert_eq!(record.encoded(), expected);
+    }
+
+    #[test]
+    fn golden_bytes_with_context() {
+        let context = Section([b"\x01\0\x01\0\0\0a1", b"", b"\x01\0\x01\0\0\0n2"]);
+        let body = context::InContext { context, body: b"body".as_slice() };
+        let (severity, stream, key) = (Severity::Warn, StreamId(7), Some(&b"k"[..]));
+        let record = Record { severity, stream, ticks: 4, key, attributes: &[("n", b"0")], body };
+        let expected: &[u8] = b"\x03\x43\x07\0\x08\0\0\0\x04\0\0\0\0\0\0\0\x01\0\0\0k\
+            \x10\0\x01\0\x01\0\0\0a1\x01\0\x01\0\0\0n2\x01\0\x01\0\0\0n0body";
+        assert_eq!(record.encoded(), expected);
+        let mut reader = Reader::default();
+        let pairs = Vec::from_iter(reader.read(expected).unwrap().attribute_pairs());
+        assert_eq!(pairs, [(&b"n"[..], &b"0"[..]), (b"a", b"1")]);
+        assert!((0..expected.len() - 4).all(|cut| reader.read(&expected[..cut]).is_err()));
     }
 
     #[test]

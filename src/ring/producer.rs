@@ -13,6 +13,7 @@ use crate::common::ids::{RingId, StreamId};
 use crate::record::Body;
 use crate::record::Record;
 use crate::record::Severity;
+use crate::record::context::Section;
 use crate::record::site::{self, SiteId, Values};
 use crate::ring::arena::Arena;
 use crate::ring::layout;
@@ -83,7 +84,7 @@ impl Refusal {
     }
 }
 
-/// See the module's head.
+/// Writes records to one ring.
 ///
 /// Dropping it closes the ring: the consumer drains what is left, then frees it.
 pub struct Producer {
@@ -210,13 +211,14 @@ impl Producer {
     pub(super) fn push_site_at_once(
         &mut self,
         head: (Severity, StreamId, u64),
+        context: Section<'_>,
         id: SiteId,
         values: impl Values,
     ) -> Option<()> {
         if !self.has_site(id) {
             return None;
         }
-        while self.push_site_in_chunk(head, id, values).is_none() {
+        while self.push_site_in_chunk(head, context, id, values).is_none() {
             std::hint::cold_path();
             // The size of the record is unknown, so only a nearly full chunk is given up.
             let is_full = self.cursor.remaining() < NEAR_END_BYTES;
@@ -231,11 +233,12 @@ impl Producer {
     fn push_site_in_chunk(
         &mut self,
         head: (Severity, StreamId, u64),
+        context: Section<'_>,
         id: SiteId,
         values: impl Values,
     ) -> Option<()> {
         let (frame_head, payload) = self.cursor.spare().split_first_chunk_mut()?;
-        let bytes = site::encode_record(payload, head, id, values)?;
+        let bytes = site::encode_record(payload, head, context, id, values)?;
         if bytes > self.arena.statement_bytes_max() {
             return None;
         }

@@ -20,16 +20,22 @@ use crate::common::ids::StreamId;
 use crate::record::Body;
 use crate::record::Record;
 use crate::record::Severity;
+use crate::record::context::Section;
+use crate::record::site::label::Label;
 use crate::record::site::{SiteId, Values};
 use crate::ring::arena::Arena;
 use crate::ring::producer::Producer;
 use crate::ring::producer::Refusal;
+use crate::ring::registry::rate_limit::RateLimiter;
 use crate::sys::cancel;
 use crate::sys::errno;
 use crate::sys::local;
 use crate::sys::mutex::Mutex;
+use crate::sys::set_once::SetOnce;
 use crate::sys::thread_end;
 
+mod rate_limit;
+pub(crate) mod scope;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
@@ -46,6 +52,7 @@ thread_local! {
 
 /// At the end of a thread.
 fn leave_all() {
+    scope::clear();
     // Dropped behind the borrow.
     let _left =
         SEATS.with(|seats| seats.try_borrow_mut().map(|mut seats| std::mem::take(&mut *seats)));
@@ -56,32 +63,29 @@ pub(super) struct Binding {
     client: u64,
     /// A bit per stream. The first call for each takes the slow path, which validates its handle.
     streams: u64,
+    /// Equal to `streams`, but 0 while the thread has a scope. The fast path, which writes no
+    /// context, tests this one, and so needs no check for a scope.
+    direct_streams: u64,
     clock: Clock,
 }
 const _: () = assert!(crate::common::ids::STREAMS_MAX <= u64::BITS as usize);
 
-/// Logs a message through [`with_bound`].
+fn set_in_scope(seats: &mut [(u64, Seat)], is_in_scope: bool) {
+    for (_, seat) in seats {
+        if let Seat::Own(Producer { binding: Some(binding), .. }) = seat {
+            binding.direct_streams = if is_in_scope { 0 } else { binding.streams };
+        }
+    }
+}
+
+/// Logs a record without context through [`with_bound`]. Its `ticks` are ignored.
 #[inline(always)]
-pub(crate) fn push_text(
-    client: u64,
-    stream: StreamId,
-    severity: Severity,
-    body: &[u8],
-) -> Option<bool> {
-    with_bound(
+pub(crate) fn push_record<B: Body>(client: u64, record: Record<'_, B>) -> Option<bool> {
+    with_bound::<false>(
         client,
-        stream,
+        record.stream,
         #[inline(always)]
-        move |producer, ticks| {
-            producer.push_at_once(&Record {
-                severity,
-                stream,
-                ticks,
-                key: None,
-                attributes: &[],
-                body,
-            })
-        },
+        move |producer, ticks| producer.push_at_once(&Record { ticks, ..record }),
     )
 }
 
@@ -94,21 +98,42 @@ pub(crate) fn push_site(
     id: SiteId,
     values: impl Values,
 ) -> Option<bool> {
-    with_bound(
+    with_bound::<false>(
         client,
         stream,
         #[inline(always)]
         move |producer, ticks| {
-            producer.push_site_at_once((severity, stream, ticks), id, values).is_some()
+            let head = (severity, stream, ticks);
+            producer.push_site_at_once(head, Section::EMPTY, id, values).is_some()
         },
     )
 }
 
-/// Calls `push` with the ring that this thread has bound to `client`, and the time.
+/// Like [`push_site`], with a context that includes the thread's scope.
+#[inline(always)]
+pub(crate) fn push_site_in_context(
+    client: u64,
+    (stream, severity): (StreamId, Severity),
+    context: Section<'_>,
+    id: SiteId,
+    values: impl Values,
+) -> Option<bool> {
+    with_bound::<true>(
+        client,
+        stream,
+        #[inline(always)]
+        move |producer, ticks| {
+            producer.push_site_at_once((severity, stream, ticks), context, id, values).is_some()
+        },
+    )
+}
+
+/// Calls `push` with the ring that this thread has bound to `client`, and the time. Declines while
+/// the thread has a scope, unless `push` writes the context.
 ///
 /// Returns `None` if nothing was published, and `false` if the client was closed meanwhile.
 #[inline(always)]
-fn with_bound(
+pub(crate) fn with_bound<const WRITES_CONTEXT: bool>(
     client: u64,
     stream: StreamId,
     push: impl FnOnce(&mut Producer, u64) -> bool,
@@ -127,7 +152,8 @@ fn with_bound(
                 None => find_bound(others, client)?,
             };
             let binding = producer.binding.as_ref()?;
-            if binding.streams.wrapping_shr(stream.0.into()) & 1 == 0 || producer.is_closed() {
+            let streams = if WRITES_CONTEXT { binding.streams } else { binding.direct_streams };
+            if streams.wrapping_shr(stream.0.into()) & 1 == 0 || producer.is_closed() {
                 return None;
             }
             let ticks = binding.clock.ticks();
@@ -210,6 +236,8 @@ pub(crate) struct Registry {
     /// Called before a thread gets a ring: a client that nobody logs to has no threads.
     starter: Option<Starter>,
     guests: Guests,
+    /// Created by the first call that has a limit, with the clock for its summaries.
+    rate_limiter: SetOnce<(RateLimiter, Clock)>,
 }
 
 impl Registry {
@@ -217,7 +245,7 @@ impl Registry {
     pub(crate) fn new(arena: Arc<Arena>) -> Self {
         // Relaxed: only uniqueness matters.
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        Self { id, arena, starter: None, guests: Guests::default() }
+        Self { id, arena, starter: None, guests: Guests::default(), rate_limiter: SetOnce::new() }
     }
 
     /// A registry that calls `starter` before it hands out a ring.
@@ -232,7 +260,59 @@ impl Registry {
 
     /// From now on every call is refused as closed. Calls under way may still finish.
     pub(crate) fn close(&self) {
+        self.summarize_suppressed(true);
         self.arena.close();
+    }
+
+    /// Counts a call of the site with the hash `site`, and returns whether it is among the first
+    /// `rate_max` of this window. After closing, calls go on to be refused.
+    #[inline(always)]
+    pub(crate) fn is_within_rate<'a>(
+        &self,
+        (rate_max, clock): (u32, &Clock),
+        site: u64,
+        label: &dyn Fn() -> Label<'a>,
+    ) -> bool {
+        let limiter = self.rate_limiter.get().or_else(|| self.add_rate_limiter(clock));
+        self.arena.is_closed() && self.arena().is_closed()
+            || limiter.is_none_or(|(limiter, _)| limiter.admits(rate_max.into(), site, label))
+    }
+
+    #[cold]
+    fn add_rate_limiter(&self, clock: &Clock) -> Option<&(RateLimiter, Clock)> {
+        let _errno = errno::save();
+        let _lost_race =
+            self.rate_limiter.set(Box::new((RateLimiter::new(clock.moment()), *clock)));
+        self.rate_limiter.get()
+    }
+
+    /// The number of calls that the rate limit has suppressed.
+    pub(crate) fn suppressed(&self) -> u64 {
+        self.rate_limiter.get().map_or(0, |(limiter, _)| limiter.suppressed())
+    }
+
+    /// Once a second, starts the next window of the rate limit and logs what the last suppressed.
+    pub(crate) fn tend_rate_limit(&self) {
+        if self.rate_limiter.get().is_some_and(|(limiter, clock)| limiter.is_due(clock.moment())) {
+            self.summarize_suppressed(false);
+        }
+    }
+
+    /// Ends the window now. A summary without room in the rings is retried, or counted as refused
+    /// if it `is_last`.
+    pub(crate) fn summarize_suppressed(&self, is_last: bool) {
+        let Some((limiter, clock)) = self.rate_limiter.get() else { return };
+        if self.arena().is_closed() {
+            return;
+        }
+        limiter.end_window(clock.ticks(), &mut |summary| {
+            let mut pushed = Err(Refusal::RingFull);
+            let called = self.with(|producer| {
+                pushed = producer.push(summary);
+                if is_last { pushed } else { Ok(()) }
+            });
+            called.and(pushed).is_ok()
+        });
     }
 
     /// Lets [`with_bound`] find the calling thread's ring, if it has one of its own.
@@ -241,8 +321,9 @@ impl Registry {
             if let Ok(mut seats) = seats.try_borrow_mut()
                 && let Some((_, Seat::Own(producer))) = seats.iter_mut().find(|it| it.0 == self.id)
             {
-                let binding = producer.binding.get_or_insert(Binding { client, streams: 0, clock });
-                binding.streams |= 1 << stream.0;
+                let streams = producer.binding.as_ref().map_or(0, |it| it.streams) | 1 << stream.0;
+                let direct_streams = if scope::is_active() { 0 } else { streams };
+                producer.binding = Some(Binding { client, streams, direct_streams, clock });
             }
         });
     }
@@ -261,38 +342,6 @@ impl Registry {
                 }
             }
         });
-    }
-
-    /// Publishes a record where the calling thread has a ring with room for it. None, and nothing
-    /// is done, where it has not.
-    ///
-    /// With `IS_TEXT` the record's key and attributes are not looked at.
-    #[inline(always)]
-    pub(crate) fn push_at_once<const IS_TEXT: bool, B: Body>(
-        &self,
-        record: &Record<'_, B>,
-    ) -> Option<Result<(), Refusal>> {
-        if self.arena.is_closed() {
-            return None;
-        }
-        local::with(
-            &SEATS,
-            #[inline(always)]
-            |seats| {
-                let mut seats = seats.try_borrow_mut().ok()?;
-                // SeqCst: as in `with_bound`.
-                compiler_fence(Ordering::SeqCst);
-                let (_, seat) = seats.iter_mut().find(|(id, _)| *id == self.id)?;
-                let Seat::Own(producer) = seat else { return None };
-                let is_published = match IS_TEXT {
-                    true => {
-                        producer.push_at_once(&Record { key: None, attributes: &[], ..*record })
-                    }
-                    false => producer.push_at_once(record),
-                };
-                is_published.then(|| self.end_call(producer))
-            },
-        )
     }
 
     /// Runs `use_producer` with the calling thread's producer. Counts what it refuses.

@@ -29,6 +29,19 @@ const STACK_BYTES: usize = 2 << 20;
 /// Of a name, without the NUL at its end: the kernel takes no more.
 const NAME_BYTES_MAX: usize = 15;
 
+/// The system's ID of the calling thread, as `ps` and debuggers show it.
+pub(crate) fn current_id() -> u64 {
+    os::thread_id()
+}
+
+/// The system's name of the calling thread, or an empty one if it is unavailable.
+pub(crate) fn current_name(buffer: &mut [u8; 64]) -> &[u8] {
+    let _errno = crate::sys::errno::save();
+    buffer.fill(0);
+    os::read_thread_name(buffer);
+    buffer.split(|byte| *byte == 0).next().unwrap_or_default()
+}
+
 /// A thread that was started. Dropping it lets the thread run on.
 pub(crate) struct Thread<T> {
     /// None where it was joined.

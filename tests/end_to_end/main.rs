@@ -16,6 +16,7 @@ mod bad_input;
 mod blocked;
 mod closing;
 mod clusters;
+mod context;
 mod contract;
 mod dead_letters;
 mod destinations;

@@ -7,7 +7,7 @@ use std::ffi::c_char;
 use logdrive_core::internals::record::site::{C_DOUBLES, Kind, Location};
 use logdrive_core::internals::record::value::{self, FieldsBuf, Value};
 use logdrive_core::statement::Argument;
-use logdrive_core::{Code, Logger, Severity};
+use logdrive_core::{Code, Context, Logger, Severity};
 
 use crate::arguments;
 use crate::codes;
@@ -115,6 +115,25 @@ impl Passed {
             pair.1 = value;
         }
         Ok(logger.log_borrowed(severity, key, time, text, pairs))
+    }
+
+    /// Copies the attributes, with their types.
+    ///
+    /// # Safety
+    /// See [`Passed`].
+    pub(crate) unsafe fn to_context(self) -> Result<Context, Code> {
+        if self.count > codes::LOGDRIVE_ATTRIBUTES_MAX {
+            return Err(Code::InvalidArgument);
+        }
+        let mut fields = FieldsBuf::default();
+        for at in 0..self.count {
+            // SAFETY: promised by the caller.
+            unsafe {
+                let attribute = self.get(at)?;
+                attribute.write(name(attribute.name, attribute.name_length)?, true, &mut fields)?;
+            }
+        }
+        Ok(Context::from_fields(fields.fields()))
     }
 
     /// Appends the members as an array or map. `out` limits the depth, which bounds the recursion.

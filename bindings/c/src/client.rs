@@ -16,7 +16,6 @@ use crate::handles;
 use crate::handles::ClientHandle;
 use crate::handles::ConfigHandle;
 use crate::handles::LoggerHandle;
-use crate::levels;
 
 /// Opens a client. It does not connect, so it succeeds during an outage.
 ///
@@ -114,14 +113,12 @@ pub unsafe extern "C" fn logdrive_stream(
     })
 }
 
-/// Sets the minimum severity for all loggers of the client.
+/// Sets the client's default level. Rules for names and paths in the `level` option still apply.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_set_level(client: *mut ClientHandle, severity: i32) -> i32 {
     guard::code(|| {
         let severity = codes::severity(severity)?;
-        let open = handles::client(client)?.client;
-        open.set_level(severity);
-        levels::update(client.addr(), &open);
+        handles::client(client)?.client.set_level(severity);
         Ok(())
     })
 }

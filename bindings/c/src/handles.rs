@@ -24,7 +24,7 @@ use logdrive_core::Severity;
 use logdrive_core::internals::client::site::Shortcut;
 use logdrive_core::internals::sys::cancel;
 
-use crate::{codes, levels};
+use crate::{children, codes, levels};
 
 /// An opaque handle to a configuration.
 pub struct ConfigHandle {
@@ -36,7 +36,8 @@ pub struct ClientHandle {
     _opaque: (),
 }
 
-/// An opaque handle to one stream of a client. Valid until the client is closed.
+/// An opaque handle to one stream of a client, or to a child logger. Valid until the client is
+/// closed.
 pub struct LoggerHandle {
     _opaque: (),
 }
@@ -172,7 +173,15 @@ pub(crate) fn remove_config(handle: *const ConfigHandle) -> Result<(), Code> {
 
 /// Gives a client a handle.
 pub(crate) fn add_client(client: OpenClient) -> Result<*mut ClientHandle, Code> {
-    let handle = add(levels::claim(&client.client, next_handle), &Entry::Client(client))?;
+    let (handle, core) = (levels::claim(next_handle), client.client.clone());
+    add(handle, &Entry::Client(client))?;
+    core.set_shortcut_key((handle | LOGGER) as u64);
+    core.watch_levels(Box::new(move |thresholds| {
+        // After closing, the byte may belong to another client.
+        if Table::now().find(handle).is_ok() {
+            levels::update(handle, thresholds);
+        }
+    }));
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
@@ -195,7 +204,10 @@ pub(crate) fn remove_client(handle: *const ClientHandle) -> Result<OpenClient, C
         }
         Entry::Config(_) | Entry::Logger(_) => Err(Code::InvalidArgument),
     })
-    .inspect(|_| levels::release(owner))
+    .inspect(|_| {
+        levels::release(owner);
+        children::remove_all(owner);
+    })
 }
 
 /// The handle of a client's logger; the same stream gives the same handle.
@@ -212,6 +224,33 @@ pub(crate) fn add_logger(
         Ok(())
     })?;
     Ok(std::ptr::without_provenance_mut(handle))
+}
+
+/// Gives a handle to the logger that `derive` makes of `parent`.
+pub(crate) fn add_child(
+    parent: *const LoggerHandle,
+    derive: &dyn Fn(&Logger) -> Logger,
+) -> Result<*mut LoggerHandle, Code> {
+    let (client, parent) = find_logger(&Table::now(), parent.addr())?;
+    let handle = children::add(client, derive(&parent))?;
+    // A concurrent close may have missed the child.
+    Table::now().find(client).inspect_err(|_| _ = children::remove(handle))?;
+    Ok(std::ptr::without_provenance_mut(handle))
+}
+
+pub(crate) fn remove_child(handle: *const LoggerHandle) -> Result<(), Code> {
+    match children::is_child(handle.addr()) {
+        true => children::remove(handle.addr()),
+        false => Err(Code::InvalidArgument),
+    }
+}
+
+/// Returns a logger or child logger, and the handle of its client.
+fn find_logger(table: &Table, handle: usize) -> Result<(usize, Logger), Code> {
+    match children::is_child(handle) {
+        true => children::get(handle).map(|child| (child.client, child.logger.clone())),
+        false => Ok((handle - handle % STEP, table.logger(handle)?)),
+    }
 }
 
 /// Runs `body` with the logger behind a handle.
@@ -242,20 +281,14 @@ pub(crate) fn log(
     })
 }
 
-/// Returns the fast path of a handle, if the severity is valid and enabled.
+/// Returns the fast path of a handle, if the severity is valid and can take it.
 #[inline(always)]
 pub(crate) fn shortcut(handle: *const LoggerHandle, severity: i32) -> Option<(Shortcut, Severity)> {
     let severity = codes::severity(severity).ok()?;
-    levels::is_enabled(handle.addr(), severity).then(|| (shortcut_of(handle), severity))
+    levels::is_direct(handle.addr(), severity).then(|| (shortcut_of(handle), severity))
 }
 
-/// Enables the fast path of a handle for the calling thread.
-pub(crate) fn bind(handle: *const LoggerHandle, logger: &Logger) {
-    if levels::is_exact(handle.addr()) {
-        logger.bind(shortcut_of(handle));
-    }
-}
-
+/// The key of a child logger matches no client, so its calls take the second path.
 #[inline(always)]
 fn shortcut_of(handle: *const LoggerHandle) -> Shortcut {
     let stream = (handle.addr() & STREAM_BITS) >> STREAM_SHIFT;
@@ -268,8 +301,11 @@ fn look_up(handle: usize) -> Result<Logger, Code> {
     // Evicting a closed client from the cache closes its descriptors.
     let _held = cancel::hold_off();
     let table = Table::now();
-    let logger = table.logger(handle)?;
-    let is_open = |known: u64| table.0.contains_key(&(known as usize));
+    let (_, logger) = find_logger(&table, handle)?;
+    let is_open = |known: u64| match children::is_child(known as usize) {
+        true => children::exists(known as usize),
+        false => table.0.contains_key(&(known as usize)),
+    };
     drop(recent::remember(handle as u64, &logger, is_open));
     Ok(logger)
 }

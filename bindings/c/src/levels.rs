@@ -1,11 +1,14 @@
 //! The table that `logdrive_is_enabled` reads inline: a byte per client, with a bit per severity.
 //!
-//! Some bits of a handle select the byte. It is 0 while no client owns it.
+//! Some bits of a handle select the byte. It is 0 while no client owns it. A second table has the
+//! severities that can take the fast path.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use logdrive_bindings::guard;
-use logdrive_core::{Logger, Severity};
+use logdrive_core::Severity;
+use logdrive_core::internals::client::levels::Thresholds;
+use logdrive_core::internals::record::directives::Threshold;
 
 /// The size of the table that logdrive_levels returns.
 pub const LOGDRIVE_LEVELS_COUNT: usize = 1024;
@@ -18,6 +21,7 @@ const UNUSED: usize = 0;
 const SHARED: usize = LOGDRIVE_LEVELS_COUNT - 1;
 
 static LEVELS: [AtomicU8; LOGDRIVE_LEVELS_COUNT] = [const { AtomicU8::new(0) }; _];
+static DIRECT: [AtomicU8; LOGDRIVE_LEVELS_COUNT] = [const { AtomicU8::new(0) }; _];
 
 /// Returns the static table behind logdrive_is_enabled. Async-signal-safe.
 #[unsafe(no_mangle)]
@@ -30,33 +34,34 @@ fn index(handle: usize) -> usize {
     (handle >> LOGDRIVE_LEVELS_SHIFT) % LOGDRIVE_LEVELS_COUNT
 }
 
-/// Never 0, because FATAL is always enabled.
-fn bits_of(logger: &Logger) -> u8 {
-    Severity::ALL.into_iter().map(|it| u8::from(logger.is_enabled(it)) << it as u8).sum()
+fn bits_of(threshold: Threshold) -> u8 {
+    Severity::ALL.into_iter().map(|it| u8::from(threshold.allows(it)) << it as u8).sum()
 }
 
-/// Returns whether the table has the client's actual level.
-pub(crate) fn is_exact(handle: usize) -> bool {
+/// Returns whether the tables have the client's actual levels.
+fn is_exact(handle: usize) -> bool {
     index(handle) != SHARED
 }
 
+/// Returns whether a call is enabled for every origin, and has no rate limit.
 #[inline(always)]
-pub(crate) fn is_enabled(handle: usize, severity: Severity) -> bool {
+pub(crate) fn is_direct(handle: usize, severity: Severity) -> bool {
     // Relaxed: a filter that publishes nothing.
-    u32::from(LEVELS[index(handle)].load(Ordering::Relaxed)) >> severity as u32 & 1 != 0
+    u32::from(DIRECT[index(handle)].load(Ordering::Relaxed)) >> severity as u32 & 1 != 0
 }
 
-/// Draws handles until one selects a free byte, or the shared byte for the second time.
-pub(crate) fn claim(logger: &Logger, mut next_handle: impl FnMut() -> usize) -> usize {
+/// Draws handles until one selects a free byte, or the shared byte for the second time. The byte
+/// enables everything until [`update`].
+pub(crate) fn claim(mut next_handle: impl FnMut() -> usize) -> usize {
     let mut has_wrapped = false;
     loop {
         let handle = next_handle();
         let take = |old: u8| match index(handle) {
             UNUSED => None,
             SHARED => has_wrapped.then_some(u8::MAX),
-            _ => (old == 0).then(|| bits_of(logger)),
+            _ => (old == 0).then_some(u8::MAX),
         };
-        // Relaxed: see `is_enabled`.
+        // Relaxed: see `is_direct`.
         if LEVELS[index(handle)].fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
             return handle;
         }
@@ -64,21 +69,22 @@ pub(crate) fn claim(logger: &Logger, mut next_handle: impl FnMut() -> usize) -> 
     }
 }
 
-/// Copies the level of an open client, again if another thread changes it meanwhile.
-pub(crate) fn update(handle: usize, logger: &Logger) {
-    let mut copied = 0;
-    while is_exact(handle) && copied != bits_of(logger) {
-        copied = bits_of(logger);
-        let set = |old: u8| (old != 0).then_some(copied);
-        // AcqRel: the thread that writes last sees the levels that the others have set.
-        let _closed = LEVELS[index(handle)].fetch_update(Ordering::AcqRel, Ordering::Acquire, set);
+/// Copies the levels of an open client. Its byte is never 0, because the default level enables
+/// FATAL.
+pub(crate) fn update(handle: usize, Thresholds { lowest, direct }: Thresholds) {
+    let (at, set) = (index(handle), |old: u8| (old != 0).then_some(bits_of(lowest)));
+    // SeqCst: the core repeats a notification that a concurrent change has outdated.
+    if is_exact(handle) && LEVELS[at].fetch_update(Ordering::SeqCst, Ordering::SeqCst, set).is_ok()
+    {
+        DIRECT[at].store(bits_of(direct), Ordering::SeqCst);
     }
 }
 
 /// Frees the byte of a closed client.
 pub(crate) fn release(handle: usize) {
     if is_exact(handle) {
-        // Relaxed: see `is_enabled`.
+        // Relaxed: see `is_direct`.
+        DIRECT[index(handle)].store(0, Ordering::Relaxed);
         LEVELS[index(handle)].store(0, Ordering::Relaxed);
     }
 }

@@ -18,9 +18,11 @@ compile_error!(
 mod arguments;
 pub mod attributes;
 pub mod capture;
+pub mod children;
 pub mod client;
 pub mod codes;
 pub mod config;
+pub mod context;
 pub mod events;
 pub mod format;
 pub mod handles;
@@ -29,3 +31,4 @@ pub mod log;
 pub mod site;
 pub mod statement;
 pub mod stats;
+pub mod throttle;

@@ -16,9 +16,9 @@ use crate::handles::LoggerHandle;
 
 /// Logs `length` bytes, which may include NULs.
 ///
-/// LOGDRIVE_OK means that the record was accepted and survives a crash, or that its severity is
-/// disabled. logdrive_get_stats counts refused records. The call waits for space only with
-/// ring.full=block.
+/// LOGDRIVE_OK means that the record was accepted and survives a crash, or that a level or
+/// site.rate_max filtered it out. logdrive_get_stats counts refused records. The call waits for
+/// space only with ring.full=block.
 ///
 /// Exit handlers and destructors may call it. So may a signal handler, if its thread has used this
 /// logger before and the record needs no truncation; interrupting another log call returns
@@ -52,9 +52,7 @@ fn log_slowly(
     severity: i32,
     text: Result<&[u8], Code>,
 ) -> Result<(), Code> {
-    handles::log(handle, severity, |logger, severity| {
-        Ok(logger.log(severity, text?).map(|()| handles::bind(handle, logger)))
-    })
+    handles::log(handle, severity, |logger, severity| Ok(logger.log(severity, text?)))
 }
 
 /// Like logdrive_log, with up to LOGDRIVE_ATTRIBUTES_MAX attributes and a source location.
@@ -138,7 +136,7 @@ pub unsafe extern "C" fn logdrive_log_at(
 /// or logdrive_discard on the same thread. Until then, its other log calls return
 /// LOGDRIVE_REENTRANT.
 ///
-/// If the severity is disabled, the result is LOGDRIVE_OK and `*text` is NULL. Fall back to
+/// If the record is filtered out, the result is LOGDRIVE_OK and `*text` is NULL. Fall back to
 /// logdrive_log on LOGDRIVE_RECORD_TOO_LARGE, which is not counted as a refusal: the capacity
 /// exceeds about 16,000 bytes, or the thread shares a ring (see ring.threads_max).
 ///
@@ -188,7 +186,7 @@ pub extern "C" fn logdrive_discard(logger: *mut LoggerHandle, text: *const c_cha
     guard::code(|| handles::with_logger(logger, |logger| logger.discard(text.cast())))
 }
 
-/// Returns 1 if the severity is enabled, and 0 if it is disabled or an argument is invalid.
+/// Returns 1 if any level directive enables the severity, and 0 otherwise or for invalid arguments.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_enabled(logger: *const LoggerHandle, severity: i32) -> i32 {
     guard::value(0, || {

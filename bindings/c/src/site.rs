@@ -147,7 +147,7 @@ pub unsafe extern "C" fn logdrive_log_registered(
 /// # Safety
 /// As for [`logdrive_log_registered`].
 #[cold]
-pub(crate) unsafe fn log_registered_slowly(
+unsafe fn log_registered_slowly(
     handle: *mut LoggerHandle,
     severity: i32,
     id: u64,
@@ -158,8 +158,7 @@ pub(crate) unsafe fn log_registered_slowly(
         // SAFETY: promised by the caller.
         let values = unsafe { RawValues::new(values, id.count()) }.ok_or(Code::InvalidArgument)?;
         let point = format::decimal_point(id.has_decimal_point());
-        let outcome = logger.log_registered_slowly(severity, id, values, point);
-        Ok(outcome.map(|()| handles::bind(handle, logger)))
+        Ok(logger.log_registered_slowly(severity, id, values, point))
     })
 }
 

@@ -13,7 +13,6 @@ use logdrive_core::internals::record::site::{SiteId, Values};
 
 use crate::format;
 use crate::handles::{self, LoggerHandle};
-use crate::site::{self, Raw};
 
 /// The number of integers and strings, and of doubles, that logdrive_log_statement can take.
 pub const LOGDRIVE_STATEMENT_REGISTERS: usize = 4;
@@ -157,16 +156,11 @@ impl Registers {
 #[cold]
 fn log_slowly(statement: &Statement, registers: &Registers) -> Result<(), Code> {
     let Statement { logger, severity, places, id } = *statement;
-    let count = SiteId::from_bits(id).map_or(0, SiteId::count);
-    if count > PLACES {
-        return handles::log(logger, severity, |_, _| Err(Code::InvalidArgument));
-    }
-    let arguments = Arguments { registers, places, count };
-    let mut values = [const { Raw { number: 0, data: std::ptr::null() } }; PLACES];
-    for (at, number) in arguments.words().enumerate() {
-        let data = arguments.bytes(at).map_or(std::ptr::null(), |bytes| bytes.as_ptr().cast());
-        values[at] = Raw { number, data };
-    }
-    // SAFETY: there is a value for each field, and each string has its length.
-    unsafe { site::log_registered_slowly(logger, severity, id, values.as_ptr()) }
+    handles::log(logger, severity, |logger, severity| {
+        let id = SiteId::from_bits(id).filter(|id| id.count() <= PLACES);
+        let id = id.ok_or(Code::InvalidArgument)?;
+        let arguments = Arguments { registers, places, count: id.count() };
+        let point = format::decimal_point(id.has_decimal_point());
+        Ok(logger.log_registered_slowly(severity, id, arguments, point))
+    })
 }

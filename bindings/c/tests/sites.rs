@@ -1,4 +1,4 @@
-//! Call-site descriptors and typed values from C: lifetimes, fallbacks and crash recovery.
+//! Call-site descriptors and typed values from C: lifetimes, fallbacks, context and recovery.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod support;
@@ -12,8 +12,12 @@ use support::Receiver;
 
 /// Runs a program, recovers its rings if it killed itself, and returns the documents that arrived.
 fn documents(program: &Path, arguments: &[&str]) -> Vec<Value> {
+    documents_with("format=otel", program, arguments)
+}
+
+fn documents_with(options: &str, program: &Path, arguments: &[&str]) -> Vec<Value> {
     let receiver = Receiver::start();
-    let url = format!("{}&format=otel&name=sites", receiver.url());
+    let url = format!("{}&{options}&name=sites", receiver.url());
     let output =
         support::run(Command::new(program).arg(format!("{url}&linger=10s")).args(arguments));
     if output.status.signal() == Some(libc::SIGKILL) {
@@ -43,6 +47,53 @@ fn a_call_site_survives_other_clients_fork_dlclose_kill_9_and_full_tables() {
             assert_eq!(json!(values), json!([number, 1.0, "log_order"]), "{scenario}");
         }
     }
+}
+
+#[test]
+fn context_survives_fork_and_kill_9_and_reaches_the_trace_and_thread_fields() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = support::compile("c/context.c", &["-O2"], dir.path());
+    let (trace, span) = (format!("ab{}01", "0".repeat(28)), format!("cd{}02", "0".repeat(12)));
+    for (options, token, [text, logger, trace_id, span_id, thread_id]) in [
+        (
+            "format=otel&redact=token",
+            "[REDACTED]",
+            ["body", "otel.scope.name", "trace_id", "span_id", "thread.id"],
+        ),
+        (
+            "format=ecs&record.thread=true",
+            "hunter2",
+            ["message", "log.logger", "trace.id", "span.id", "process.thread.id"],
+        ),
+    ] {
+        let found = documents_with(options, &program, &[]);
+        assert_eq!(found.len(), 50);
+        for document in &found {
+            let expected = match document[text].as_str().unwrap() {
+                "plain" => json!([null, null, null, null, null, null]),
+                "scoped" => json!([null, 0, null, "r1", trace, span]),
+                _bound_or_forked => json!(["db", 3, token, "r1", trace, span]),
+            };
+            let names = [logger, "shard", "token", "request", trace_id, span_id];
+            assert_eq!(json!(names.map(|name| &document[name])), expected, "{document}");
+            assert_eq!(document[thread_id].is_u64(), options.contains("thread"), "{document}");
+        }
+        let thread_of = |step| &found.iter().find(|it| it[text] == step).unwrap()[thread_id];
+        assert_eq!(thread_of("plain"), thread_of("bound"));
+        assert_eq!(thread_of("forked") != thread_of("bound"), options.contains("thread"));
+    }
+}
+
+#[test]
+fn cpp_has_child_loggers_scopes_directives_and_throttled_statements() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = support::compile("cpp/context.cpp", &["-O1"], dir.path());
+    let pass = |n| {
+        let (scope, db) = (format!("request={n} user=ada"), "logger=db shards=[1,2]");
+        format!("warn {scope}\ndebug {n} {db} {scope}\nwarn {db} {scope}\n")
+    };
+    let rest = "span span_id=0100000000000000\nonce 0\nthird 0 2\nhourly 0\nthird 3 2\nby path\n";
+    assert_eq!(support::succeed(&mut Command::new(program)), pass(0) + &pass(1) + rest);
 }
 
 #[test]

@@ -6,7 +6,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::batch::{Codec, Compressor};
 use crate::common::ids::{BatchIdentity, InstanceId, StreamId};
-use crate::record::site::{Descriptor, Dialect, Kind, Location};
+use crate::record::context::{InContext, Section};
+use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteBody};
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 use crate::record::{self, Structured};
@@ -192,6 +193,54 @@ proptest! {
     fn plans_write_what_the_general_encoders_write(seed: u64) {
         compare(seed);
     }
+}
+
+/// Writes calls of one site with random contexts, by plan and through the reader. Returns how many
+/// the plans accepted.
+fn compare_in_context(seed: u64) -> usize {
+    let rng = &mut Rng::with_seed(seed);
+    let [(mut planned, sends_types), (mut general, _)] =
+        [(); 2].map(|()| settings(&mut Rng::with_seed(!seed)));
+    let location = Location { file: b"a.c", line: 7, function: b"" };
+    let (dialect, format, names) = (Dialect::Holes, b"in context {}", &["", "a"]);
+    let site = Descriptor { dialect, format, arguments: 1, names, location, flags: 0 };
+    let id = site.register(&[Kind::Text, Kind::Signed]).unwrap();
+    let mut reader = record::Reader::default().with_sites(None, sends_types);
+    let field = |rng: &mut Rng| (word(rng, NAMES), pick(rng, &KINDS));
+    let shapes = [(); 2].map(|()| Vec::from_iter((0..rng.usize(1..5)).map(|_| field(rng))));
+    let ([mut actual, mut expected], mut accepted) = (<[Builder; 2]>::default(), 0);
+    for _ in 0..24 {
+        let mut fields = FieldsBuf::default();
+        for (name, kind) in &shapes[rng.usize(..2)] {
+            let (word, bytes) = value(rng, *kind);
+            let argument = kind.argument(word, || Some(&bytes[..bytes.len().min(99)])).unwrap();
+            argument.write_field(name, true, 0, &mut fields);
+        }
+        let (argument, context) = (text(rng), Section([fields.fields().as_bytes(), b"", b""]));
+        let values = &[Raw::Bytes(&argument), Raw::Word(integer(rng))][..];
+        let body = InContext { context, body: SiteBody::new(id, values).unwrap() };
+        let (severity, stream) = (Severity::Info, StreamId(0));
+        let encoded =
+            record::Record { severity, stream, ticks: 5, key: None, attributes: &[], body }
+                .encoded();
+        let mut in_one_pass = vec![0; encoded.len()];
+        record::site::encode_record(&mut in_one_pass, (severity, stream, 5), context, id, values);
+        assert_eq!(in_one_pass, encoded);
+        let (call, context) = Call::parse_in_context(&encoded).unwrap();
+        match planned.push_call_in_context(&mut actual, (&call, context), reader.sites(), &CLOCK) {
+            Some(_) => accepted += 1,
+            None => push_without_plan(&mut planned, &mut actual, &reader.read(&encoded).unwrap()),
+        }
+        push_without_plan(&mut general, &mut expected, &reader.read(&encoded).unwrap());
+    }
+    assert_eq!(sealed(actual), sealed(expected), "seed {seed}");
+    accepted
+}
+
+#[test]
+fn calls_with_context_use_plans_that_write_the_same() {
+    let accepted: usize = (0..200).map(compare_in_context).sum();
+    assert!(accepted > 200 * 24 * 6 / 10, "{accepted}");
 }
 
 #[test]

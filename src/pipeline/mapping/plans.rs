@@ -4,7 +4,7 @@ use crate::record::Severity;
 use crate::record::plan::Plan;
 use crate::record::shapes::Shapes;
 use crate::record::site::{Call, Table};
-use crate::record::value::Fields;
+use crate::record::value::{Fields, Kind};
 
 /// The memory of all plans. Beyond it, new call sites and shapes use the general encoders.
 const PLAN_BYTES_MAX: usize = 4 << 20;
@@ -66,6 +66,30 @@ impl Plans {
         let site = self.sites[index].as_deref_mut()?;
         let plan = site.variants.get(variant, &mut self.budget, || compile(table))?;
         (site.layout.0 == call.words.len()).then_some((plan, site.layout.1))
+    }
+
+    /// Like [`Plans::of_call`], for a call with a context. Each shape of context has its own plan.
+    #[inline]
+    pub(super) fn of_call_in_context(
+        &mut self,
+        (call, context): (&Call<'_>, Fields<'_>),
+        variant: Variant,
+        table: &mut Table,
+        compile: impl FnOnce(&mut Table) -> Option<Plan>,
+    ) -> Option<(&Plan, u64)> {
+        let index = usize::from(call.index);
+        if self.sites.get(index).is_none_or(Option::is_none) {
+            self.add_site(index, table.layout(call.index)?);
+        }
+        let (count, variable) = self.sites[index].as_ref()?.layout;
+        if count != call.words.len() {
+            return None;
+        }
+        // The call site becomes part of the shape, as the name of an empty field.
+        let ([a, b, c, d, e, f], [low, high]) = (Kind::Null.head(2, 0), call.index.to_le_bytes());
+        let site = [a, b, c, d, e, f, low, high];
+        let variants = self.shapes.get(&[Fields::parse(&site)?, context], Variants::default);
+        Some((variants.get(variant, &mut self.budget, || compile(table))?, variable))
     }
 
     #[cold]

@@ -1,6 +1,7 @@
 //! What the records of one call site or shape have in common, whatever the output format.
 
 use crate::common::names::is_reserved;
+use crate::record::context;
 use crate::record::message::Message;
 use crate::record::plan::{Form, Slot, Variable};
 use crate::record::site::{Kind, VALUES_MAX};
@@ -40,6 +41,17 @@ impl Outline {
             outline.push(name, value, Some(variable))?;
         }
         (outline.variables.len() <= VALUES_MAX).then_some(outline)
+    }
+
+    /// Adds the fields of a context, whose values follow the `first` values of the call.
+    pub(crate) fn push_context(&mut self, first: usize, context: Fields<'_>) -> Option<()> {
+        let own = self.fields().as_bytes().to_vec();
+        for (at, mut field) in context::visible(Fields::parse(&own)?, context) {
+            let (name, value) = field.next()?;
+            let (at, kind) = (u8::try_from(first + at).ok()?, Kind::of_value(value.kind()));
+            self.push(name, value, Some(Variable { at, kind, is_c_text: false }))?;
+        }
+        Some(())
     }
 
     /// Adds an attribute. Returns `None` for one that only the general encoders handle.

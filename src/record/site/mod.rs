@@ -7,9 +7,12 @@
 //! 0   8  `SiteId`; its index is 0 in the process-wide table
 //! 8   1  dialect     9  1  flags     10  1  format arguments     11  4  line
 //! 15 ..  format, file, function, then { u8 kind, name } per value; strings have a u16 length
+//!        then, for a Rust call site, its module
 //! ```
 
+mod dynamic;
 mod expand;
+pub(crate) mod label;
 mod table;
 #[cfg(test)]
 #[cfg(not(miri))]
@@ -18,11 +21,10 @@ mod values;
 
 use std::io::Write as _;
 use std::num::NonZeroU64;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub(crate) use expand::expanded_bytes_max;
 pub(crate) use table::Table;
-pub(crate) use values::{Call, SiteBody, encode_record};
+pub(crate) use values::{Call, ExtendedCall, SiteBody, encode_record};
 pub use values::{Kind, Raw, Values};
 
 use crate::common::names::RESERVED_PREFIX;
@@ -35,11 +37,6 @@ pub const VALUES_MAX: usize = 40;
 const DESCRIPTOR_BYTES_MAX: usize = 2048;
 /// The size of the process-wide table.
 pub(crate) const TABLE_BYTES_MAX: usize = 1 << 20;
-/// The part of the table that formats without a call site may take. They can be built at run time,
-/// so there may be any number of them.
-const DYNAMIC_BYTES_MAX: usize = 64 << 10;
-/// The largest encoded descriptor of such a format.
-const DYNAMIC_DESCRIPTOR_BYTES_MAX: usize = 512;
 
 /// Flag: only outputs with typed attributes get the source location.
 pub const TYPED_LOCATION: u8 = 1;
@@ -47,7 +44,6 @@ pub const TYPED_LOCATION: u8 = 1;
 pub const C_DOUBLES: u8 = 2;
 
 static REGISTERED: Interner<{ TABLE_BYTES_MAX / UNIT_BYTES }> = Interner::new();
-static DYNAMIC_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// How a format becomes a message. The numbers are part of the ring format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,26 +115,19 @@ impl Descriptor<'_> {
     ///
     /// Returns `None` if it is invalid or too large, or if the table is full.
     pub fn register(&self, kinds: &[Kind]) -> Option<SiteId> {
-        self.register_with(kinds, &mut [0; DESCRIPTOR_BYTES_MAX], &|bytes| REGISTERED.intern(bytes))
+        self.register_in_module(kinds, b"")
     }
 
-    /// Like [`Descriptor::register`], for a format that is looked up in every call.
-    pub(crate) fn register_dynamic(&self, kinds: &[Kind]) -> Option<SiteId> {
-        let intern = |bytes: &[u8]| {
-            REGISTERED.find(bytes).or_else(|| {
-                let size = bytes.len().next_multiple_of(UNIT_BYTES);
-                let add = |used: usize| Some(used + size).filter(|sum| *sum <= DYNAMIC_BYTES_MAX);
-                // Relaxed: a counter that publishes nothing.
-                DYNAMIC_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
-                REGISTERED.intern(bytes)
-            })
-        };
-        self.register_with(kinds, &mut [0; DYNAMIC_DESCRIPTOR_BYTES_MAX], &intern)
+    /// Like [`Descriptor::register`], with the module that level directives match.
+    pub(crate) fn register_in_module(&self, kinds: &[Kind], module: &[u8]) -> Option<SiteId> {
+        let intern = |bytes: &[u8]| REGISTERED.intern(bytes);
+        self.register_with(kinds, module, &mut [0; DESCRIPTOR_BYTES_MAX], &intern)
     }
 
     fn register_with(
         &self,
         kinds: &[Kind],
+        module: &[u8],
         buffer: &mut [u8],
         intern: &dyn Fn(&[u8]) -> Option<u16>,
     ) -> Option<SiteId> {
@@ -148,6 +137,9 @@ impl Descriptor<'_> {
         let shape = SiteId::without_index(self.dialect, kinds, self.arguments);
         let mut rest = &mut *buffer;
         self.encode(shape, kinds, &mut rest).ok()?;
+        if !module.is_empty() {
+            write_string(&mut rest, module).ok()?;
+        }
         let unused = rest.len();
         SiteId::from_bits(shape | u64::from(intern(&buffer[..buffer.len() - unused])?))
     }
@@ -166,10 +158,6 @@ impl Descriptor<'_> {
     }
 
     fn encode(&self, shape: u64, kinds: &[Kind], out: &mut &mut [u8]) -> std::io::Result<()> {
-        let write_string = |out: &mut &mut [u8], text: &[u8]| {
-            out.write_all(&(text.len() as u16).to_le_bytes())?;
-            out.write_all(text)
-        };
         out.write_all(&shape.to_le_bytes())?;
         out.write_all(&[self.dialect as u8, self.flags, self.arguments as u8])?;
         out.write_all(&self.location.line.to_le_bytes())?;
@@ -184,27 +172,55 @@ impl Descriptor<'_> {
     }
 }
 
+/// An encoded descriptor, parsed up to its values.
+struct Encoded<'a> {
+    dialect: u8,
+    flags: u8,
+    arguments: u8,
+    format: &'a [u8],
+    location: Location<'a>,
+    /// The number of values in `rest`.
+    values: usize,
+    rest: &'a [u8],
+}
+
+impl<'a> Encoded<'a> {
+    #[inline]
+    fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let (id, rest) = bytes.split_first_chunk()?;
+        let values = SiteId::from_bits(u64::from_le_bytes(*id))?.count();
+        let (&[dialect, flags, arguments, line @ ..], mut rest) = rest.split_first_chunk::<7>()?;
+        let format = take_string(&mut rest)?;
+        let (file, function) = (take_string(&mut rest)?, take_string(&mut rest)?);
+        let location = Location { file, line: u32::from_le_bytes(line), function };
+        Some(Self { dialect, flags, arguments, format, location, values, rest })
+    }
+
+    /// Returns the kind and name of the next value.
+    fn next_value(&mut self) -> Option<(u8, &'a [u8])> {
+        self.values = self.values.checked_sub(1)?;
+        Some((*self.rest.split_off_first()?, take_string(&mut self.rest)?))
+    }
+}
+
 /// Calls `then` with the descriptor at the start of `bytes`, which are untrusted.
 pub(crate) fn decode<T>(
     bytes: &[u8],
     then: impl FnOnce(&Descriptor<'_>, &[Kind]) -> T,
 ) -> Option<T> {
-    let (id, rest) = bytes[..bytes.len().min(DESCRIPTOR_BYTES_MAX)].split_first_chunk()?;
-    let count = SiteId::from_bits(u64::from_le_bytes(*id))?.count();
-    let (&[dialect, flags, arguments, line @ ..], mut rest) = rest.split_first_chunk::<7>()?;
-    let format = take_string(&mut rest)?;
-    let (file, function) = (take_string(&mut rest)?, take_string(&mut rest)?);
+    let mut encoded = Encoded::parse(&bytes[..bytes.len().min(DESCRIPTOR_BYTES_MAX)])?;
+    let Encoded { dialect, flags, arguments, format, location, values: count, .. } = encoded;
     let (mut kinds, mut names) = ([Kind::Null; VALUES_MAX], [""; VALUES_MAX]);
     for (kind, name) in kinds.get_mut(..count)?.iter_mut().zip(&mut names) {
-        *kind = Kind::from_number(*rest.split_off_first()?)?;
-        *name = str::from_utf8(take_string(&mut rest)?).ok()?;
+        let (number, text) = encoded.next_value()?;
+        (*kind, *name) = (Kind::from_number(number)?, str::from_utf8(text).ok()?);
     }
     let descriptor = Descriptor {
         dialect: *Dialect::ALL.get(usize::from(dialect))?,
         format,
         arguments: arguments.into(),
         names: &names[..count],
-        location: Location { file, line: u32::from_le_bytes(line), function },
+        location,
         flags,
     };
     (descriptor.is_valid(count) && descriptor.is_deferrable())
@@ -216,6 +232,12 @@ fn variable_bits(kinds: &[Kind]) -> u64 {
     kinds.iter().rfold(0, |bits, kind| bits << 1 | u64::from(kind.is_variable()))
 }
 
+fn write_string(out: &mut &mut [u8], text: &[u8]) -> std::io::Result<()> {
+    out.write_all(&(text.len() as u16).to_le_bytes())?;
+    out.write_all(text)
+}
+
+#[inline]
 fn take_string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (length, rest) = bytes.split_first_chunk()?;
     *bytes = rest;
@@ -287,7 +309,7 @@ impl SiteId {
 
     /// The positions of the values that have a variable length.
     #[inline(always)]
-    fn variable(self) -> impl Iterator<Item = usize> {
+    pub(crate) fn variable(self) -> impl Iterator<Item = usize> {
         let mut bits = self.to_bits() >> Self::VARIABLE_SHIFT;
         std::iter::from_fn(move || {
             let at = NonZeroU64::new(bits)?.trailing_zeros();
@@ -302,7 +324,7 @@ impl Descriptor<'_> {
     /// Returns an arena's table that has only this descriptor, at index 0.
     pub(crate) fn stored(&self, kinds: &[Kind]) -> Vec<u8> {
         let mut table = vec![0; DESCRIPTOR_BYTES_MAX];
-        self.register_with(kinds, &mut table, &|_| Some(0)).unwrap();
+        self.register_with(kinds, b"", &mut table, &|_| Some(0)).unwrap();
         table
     }
 }

@@ -6,15 +6,17 @@
 //! ```
 
 use crate::common::ids::StreamId;
+use crate::record::context::{self, Section};
 use crate::record::site::SiteId;
 use crate::record::statement::Argument;
 use crate::record::value::{self, Fields};
-use crate::record::{self, Body, FLAG_STATEMENT, Severity};
+use crate::record::{self, Body, FLAG_CONTEXT, FLAG_STATEMENT, Severity};
 
 /// Distinguishes this encoding from a statement that includes its format.
 pub(super) const REGISTERED_DIALECT: u8 = 255;
 pub(super) const HEAD_BYTES: usize = 4;
 pub(super) const WORD_BYTES: usize = 8;
+const FLAGS_IN_CONTEXT: u8 = FLAG_STATEMENT | FLAG_CONTEXT;
 
 /// The type of an [`Argument`]. The numbers are part of the ring format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,14 +111,45 @@ pub(crate) struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// Returns `None` for any other record.
+    /// Returns `None` for any other record, also for a call with context.
     #[inline(always)]
     pub(crate) fn parse(record: &'a [u8]) -> Option<Self> {
-        let (&[severity, FLAG_STATEMENT, low, high, 0, 0, 0, 0, ticks @ ..], rest) =
-            record.split_first_chunk::<{ record::HEAD_BYTES }>()?
-        else {
+        let (head, rest) = record.split_first_chunk()?;
+        Self::parse_parts::<FLAG_STATEMENT>(head, rest)
+    }
+
+    /// Parses a call with a context section. Returns `None` for any other record.
+    #[inline]
+    pub(crate) fn parse_in_context(record: &'a [u8]) -> Option<(Self, Fields<'a>)> {
+        let (head, rest) = record.split_first_chunk().filter(|_| Self::has_context(record))?;
+        let (context, rest) = context::split(rest)?;
+        Some((Self::parse_parts::<FLAGS_IN_CONTEXT>(head, rest)?, context))
+    }
+
+    /// Whether the flags of a record are those of a call with context.
+    #[inline(always)]
+    pub(crate) fn has_context(record: &[u8]) -> bool {
+        record.get(1) == Some(&FLAGS_IN_CONTEXT)
+    }
+
+    /// Returns the descriptor index of a call, with or without context.
+    #[inline(always)]
+    pub(crate) fn index_of(record: &'a [u8]) -> Option<u16> {
+        if record.get(1)? & FLAG_STATEMENT == 0 {
             return None;
-        };
+        }
+        Self::parse(record).or_else(|| Some(Self::parse_in_context(record)?.0)).map(|it| it.index)
+    }
+
+    #[inline(always)]
+    fn parse_parts<const FLAGS: u8>(
+        head: &[u8; record::HEAD_BYTES],
+        rest: &'a [u8],
+    ) -> Option<Self> {
+        let &[severity, flags, low, high, 0, 0, 0, 0, ticks @ ..] = head else { return None };
+        if flags != FLAGS {
+            return None;
+        }
         let (&[index @ .., REGISTERED_DIALECT, count], rest) =
             rest.split_first_chunk::<HEAD_BYTES>()?
         else {
@@ -131,6 +164,41 @@ impl<'a> Call<'a> {
             words: words.as_chunks().0,
             bytes,
         })
+    }
+}
+
+/// Buffers for a call whose values are followed by those of its context, as its plan expects.
+#[derive(Debug, Default)]
+pub(crate) struct ExtendedCall {
+    words: Vec<[u8; WORD_BYTES]>,
+    bytes: Vec<u8>,
+}
+
+impl ExtendedCall {
+    /// Returns the extended call, and adds the context's variable-length values to the bits of
+    /// `variable`. Returns `None` if there are more values than bits.
+    #[inline]
+    pub(crate) fn of(
+        &mut self,
+        call: &Call<'_>,
+        mut context: Fields<'_>,
+        variable: &mut u64,
+    ) -> Option<Call<'_>> {
+        call.words.clone_into(&mut self.words);
+        call.bytes.clone_into(&mut self.bytes);
+        while let Some((_, kind, encoded)) = context.next_encoded() {
+            let bit = 1_u64.checked_shl(self.words.len() as u32)?;
+            self.words.push(match encoded.first_chunk() {
+                _ if kind == value::Kind::String as u8 || kind == value::Kind::Bytes as u8 => {
+                    *variable |= bit;
+                    self.bytes.extend_from_slice(encoded);
+                    (encoded.len() as u64).to_le_bytes()
+                }
+                Some(word) => *word,
+                None => u64::from(encoded.first().copied().unwrap_or_default()).to_le_bytes(),
+            });
+        }
+        Some(Call { words: &self.words, bytes: &self.bytes, ..*call })
     }
 }
 
@@ -203,20 +271,29 @@ fn head(id: SiteId) -> [u8; HEAD_BYTES] {
 pub(crate) fn encode_record(
     out: &mut [u8],
     (severity, stream, ticks): (Severity, StreamId, u64),
+    context: Section<'_>,
     id: SiteId,
     values: impl Values,
 ) -> Option<usize> {
-    const FIXED_BYTES: usize = record::HEAD_BYTES + HEAD_BYTES;
     let (room, count) = (out.len(), values.words().len());
     if count != id.count() {
         return None;
     }
-    let (fixed, mut rest) = out.split_at_mut_checked(FIXED_BYTES + count * WORD_BYTES)?;
-    let (heads, words) = fixed.split_first_chunk_mut::<FIXED_BYTES>()?;
-    let first = severity as u64 | u64::from(FLAG_STATEMENT) << 8 | u64::from(stream.0) << 16;
-    heads[..8].copy_from_slice(&first.to_le_bytes());
-    heads[8..record::HEAD_BYTES].copy_from_slice(&ticks.to_le_bytes());
-    heads[record::HEAD_BYTES..].copy_from_slice(&head(id));
+    let body_at = record::HEAD_BYTES + context.encoded_bytes();
+    let (fixed, mut rest) = out.split_at_mut_checked(body_at + HEAD_BYTES + count * WORD_BYTES)?;
+    let (record_head, fixed) = fixed.split_first_chunk_mut::<{ record::HEAD_BYTES }>()?;
+    let flags = if context.is_empty() { FLAG_STATEMENT } else { FLAGS_IN_CONTEXT };
+    let first = severity as u64 | u64::from(flags) << 8 | u64::from(stream.0) << 16;
+    record_head[..8].copy_from_slice(&first.to_le_bytes());
+    record_head[8..].copy_from_slice(&ticks.to_le_bytes());
+    let (mut section, body) = fixed.split_at_mut_checked(context.encoded_bytes())?;
+    context.encode(|piece| {
+        if let Some(place) = section.split_off_mut(..piece.len()) {
+            place.copy_from_slice(piece);
+        }
+    });
+    let (call_head, words) = body.split_first_chunk_mut()?;
+    *call_head = head(id);
     let (words, _) = words.as_chunks_mut();
     let variable = id.to_bits() >> SiteId::VARIABLE_SHIFT;
     for (at, word) in values.words().enumerate() {

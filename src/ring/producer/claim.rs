@@ -7,6 +7,7 @@ use std::fmt;
 use std::mem;
 
 use crate::common::ids::StreamId;
+use crate::record::Body;
 use crate::record::Record;
 use crate::record::Severity;
 use crate::ring::layout;
@@ -75,7 +76,7 @@ impl Producer {
     /// refused as reentrant.
     pub fn begin(
         &mut self,
-        record: &Record<'_>,
+        record: &Record<'_, impl Body>,
         body_bytes_max: usize,
     ) -> Result<*mut u8, Refusal> {
         if !record.fits_its_fields() {

@@ -182,7 +182,8 @@ fn statements_stay_on_the_fast_path_across_chunks() {
     assert!(producer.add_site(id));
     let mut log = |length: usize| {
         let head = (Severity::Info, StreamId(0), 1);
-        producer.push_site_at_once(head, id, &[Raw::Bytes(&LINE[..length % 200])][..])
+        let values = &[Raw::Bytes(&LINE[..length % 200])][..];
+        producer.push_site_at_once(head, crate::record::context::Section::EMPTY, id, values)
     };
     assert_eq!((0..1000).map_while(&mut log).count(), 1000);
     let used = arena.used_chunks();

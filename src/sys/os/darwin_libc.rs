@@ -19,6 +19,20 @@ pub(crate) fn set_thread_name(name: &CStr) {
     unsafe { libc::pthread_setname_np(name.as_ptr()) };
 }
 
+pub(crate) fn thread_id() -> u64 {
+    let mut id = 0;
+    // SAFETY: the thread is alive and `id` is writable.
+    unsafe { libc::pthread_threadid_np(libc::pthread_self(), &raw mut id) };
+    id
+}
+
+pub(crate) fn read_thread_name(buffer: &mut [u8; 64]) {
+    // SAFETY: the thread is alive and `buffer` has the given length.
+    unsafe {
+        libc::pthread_getname_np(libc::pthread_self(), buffer.as_mut_ptr().cast(), buffer.len())
+    };
+}
+
 /// The start time of the process in microseconds, or 0 if it is unavailable.
 pub(crate) fn run_id() -> u64 {
     // SAFETY: the structure consists of integers.

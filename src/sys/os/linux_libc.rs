@@ -18,6 +18,17 @@ pub(crate) fn set_thread_name(name: &CStr) {
     unsafe { libc::pthread_setname_np(libc::pthread_self(), name.as_ptr()) };
 }
 
+pub(crate) fn thread_id() -> u64 {
+    // SAFETY: the call has no arguments and cannot fail. Old C libraries have no `gettid`.
+    unsafe { libc::syscall(libc::SYS_gettid) as u64 }
+}
+
+/// Writes the NUL-terminated name of the calling thread, or nothing.
+pub(crate) fn read_thread_name(buffer: &mut [u8; 64]) {
+    // SAFETY: the kernel writes at most 16 bytes.
+    unsafe { libc::prctl(libc::PR_GET_NAME, buffer.as_mut_ptr()) };
+}
+
 /// Returns a number that is the same for all libraries in this process and, with high probability,
 /// differs from that of an earlier process with the same PID.
 pub(crate) fn run_id() -> u64 {

@@ -1,0 +1,162 @@
+//! Fields that many records share: bound to a logger, or to a scope on the current thread.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::pin::pin;
+
+use crate::client::to_value::{ToValue, ValueWriter};
+use crate::common::names::is_reserved;
+use crate::record::context::ContextBuf;
+use crate::record::value::{Fields, FieldsBuf, Value};
+use crate::ring::registry::scope;
+
+/// Fields to add to many records, with [`Logger::with`](crate::Logger::with), [`Context::enter`] or
+/// [`Context::scope`].
+///
+/// ```
+/// use logdrive::Context;
+///
+/// # let log = logdrive::Client::for_tests()?;
+/// let db = log.named("db").with(&Context::new().with("shard", 3));
+/// let _request = Context::new().with("request_id", "r-17").enter();
+/// logdrive::info!(db, rows = 2, "query finished");
+///
+/// let record = &log.logged()[0];
+/// let values = ["rows", "logger", "shard", "request_id"].map(|name| record.attribute(name));
+/// assert_eq!(values, [Some("2"), Some("db"), Some("3"), Some("r-17")]);
+/// # Ok::<(), logdrive::Error>(())
+/// ```
+///
+/// If names collide, the call's own attribute wins, then the logger's, then the innermost scope's.
+///
+/// A context, a logger and a thread's scopes each hold up to 64 fields in 4 KiB. A value that does
+/// not fit becomes `[truncated]`, and the field `_truncated` marks omitted fields. A name that
+/// starts with the reserved `logdrive.` gets the prefix `_`.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Context(ContextBuf);
+
+impl Context {
+    /// Creates an empty context.
+    pub const fn new() -> Self {
+        Self(ContextBuf::new())
+    }
+
+    /// Returns the fields of the current thread's scopes, to pass them to another thread or task.
+    pub fn current() -> Self {
+        Self(scope::current())
+    }
+
+    /// For bindings: creates a context from typed fields.
+    #[doc(hidden)]
+    pub fn from_fields(fields: Fields<'_>) -> Self {
+        Self::new().with_fields(fields)
+    }
+
+    /// Adds a field, replacing any of the same name.
+    #[must_use]
+    pub fn with(self, name: &str, value: impl ToValue) -> Self {
+        let mut field = FieldsBuf::default();
+        value.write_value(ValueWriter { name, out: &mut field });
+        self.with_fields(field.fields())
+    }
+
+    /// Adds `trace_id` and `span_id` in hexadecimal, which typed outputs map to their trace fields.
+    /// An ID of all zeros is invalid and is not added.
+    #[must_use]
+    pub fn with_trace(self, trace_id: [u8; 16], span_id: [u8; 8]) -> Self {
+        let mut fields = FieldsBuf::default();
+        for (name, id) in [("trace_id", &trace_id[..]), ("span_id", &span_id)] {
+            let nibbles = id.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+            let mut digits = [0; 32];
+            for (digit, nibble) in digits.iter_mut().zip(nibbles) {
+                *digit = b"0123456789abcdef"[usize::from(nibble)];
+            }
+            if id.iter().any(|byte| *byte != 0) {
+                fields.push(name, Value::String(&digits[..2 * id.len()]));
+            }
+        }
+        self.with_fields(fields.fields())
+    }
+
+    /// Adds the fields to every record that this thread logs, with any client, until the result is
+    /// dropped. Scopes nest up to 256 deep; a deeper one adds nothing.
+    ///
+    /// Do not hold the result across `.await`, because other tasks on the thread would get the
+    /// fields. Use [`Context::scope`] instead.
+    pub fn enter(&self) -> Scope {
+        Scope { token: scope::enter(self.fields()), not_send: PhantomData }
+    }
+
+    /// Runs a future in this context, on any runtime: the context is entered during each poll.
+    pub async fn scope<F: IntoFuture>(self, future: F) -> F::Output {
+        let mut future = pin!(future.into_future());
+        poll_fn(|task| {
+            let _entered = self.enter();
+            future.as_mut().poll(task)
+        })
+        .await
+    }
+
+    #[inline(always)]
+    pub(super) fn fields(&self) -> Fields<'_> {
+        self.0.fields()
+    }
+
+    pub(super) fn with_fields(&self, fields: Fields<'_>) -> Self {
+        let mut combined = ContextBuf::new();
+        with_legal_names(fields, &mut |fields| combined.set(self.fields(), fields));
+        Self(combined)
+    }
+}
+
+impl fmt::Debug for Context {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Context").field(&self.fields()).finish()
+    }
+}
+
+fn with_legal_names(fields: Fields<'_>, then: &mut dyn FnMut(Fields<'_>)) {
+    if !fields.pairs().any(|(name, _)| is_reserved(name)) {
+        return then(fields);
+    }
+    let mut renamed = FieldsBuf::default();
+    for (name, value) in fields {
+        renamed.push([if is_reserved(name) { &b"_"[..] } else { b"" }, name].concat(), value);
+    }
+    then(renamed.fields());
+}
+
+/// An entered [`Context`]. Dropping it ends the scope, and any scope that was entered after it.
+#[derive(Debug)]
+#[must_use = "the scope ends when this is dropped"]
+pub struct Scope {
+    token: Option<u64>,
+    /// The scope belongs to the thread that entered it.
+    not_send: PhantomData<*const ()>,
+}
+
+#[doc(hidden)]
+impl Scope {
+    /// For bindings: keeps the scope open until [`Scope::exit`]. `None` if it was not entered.
+    pub fn into_token(mut self) -> Option<u64> {
+        self.token.take()
+    }
+
+    /// For bindings: ends a scope of this thread. Returns `false` if it is not open.
+    pub fn exit(token: u64) -> bool {
+        scope::exit(token)
+    }
+}
+
+impl Drop for Scope {
+    fn drop(&mut self) {
+        if let Some(token) = self.token {
+            scope::exit(token);
+        }
+    }
+}
+
+#[cfg(test)]
+#[cfg(not(any(loom, miri)))]
+mod tests;

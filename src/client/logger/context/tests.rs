@@ -1,0 +1,177 @@
+//! Context on every kind of call: precedence, nesting, limits and redaction.
+
+use std::task::{Poll, Waker};
+
+use super::*;
+use crate::record::site::{Dialect, Location};
+use crate::record::statement::Argument;
+use crate::{Client, Code, Config, Logger, Severity};
+
+fn open(options: &str) -> Client {
+    Client::start(&Config::from_url(&format!("memory://?{options}")).unwrap()).unwrap()
+}
+
+/// The attributes of each record, as `name=value` separated by spaces.
+fn attributes(client: &Client) -> Vec<String> {
+    let join = |pairs: &[(String, String)]| {
+        Vec::from_iter(pairs.iter().map(|(name, value)| format!("{name}={value}"))).join(" ")
+    };
+    client.take_records().iter().map(|record| join(&record.attributes)).collect()
+}
+
+fn field(name: &str, value: impl ToValue) -> Context {
+    Context::new().with(name, value)
+}
+
+const KINDS_OF_CALL: usize = 12;
+
+fn log_in_every_way(log: &Logger) {
+    let (info, long) = (Severity::Info, "x".repeat(40_000));
+    log.info("text");
+    log.info(&long);
+    log.log_keyed(info, "key", "keyed", &[]).unwrap();
+    log.log_values(info, "values", &[]).unwrap();
+    log.log_borrowed(info, None, Some(5), b"borrowed", &[]).unwrap();
+    log.write(info, format_args!("{}", long.len())).unwrap();
+    log.write(info, format_args!("{long}")).unwrap();
+    crate::log!(log, Severity::Info, "deferred {}", 1).unwrap();
+    crate::log!(log, Severity::Info, "formatted {:?}", [1]).unwrap();
+    crate::log!(log, Severity::Info, "unregistered {}", std::net::Ipv4Addr::LOCALHOST).unwrap();
+    let format = (Dialect::Printf, &b"%d"[..], &b"."[..]);
+    log.log_format(info, format, Location::NONE, &[Argument::Signed(1)]).unwrap();
+    log.commit(log.claim(info, &[], 8).unwrap(), 0).unwrap();
+}
+
+#[test]
+fn every_kind_of_call_has_the_context_exactly_while_it_applies() {
+    let client = open("format=text");
+    let check = |log: &Logger, expected: &str| {
+        // The first pass may take the slow path, which prepares the faster ones.
+        (0..2).for_each(|_| log_in_every_way(log));
+        assert_eq!(attributes(&client), [expected; 2 * KINDS_OF_CALL]);
+    };
+    let bound = client.named("db").with(&field("shard", 3));
+    check(&client, "");
+    check(&bound, "logger=db shard=3");
+    let scope = field("request", "r1").enter();
+    check(&client, "request=r1");
+    check(&bound, "logger=db shard=3 request=r1");
+    std::thread::scope(|threads| drop(threads.spawn(|| check(&client, ""))));
+    drop(scope);
+    assert_eq!(client.shortcut(Severity::Info).unwrap().log(Severity::Info, b""), Some(Ok(())));
+    client.take_records();
+    check(&client, "");
+}
+
+#[test]
+fn a_thread_that_first_logs_inside_a_scope_keeps_its_fields() {
+    let (client, _scope) = (open("format=text"), field("request", "r1").enter());
+    (0..2).for_each(|_| log_in_every_way(&client));
+    assert_eq!(attributes(&client), ["request=r1"; 2 * KINDS_OF_CALL]);
+}
+
+#[test]
+fn the_call_wins_over_the_logger_and_the_logger_over_the_innermost_scope() {
+    let client = open("format=text");
+    let _outer =
+        field("a", "outer").with("b", "outer").with("c", "outer").with("d", "outer").enter();
+    let inner = field("a", "inner").with("b", "inner").with("c", "inner").enter();
+    let log = client.with(&field("a", "parent").with("b", "parent")).with(&field("b", "child"));
+    crate::log!(log, Severity::Info, a = "call", "deferred").unwrap();
+    log.log_with(Severity::Info, "text", &[("a", b"call")]).unwrap();
+    drop(inner);
+    client.named("db").named("pool").info("");
+    let (all, outer) = ("a=call b=child c=inner d=outer", "a=outer b=outer c=outer d=outer");
+    assert_eq!(attributes(&client), [all, all, &format!("logger=db.pool {outer}")]);
+}
+
+#[test]
+fn ending_a_scope_ends_the_inner_ones_and_no_later_one() {
+    let (outer, inner) = (field("a", 1).enter(), field("b", 2).enter());
+    assert_eq!(Context::current(), field("a", 1).with("b", 2));
+    drop(outer);
+    assert_eq!(Context::current(), Context::new());
+    let _later = [field("c", 3).enter(), field("d", 4).enter()];
+    drop(inner);
+    assert_eq!(Context::current(), field("c", 3).with("d", 4));
+}
+
+#[test]
+fn a_future_has_its_context_only_while_it_is_polled() {
+    let client = open("format=text");
+    let task = |name| {
+        Box::pin(field("task", name).scope(poll_fn(|_| {
+            client.info("");
+            Poll::<()>::Pending
+        })))
+    };
+    let mut tasks = [task("a"), task("b")]
+        .map(|task| task as std::pin::Pin<Box<dyn Future<Output = ()> + Send>>);
+    for index in [0, 1, 0] {
+        let poll = tasks[index].as_mut().poll(&mut std::task::Context::from_waker(Waker::noop()));
+        assert!(poll.is_pending());
+    }
+    client.info("");
+    assert_eq!(attributes(&client), ["task=a", "task=b", "task=a", ""]);
+}
+
+#[test]
+fn context_is_bounded_and_says_what_it_omits() {
+    let client = open("format=text");
+    client.with(&field("big", "x".repeat(5000)).with("logdrive.loss", 1)).info("");
+    assert_eq!(attributes(&client), ["big=[truncated] _logdrive.loss=1"]);
+    let scopes =
+        Vec::from_iter((0..300).map(|n| field(&format!("f{n}"), n).with("depth", n).enter()));
+    client.info("");
+    let record = client.take_records().remove(0);
+    assert_eq!((record.attributes.len(), record.attribute("f62")), (65, Some("62")));
+    assert_eq!(record.attribute("_truncated"), Some("[truncated]"));
+    assert_eq!(record.attribute("depth"), Some("255"));
+    drop(scopes);
+    assert_eq!(Context::current(), Context::new());
+}
+
+#[test]
+fn context_counts_towards_the_record_limit_and_survives_truncation() {
+    let (context, text) = (field("request", "r".repeat(500)), "x".repeat(1000));
+    let strict = open("record.bytes_max=1KiB");
+    assert_eq!(strict.log(Severity::Info, &text), Ok(()));
+    assert_eq!(strict.with(&context).log(Severity::Info, &text), Err(Code::RecordTooLarge));
+    let lenient = open("record.bytes_max=1KiB&record.truncate=true");
+    assert_eq!(lenient.with(&context).log(Severity::Info, &text), Ok(()));
+    let record = lenient.take_records().remove(0);
+    assert_eq!(record.attribute("truncated"), Some("true"));
+    assert_eq!(record.attribute("request").map(str::len), Some(500));
+}
+
+#[test]
+fn context_is_redacted() {
+    let (client, _scope) = (open("redact=token,password"), field("token", "hunter2").enter());
+    log_in_every_way(&client.with(&field("db.password", 1234)));
+    assert_eq!(attributes(&client), ["db.password=[REDACTED] token=[REDACTED]"; KINDS_OF_CALL]);
+}
+
+#[test]
+fn trace_ids_are_hexadecimal_and_invalid_ones_are_omitted() {
+    let client = open("format=text");
+    client.with(&Context::new().with_trace([0x0a; 16], [0xf0; 8])).info("");
+    client.with(&Context::new().with_trace([0; 16], [0; 8])).info("");
+    let ids = format!("trace_id={} span_id={}", "0a".repeat(16), "f0".repeat(8));
+    assert_eq!(attributes(&client), [ids.as_str(), ""]);
+}
+
+#[test]
+fn the_thread_is_added_only_for_clients_that_ask() {
+    let (with, without) = (open("record.thread=true"), open("format=text"));
+    let id = std::thread::scope(|threads| {
+        let log = || {
+            [&with, &with, &without].into_iter().for_each(|client| log_in_every_way(client));
+            crate::sys::thread::current_id()
+        };
+        let worker = std::thread::Builder::new().name("worker-7".into());
+        worker.spawn_scoped(threads, log).unwrap().join().unwrap()
+    });
+    let expected = format!("thread.id={id} thread.name=worker-7");
+    assert_eq!(attributes(&with), [expected.as_str(); 2 * KINDS_OF_CALL]);
+    assert_eq!(attributes(&without), [""; KINDS_OF_CALL]);
+}

@@ -1,0 +1,242 @@
+//! A client's level directives and rate limit, in the forms that log calls read without a lock.
+//!
+//! * Below the lowest level of any directive, a call returns after one load.
+//! * From the highest level on, it takes the fast path.
+//! * In between, it looks up the level of its origin in a cache.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
+
+use crate::record::Severity;
+use crate::record::directives::{Directives, Origin, Threshold};
+use crate::record::site::label::mix;
+use crate::sys::set_once::SetOnce;
+
+/// The most distinct rule sets in the life of a client. Calls read them without a lock, so none is
+/// freed before the client.
+const RULE_SETS_MAX: usize = 1024;
+const CACHE_ENTRIES: usize = 4096;
+/// A cache entry has a level in these bits, and the hash of an origin and a state in the others.
+const LEVEL_BITS: u64 = 7;
+
+static CLIENTS: AtomicU64 = AtomicU64::new(0);
+
+/// What a binding or framework can decide without asking the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Thresholds {
+    /// Nothing below this is logged.
+    pub lowest: Threshold,
+    /// From this on, calls can take the fast path.
+    pub direct: Threshold,
+}
+
+/// The fields that every call reads come first, and fill one cache line.
+#[repr(C)]
+pub(crate) struct Levels {
+    lowest: AtomicU8,
+    highest: AtomicU8,
+    /// Whether no call may take the fast path, because each needs the thread's attributes.
+    is_indirect: bool,
+    /// The level of the most verbose destination that has its own, or `OFF`.
+    pub(super) floor: Threshold,
+    /// The index of the current rule set, shifted left by 8, and the default level.
+    state: AtomicU32,
+    /// By severity: `key` if calls can take the fast path, otherwise 0, which no thread has bound.
+    direct_keys: [AtomicU64; Severity::ALL.len()],
+    /// Identifies the client in a thread's bindings. Never 0, and never reused.
+    key: AtomicU64,
+    /// The records per second of each call site, or 0 for no limit.
+    rate_max: AtomicU32,
+    /// Directives without a default level.
+    rule_sets: Box<[SetOnce<Directives>]>,
+    /// Allocated before the first rule takes effect.
+    cache: SetOnce<Box<[AtomicU64]>>,
+    watchers: SetOnce<Watcher>,
+}
+
+struct Watcher {
+    notify: AssertUnwindSafe<Box<dyn Fn(Thresholds) + Send + Sync>>,
+    next: SetOnce<Watcher>,
+}
+
+impl Levels {
+    pub(super) fn new(directives: &Directives, floor: Option<Severity>, is_indirect: bool) -> Self {
+        let levels = Self {
+            lowest: AtomicU8::new(0),
+            highest: AtomicU8::new(0),
+            is_indirect,
+            floor: floor.map_or(Threshold::OFF, Threshold::from),
+            state: AtomicU32::new(0),
+            direct_keys: Default::default(),
+            // Relaxed: only uniqueness matters.
+            key: AtomicU64::new(CLIENTS.fetch_add(1, Ordering::Relaxed) + 1),
+            rate_max: AtomicU32::new(0),
+            rule_sets: (0..RULE_SETS_MAX).map(|_| SetOnce::new()).collect(),
+            cache: SetOnce::new(),
+            watchers: SetOnce::new(),
+        };
+        levels.set_directives(directives);
+        levels
+    }
+
+    /// Whether any directive or destination enables this severity.
+    #[inline(always)]
+    pub(super) fn may_enable(&self, severity: Severity) -> bool {
+        // Relaxed: a filter; threads may see a change a moment later.
+        severity as u8 >= self.lowest.load(Ordering::Relaxed)
+    }
+
+    /// Whether every directive enables this severity.
+    #[inline(always)]
+    pub(super) fn always_enables(&self, severity: Severity) -> bool {
+        // Relaxed: see `may_enable`.
+        severity as u8 >= self.highest.load(Ordering::Relaxed)
+    }
+
+    /// Whether the directives enable this severity for `origin`, of which `hash` is a hash.
+    #[inline]
+    pub(super) fn enables<'a>(
+        &self,
+        severity: Severity,
+        hash: u64,
+        origin: &dyn Fn() -> Origin<'a>,
+    ) -> bool {
+        // Acquire: pairs with `set_directives`, which stores the rule set first.
+        let state = self.state.load(Ordering::Acquire);
+        let Some(cache) = self.cache.get() else { return severity as u8 >= state as u8 };
+        let tag = mix(hash, state.into()) & !LEVEL_BITS;
+        let entry = &cache[(tag >> 32) as usize % CACHE_ENTRIES];
+        // Relaxed: an entry is self-contained.
+        let mut cached = entry.load(Ordering::Relaxed);
+        if cached & !LEVEL_BITS != tag {
+            cached = tag | u64::from(self.level_of(state, origin()));
+            // Relaxed: as above.
+            entry.store(cached, Ordering::Relaxed);
+        }
+        severity as u64 >= cached & LEVEL_BITS
+    }
+
+    #[cold]
+    fn level_of(&self, state: u32, origin: Origin<'_>) -> u8 {
+        let threshold = self.rules(state).and_then(|rules| rules.threshold(origin));
+        threshold.map_or(state as u8, Threshold::number)
+    }
+
+    #[inline(always)]
+    pub(super) fn direct_key(&self, severity: Severity) -> u64 {
+        // Relaxed: see `may_enable`.
+        self.direct_keys[severity as usize].load(Ordering::Relaxed)
+    }
+
+    #[inline(always)]
+    pub(super) fn key(&self) -> u64 {
+        // Relaxed: a thread that sees an earlier key takes the slow path once more.
+        self.key.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_key(&self, key: u64) {
+        // SeqCst: see `publish`.
+        self.key.store(key, Ordering::SeqCst);
+        self.publish();
+    }
+
+    #[inline(always)]
+    pub(super) fn rate_max(&self) -> u32 {
+        // Relaxed: see `may_enable`.
+        self.rate_max.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_rate_max(&self, rate_max: u32) {
+        // SeqCst: see `publish`.
+        self.rate_max.store(rate_max, Ordering::SeqCst);
+        self.publish();
+    }
+
+    pub(super) fn directives(&self) -> Directives {
+        // Acquire: see `enables`.
+        let state = self.state.load(Ordering::Acquire);
+        let mut directives = self.rules(state).cloned().unwrap_or_default();
+        directives.set_default_level(default_level(state));
+        directives
+    }
+
+    /// Replaces the rules, and the default level if `directives` has one. Returns `false`, having
+    /// changed nothing, beyond [`RULE_SETS_MAX`].
+    pub(super) fn set_directives(&self, directives: &Directives) -> bool {
+        let rules = directives.without_default();
+        if rules.rules().len() > 0 && self.cache.get().is_none() {
+            let entries = (0..CACHE_ENTRIES).map(|_| AtomicU64::new(0)).collect();
+            let _set_by_another_thread = self.cache.set(Box::new(entries));
+        }
+        let holds_rules = |slot: &SetOnce<Directives>| {
+            if slot.get().is_none() {
+                let _set_by_another_thread = slot.set(Box::new(rules.clone()));
+            }
+            slot.get() == Some(&rules)
+        };
+        let Some(index) = self.rule_sets.iter().position(holds_rules) else { return false };
+        let level = directives.default_level();
+        self.change(&|state| (index as u32) << 8 | level.unwrap_or(default_level(state)) as u32);
+        true
+    }
+
+    /// Replaces the default level and keeps the rules.
+    pub(super) fn set_default(&self, level: Severity) {
+        self.change(&|state| state & !0xff | level as u32);
+    }
+
+    /// Calls `notify` now and after each change, on the thread that makes it.
+    pub(super) fn watch(&self, notify: Box<dyn Fn(Thresholds) + Send + Sync>) {
+        let watcher = Watcher { notify: AssertUnwindSafe(notify), next: SetOnce::new() };
+        let (mut link, mut watcher) = (&self.watchers, Box::new(watcher));
+        while let Err(returned) = link.set(watcher) {
+            watcher = returned;
+            link = link.get().map_or(link, |other| &other.next);
+        }
+        self.publish();
+    }
+
+    fn rules(&self, state: u32) -> Option<&Directives> {
+        self.rule_sets.get(state as usize >> 8)?.get()
+    }
+
+    fn change(&self, next: &dyn Fn(u32) -> u32) {
+        // SeqCst: see `publish`.
+        let _old = self.state.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |it| Some(next(it)));
+        self.publish();
+    }
+
+    /// Derives the other fields from `state`, `key` and `rate_max`. Repeats if they change
+    /// meanwhile, so that the last of several concurrent calls leaves current values.
+    fn publish(&self) {
+        let read = || {
+            // SeqCst: the stores must precede the next load, which notices a concurrent change.
+            let is_limited = self.rate_max.load(Ordering::SeqCst) > 0;
+            (self.state.load(Ordering::SeqCst), self.key.load(Ordering::SeqCst), is_limited)
+        };
+        let mut published = None;
+        while let Some(now) = Some(read()).filter(|now| Some(*now) != published) {
+            let (state, key, is_limited) = now;
+            let default = Threshold::from(default_level(state));
+            let levels = self.rules(state).into_iter().flat_map(Directives::rules);
+            let (lowest, highest) =
+                levels.fold((default, default), |(low, high), (_, it)| (low.min(it), high.max(it)));
+            let lowest = lowest.min(self.floor);
+            let direct = if self.is_indirect || is_limited { Threshold::OFF } else { highest };
+            // SeqCst: as above.
+            self.lowest.store(lowest.number(), Ordering::SeqCst);
+            self.highest.store(highest.number(), Ordering::SeqCst);
+            for (severity, slot) in Severity::ALL.into_iter().zip(&self.direct_keys) {
+                // SeqCst: as above.
+                slot.store(if direct.allows(severity) { key } else { 0 }, Ordering::SeqCst);
+            }
+            let watchers = std::iter::successors(self.watchers.get(), |it| it.next.get());
+            watchers.for_each(|watcher| (watcher.notify.0)(Thresholds { lowest, direct }));
+            published = Some(now);
+        }
+    }
+}
+
+fn default_level(state: u32) -> Severity {
+    Severity::from_number(state as u8).unwrap_or(Severity::Trace)
+}

@@ -1,0 +1,290 @@
+//! Decides whether a call that is not on the fast path is logged, and to which stream.
+//!
+//! Each call is routed once, before it is formatted: by the level of its origin, and then by the
+//! rate limit of its site. A call that only a more verbose destination wants is marked in its
+//! stream ID.
+
+use crate::client::logger::Logger;
+use crate::client::logger::levels::Thresholds;
+use crate::common::error::Code;
+use crate::common::ids::StreamId;
+use crate::common::names::is_reserved;
+use crate::record::directives::{Directives, Origin};
+use crate::record::site::SiteId;
+use crate::record::site::label::{self, Label};
+use crate::record::{Severity, Structured};
+
+/// The severity and stream of a record that was admitted.
+#[derive(Clone, Copy, Debug)]
+pub struct Route {
+    pub(in crate::client) severity: Severity,
+    pub(in crate::client) stream: StreamId,
+}
+
+impl Logger {
+    /// Routes a call with a registered descriptor.
+    #[inline(always)]
+    pub(in crate::client) fn route_site(&self, severity: Severity, id: SiteId) -> Option<Route> {
+        let hash = label::mix(0, id.to_bits());
+        let is_enabled = self.calls.levels.always_enables(severity)
+            || self.enables(severity, hash, &|| Label::of_id(id).origin);
+        self.route_by_level(severity, is_enabled)
+            .filter(|_| self.is_within_rate(hash, &|| Label::of_id(id)))
+    }
+
+    /// Routes any other call. `label` runs only if directives or a rate limit need it.
+    #[inline]
+    pub(in crate::client) fn route<'a>(
+        &self,
+        severity: Severity,
+        label: &dyn Fn() -> Label<'a>,
+    ) -> Option<Route> {
+        match self.needs_origin(severity) {
+            true => self.route_labelled(severity, label()),
+            false => Some(Route { severity, stream: self.stream }),
+        }
+    }
+
+    #[inline(never)]
+    fn route_labelled(&self, severity: Severity, label: Label<'_>) -> Option<Route> {
+        self.route_by_level(severity, self.directives_enable(severity, label.origin))
+            .filter(|_| !label.is_site() || self.is_within_rate(label.site_hash(), &|| label))
+    }
+
+    /// `is_enabled` is the answer of the directives.
+    #[inline(always)]
+    fn route_by_level(&self, severity: Severity, is_enabled: bool) -> Option<Route> {
+        let stream = match is_enabled {
+            true => self.stream,
+            false if self.calls.levels.floor.allows(severity) => {
+                StreamId(self.stream.0 | StreamId::BELOW_LEVEL)
+            }
+            false => return None,
+        };
+        Some(Route { severity, stream })
+    }
+
+    fn directives_enable(&self, severity: Severity, origin: Origin<'_>) -> bool {
+        let hash = || [origin.logger, origin.module, origin.file].into_iter().fold(1, label::hash);
+        self.calls.levels.always_enables(severity)
+            || self.is_enabled(severity) && self.enables(severity, hash(), &|| origin)
+    }
+
+    /// `hash` identifies `origin`, whose logger name defaults to that of this logger.
+    #[inline(never)]
+    fn enables<'a>(&self, severity: Severity, hash: u64, origin: &dyn Fn() -> Origin<'a>) -> bool {
+        let hash = label::mix(hash, self.bound.as_ref().map_or(0, |bound| bound.name_hash));
+        self.calls.levels.enables(severity, hash, &|| match origin() {
+            Origin { logger: [], module, file } => Origin { logger: self.name(), module, file },
+            named => named,
+        })
+    }
+
+    #[inline(always)]
+    fn is_within_rate<'a>(&self, hash: u64, label: &dyn Fn() -> Label<'a>) -> bool {
+        let rate_max = self.calls.levels.rate_max();
+        if rate_max == 0 {
+            return true;
+        }
+        // Without a node, the call goes on and is refused.
+        let Some(node) = self.calls.lineage.node() else { return true };
+        node.registry().is_within_rate((rate_max, self.calls.lineage.clock()), hash, label)
+    }
+}
+
+/// For bindings and framework adapters.
+#[doc(hidden)]
+impl Logger {
+    /// Returns whether the directives for `origin`, or a destination, enable this severity.
+    pub fn is_enabled_for(&self, severity: Severity, origin: Origin<'_>) -> bool {
+        self.calls.levels.floor.allows(severity) || self.directives_enable(severity, origin)
+    }
+
+    /// Returns whether the origin of a call decides if it is logged.
+    #[inline(always)]
+    pub fn needs_origin(&self, severity: Severity) -> bool {
+        !self.calls.levels.always_enables(severity) || self.calls.levels.rate_max() > 0
+    }
+
+    /// Applies the directives and the rate limit to a call whose attributes do not name its origin.
+    /// Unknown parts are empty or 0. Pass the result to [`Logger::log_routed`].
+    pub fn route_from(
+        &self,
+        severity: Severity,
+        origin: Origin<'_>,
+        (line, template): (u32, &[u8]),
+    ) -> Option<Route> {
+        self.route(severity, &|| Label { origin, line, template })
+    }
+
+    /// Like [`Logger::log_fields`], for a call that this logger has routed.
+    pub fn log_routed(
+        &self,
+        route: Route,
+        key: Option<&[u8]>,
+        body: Structured<'_>,
+        truncates: bool,
+    ) -> Result<(), Code> {
+        if body.fields.pairs().any(|(name, _)| is_reserved(name)) {
+            return self.refuse_as_invalid();
+        }
+        self.push_routed(route, key, &[], body, truncates)
+    }
+
+    /// Returns the directives in effect, with their default level.
+    pub fn directives(&self) -> Directives {
+        self.calls.levels.directives()
+    }
+
+    /// Replaces the client's rules, and its default level if `directives` has one. Returns `false`,
+    /// having changed nothing, if the client has already used 1,024 different sets of rules.
+    #[must_use]
+    pub fn set_directives(&self, directives: &Directives) -> bool {
+        self.calls.set_directives(directives)
+    }
+
+    /// Calls `notify` now and after each change of the levels, on the thread that makes it.
+    pub fn watch_levels(&self, notify: Box<dyn Fn(Thresholds) + Send + Sync>) {
+        self.calls.levels.watch(notify);
+    }
+}
+
+#[cfg(test)]
+#[cfg(not(any(loom, miri)))]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::sys::mutex::Mutex;
+    use crate::{Client, Config};
+
+    fn open(options: &str) -> Client {
+        Client::start(&Config::from_url(&format!("memory://?{options}")).unwrap()).unwrap()
+    }
+
+    fn texts(client: &Client) -> Vec<String> {
+        client.take_records().into_iter().map(|record| record.text).collect()
+    }
+
+    fn end_window(client: &Client) {
+        client.calls.lineage.node().unwrap().registry().summarize_suppressed(false);
+    }
+
+    #[test]
+    fn directives_apply_by_name_module_and_path_and_can_change() {
+        let client = open("level=info");
+        let loggers =
+            [Logger::clone(&client), client.named("db"), client.named("db").named("pool")];
+        let enabled = |directives: &str| {
+            assert!(client.set_directives(&directives.parse().unwrap()));
+            let passes = [(); 3].map(|()| {
+                for (n, log) in loggers.iter().enumerate() {
+                    crate::log!(log, Severity::Debug, "site{}", n).unwrap();
+                    crate::log!(log, Severity::Debug, "fmt{:?}", n).unwrap();
+                    crate::log!(log, Severity::Debug, "other{}", char::from(b'0' + n as u8))
+                        .unwrap();
+                    log.debug(format!("text{n}"));
+                    log.write(Severity::Debug, format_args!("write{n}")).unwrap();
+                }
+                texts(&client).join(" ")
+            });
+            assert!(passes.iter().all(|pass| *pass == passes[0]), "{passes:?}");
+            passes[0].clone()
+        };
+        let sites = "site0 fmt0 other0 site1 fmt1 other1 site2 fmt2 other2";
+        assert_eq!(enabled("info,db=debug,db.pool=info"), "site1 fmt1 other1 text1 write1");
+        assert_eq!(enabled("info,logdrive::client=debug"), sites);
+        assert_eq!(enabled("info,db=off,logger/route.rs=debug"), sites);
+        assert_eq!(enabled("debug,db=off,route.rs=warn"), "text0 write0");
+        assert_eq!(enabled("info,logdrive::ring=trace,web=trace"), "");
+        assert_eq!(enabled("debug").split(' ').count(), 15);
+        assert_eq!(enabled("info"), "");
+    }
+
+    #[test]
+    fn a_record_without_a_descriptor_is_matched_by_its_attributes() {
+        let client = open("level=error,db=info,net/pool.cc=info");
+        for (name, value) in
+            [("logger", "db"), ("target", "db::x"), ("code.file.path", "/net/pool.cc"), ("a", "db")]
+        {
+            client.log_with(Severity::Info, name, &[(name, value.as_bytes())]).unwrap();
+            client.log_values(Severity::Info, name, &[(name, &value)]).unwrap();
+            let room = client.claim(Severity::Info, &[(name, value.as_bytes())], 0).unwrap();
+            assert_eq!(room.is_null(), name == "a");
+            let _none_if_null = client.discard(room);
+            assert_eq!(texts(&client).len(), if name == "a" { 0 } else { 2 }, "{name}");
+        }
+    }
+
+    #[test]
+    fn set_level_keeps_the_rules_and_watchers_see_each_change() {
+        let (client, seen) = (open("level=warn,db=debug"), Arc::new(Mutex::new(Vec::new())));
+        let changes = seen.clone();
+        client.watch_levels(Box::new(move |it| {
+            changes.lock().push((it.lowest.name(), it.direct.name()));
+        }));
+        client.set_level(Severity::Trace);
+        assert_eq!(client.directives().to_string(), "trace,db=debug");
+        assert_eq!(*seen.lock(), [("debug", "warn"), ("trace", "debug")]);
+    }
+
+    #[test]
+    fn rule_sets_are_bounded_and_reused() {
+        let client = open("level=info");
+        let set = |n: usize| client.set_directives(&format!("m{n}=debug").parse().unwrap());
+        assert!((1..1024).all(set) && !set(1024) && set(7));
+        assert_eq!(client.directives().to_string(), "info,m7=debug");
+    }
+
+    #[test]
+    fn each_site_has_its_own_rate_and_suppressed_records_are_summarized() {
+        let client = open("site.rate_max=2/s");
+        let burst = |count: u32| {
+            for n in 0..count {
+                _ = crate::log!(client, Severity::Error, "a{}", n);
+                _ = crate::log!(client, Severity::Info, "b{:?}", n);
+            }
+            line!() - 3
+        };
+        let line = burst(5);
+        assert_eq!(texts(&client), ["a0", "b0", "a1", "b1"]);
+        assert_eq!(client.suppressed_records(), 6);
+        let check_summaries = |count: &str| {
+            let mut records = client.take_records();
+            records.sort_by(|a, b| a.text.cmp(&b.text));
+            let sites = [line, line + 1].map(|line| format!("{}:{line}", file!()));
+            let expected = |site| format!("logdrive: site.rate_max suppressed {count} from {site}");
+            assert_eq!(
+                Vec::from_iter(records.iter().map(|it| it.text.clone())),
+                sites.map(expected)
+            );
+            assert_eq!(records[0].attribute("suppressed"), count.split(' ').next());
+        };
+        end_window(&client);
+        check_summaries("3 records");
+        end_window(&client);
+        burst(3);
+        assert_eq!(texts(&client), ["a0", "b0", "a1", "b1"]);
+        client.clone().close(Duration::ZERO).unwrap();
+        check_summaries("1 record");
+        burst(3);
+        assert_eq!(client.suppressed_records(), 8, "calls after closing are refused instead");
+    }
+
+    #[test]
+    fn only_records_that_name_their_site_are_limited() {
+        let client = open("site.rate_max=1/s");
+        for _ in 0..3 {
+            client.named("db").info("plain");
+            for logger in ["a", "b"] {
+                let site = [("logger", logger.as_bytes()), ("template", b"took {}")];
+                assert_eq!(client.log_with(Severity::Info, logger, &site), Ok::<(), Code>(()));
+            }
+        }
+        assert_eq!(texts(&client), ["plain", "a", "b", "plain", "plain"]);
+        end_window(&client);
+        let summary = "logdrive: site.rate_max suppressed 2 records from a: took {}";
+        assert!(texts(&client).iter().any(|text| text == summary));
+    }
+}

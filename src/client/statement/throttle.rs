@@ -1,0 +1,114 @@
+//! Macros that run a log statement once, every n-th time, or at most once per interval.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::common::clock;
+
+/// Runs a log statement only the first time that it is reached.
+///
+/// Like [`every_n!`](crate::every_n!) and [`every!`](crate::every!), it keeps one state for all
+/// threads, and counts a pass whether or not the statement's severity is enabled.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// use logdrive::{every, every_n, info, once, warn};
+/// use std::time::Duration;
+///
+/// for row in 0..5 {
+///     once!(warn!(log, "slow path at row {row}"));
+///     every_n!(3, info!(log, "row {row}"));
+///     every!(Duration::from_secs(3600), info!(log, "still busy at row {row}"));
+/// }
+/// let texts: Vec<_> = log.logged().into_iter().map(|record| record.text).collect();
+/// assert_eq!(texts, ["slow path at row 0", "row 0", "still busy at row 0", "row 3"]);
+/// # Ok::<(), logdrive::Error>(())
+/// ```
+#[macro_export]
+macro_rules! once {
+    ($statement:expr $(,)?) => {
+        $crate::every_n!(0, $statement)
+    };
+}
+
+/// Runs a log statement the first time and then every `n`-th time, or only once if `n` is 0.
+/// See [`once!`](crate::once!) for an example.
+#[macro_export]
+macro_rules! every_n {
+    ($n:expr, $statement:expr $(,)?) => {
+        if $crate::throttle_state!().every_n($n) {
+            $statement;
+        }
+    };
+}
+
+/// Runs a log statement at most once per [`Duration`]. See [`once!`](crate::once!) for an example.
+#[macro_export]
+macro_rules! every {
+    ($interval:expr, $statement:expr $(,)?) => {
+        if $crate::throttle_state!().every($interval) {
+            $statement;
+        }
+    };
+}
+
+/// Expands to the state of one throttled statement.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! throttle_state {
+    () => {{
+        static STATE: $crate::statement::Throttle = $crate::statement::Throttle::new();
+        &STATE
+    }};
+}
+
+/// The state of one throttled statement: a count of passes, or the next time that it may run.
+#[derive(Debug, Default)]
+#[repr(transparent)]
+pub struct Throttle(AtomicU64);
+
+impl Throttle {
+    /// Creates the state of a statement that has not run.
+    pub const fn new() -> Self {
+        Self(AtomicU64::new(0))
+    }
+
+    /// Returns `true` for the first call and every `n`-th after it, or only the first if `n` is 0.
+    #[inline]
+    pub fn every_n(&self, n: u64) -> bool {
+        // Relaxed: a counter. The load keeps its cache line shared once nothing can change.
+        if n == 0 && self.0.load(Ordering::Relaxed) > 0 {
+            return false;
+        }
+        // Relaxed: as above.
+        self.0.fetch_add(1, Ordering::Relaxed).is_multiple_of(n)
+    }
+
+    /// Returns `true` if `interval` has passed since it last did.
+    pub fn every(&self, interval: Duration) -> bool {
+        self.is_due(clock::monotonic_nanos(), interval)
+    }
+
+    fn is_due(&self, now: u64, interval: Duration) -> bool {
+        let next = now.saturating_add(interval.as_nanos().try_into().unwrap_or(u64::MAX));
+        let advance = |due: u64| (now >= due).then_some(next);
+        // Relaxed: it only elects one thread.
+        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interval_starts_when_the_statement_runs() {
+        let throttle = Throttle::new();
+        let runs = |now: &u64| throttle.is_due(*now, Duration::from_nanos(10));
+        let times = [0, 9, 10, 19, 35, 40, 44, 45];
+        assert_eq!(Vec::from_iter(times.into_iter().filter(runs)), [0, 10, 35, 45]);
+        assert!(
+            throttle.is_due(55, Duration::MAX) && !throttle.is_due(u64::MAX - 1, Duration::MAX)
+        );
+    }
+}

@@ -1,0 +1,194 @@
+//! Context: attributes that a record gets from its logger, its thread's scope and its thread.
+//!
+//! A log call copies them, already encoded, into the record's context section. The reader resolves
+//! name collisions: the record's own attributes win, then the first context field of each name.
+
+use crate::record::Body;
+use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind};
+
+/// The most encoded bytes of a logger's bound fields, and of a thread's scope.
+const BYTES_MAX: usize = 4096;
+/// The most fields of each, besides the marker for omitted ones.
+const FIELDS_MAX: usize = 64;
+/// The largest context section: bound fields, scope and thread attributes.
+const SECTION_BYTES_MAX: usize = 3 * BYTES_MAX;
+/// The size of the section's length prefix.
+const LENGTH_BYTES: usize = size_of::<u16>();
+
+/// Replaces a value that does not fit.
+const TRUNCATED: &[u8] = b"[truncated]";
+/// The field that marks omitted fields.
+const OMITTED_NAME: &[u8] = b"_truncated";
+/// What is left for the other fields.
+const ROOM_BYTES: usize = BYTES_MAX - (FIELD_HEAD_BYTES + OMITTED_NAME.len() + TRUNCATED.len());
+
+/// The encoded fields of a context section, in order of precedence.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Section<'a>(pub(crate) [&'a [u8]; 3]);
+
+impl Section<'_> {
+    pub(crate) const EMPTY: Self = Self([&[]; 3]);
+
+    #[inline(always)]
+    fn field_bytes(&self) -> usize {
+        self.0[0].len() + self.0[1].len() + self.0[2].len()
+    }
+
+    #[inline(always)]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.field_bytes() == 0
+    }
+
+    /// An empty section is not written.
+    #[inline(always)]
+    pub(crate) fn encoded_bytes(&self) -> usize {
+        if self.is_empty() { 0 } else { LENGTH_BYTES + self.field_bytes() }
+    }
+
+    #[inline(always)]
+    pub(crate) fn encode(&self, mut put: impl FnMut(&[u8])) {
+        if !self.is_empty() {
+            put(&(self.field_bytes() as u16).to_le_bytes());
+            for part in self.0 {
+                if !part.is_empty() {
+                    put(part);
+                }
+            }
+        }
+    }
+}
+
+/// Splits the context section off the start of `bytes`, which are untrusted.
+#[inline]
+pub(super) fn split(bytes: &[u8]) -> Option<(Fields<'_>, &[u8])> {
+    let (length, rest) = bytes.split_first_chunk::<LENGTH_BYTES>()?;
+    let length = usize::from(u16::from_le_bytes(*length));
+    let (section, rest) = rest.split_at_checked(length).filter(|_| length <= SECTION_BYTES_MAX)?;
+    Some((Fields::parse(section)?, rest))
+}
+
+/// A record body with a context section.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct InContext<'a, B> {
+    pub(crate) context: Section<'a>,
+    pub(crate) body: B,
+}
+
+impl<B: Body> Body for InContext<'_, B> {
+    const IS_STATEMENT: bool = B::IS_STATEMENT;
+
+    #[inline(always)]
+    fn encoded_bytes(&self) -> usize {
+        self.body.encoded_bytes()
+    }
+
+    #[inline(always)]
+    fn encode(&self, put: impl FnMut(&[u8])) {
+        self.body.encode(put);
+    }
+
+    #[inline(always)]
+    fn layout(&self) -> (u8, usize) {
+        self.body.layout()
+    }
+
+    #[inline(always)]
+    fn context(&self) -> Section<'_> {
+        self.context
+    }
+}
+
+/// Iterates over the context fields that become attributes of a record with the attributes `own`.
+/// Yields the position of each, and the field alone.
+pub(super) fn visible<'a>(
+    own: Fields<'a>,
+    context: Fields<'a>,
+) -> impl Iterator<Item = (usize, Fields<'a>)> {
+    let mut earlier_bytes = 0;
+    each(context).enumerate().filter_map(move |(at, (name, field))| {
+        let earlier = Fields(&context.0[..earlier_bytes]);
+        earlier_bytes += field.len();
+        (!has(own, name) && !has(earlier, name)).then_some((at, Fields(field)))
+    })
+}
+
+/// Returns a record's own attributes, followed by the visible fields of its context.
+#[inline(never)]
+pub(super) fn merge<'a>(
+    own: Fields<'_>,
+    context: Fields<'_>,
+    out: &'a mut FieldsBuf,
+) -> Fields<'a> {
+    out.clear();
+    out.extend(own);
+    visible(own, context).for_each(|(_, field)| out.extend(field));
+    out.fields()
+}
+
+/// Replaces `out` with the fields of `outer` and `inner`. Each name keeps its first position and
+/// gets its last value.
+///
+/// The result respects [`BYTES_MAX`] and [`FIELDS_MAX`]. A value is replaced whole and never cut,
+/// because redaction may not recognize part of a secret.
+fn combine(outer: Fields<'_>, inner: Fields<'_>, out: &mut Vec<u8>) {
+    out.clear();
+    out.reserve((outer.0.len() + inner.0.len()).min(BYTES_MAX));
+    let (mut count, mut has_omitted) = (0, false);
+    for (name, field) in each(outer).chain(each(inner)) {
+        if has(Fields(out), name) {
+            continue;
+        }
+        let replacement = each(inner).filter(|(other, _)| *other == name).last();
+        let (field, room) = (replacement.map_or(field, |it| it.1), ROOM_BYTES - out.len());
+        let truncated_bytes = FIELD_HEAD_BYTES + name.len() + TRUNCATED.len();
+        if count == FIELDS_MAX || name == OMITTED_NAME || field.len().min(truncated_bytes) > room {
+            has_omitted = true;
+            continue;
+        }
+        count += 1;
+        if field.len() <= room { out.extend_from_slice(field) } else { push_truncated(out, name) }
+    }
+    if has_omitted {
+        push_truncated(out, OMITTED_NAME);
+    }
+}
+
+/// Iterates over the name and the whole encoding of each field.
+fn each(mut fields: Fields<'_>) -> impl Iterator<Item = (&[u8], &[u8])> {
+    std::iter::from_fn(move || {
+        let from = fields.0;
+        let (name, ..) = fields.next_encoded()?;
+        Some((name, &from[..from.len() - fields.0.len()]))
+    })
+}
+
+fn push_truncated(out: &mut Vec<u8>, name: &[u8]) {
+    for piece in [&Kind::String.head(name.len(), TRUNCATED.len())[..], name, TRUNCATED] {
+        out.extend_from_slice(piece);
+    }
+}
+
+#[inline]
+fn has(fields: Fields<'_>, name: &[u8]) -> bool {
+    fields.pairs().any(|(other, _)| other == name)
+}
+
+/// Owned fields that respect the limits of a context.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ContextBuf(Vec<u8>);
+
+impl ContextBuf {
+    pub(crate) const fn new() -> Self {
+        Self(Vec::new())
+    }
+
+    /// Replaces the fields with those of `outer` and `inner`, and keeps the memory.
+    pub(crate) fn set(&mut self, outer: Fields<'_>, inner: Fields<'_>) {
+        combine(outer, inner, &mut self.0);
+    }
+
+    #[inline(always)]
+    pub(crate) fn fields(&self) -> Fields<'_> {
+        Fields(&self.0)
+    }
+}

@@ -1,0 +1,273 @@
+//! Counts records and bytes per call site.
+//!
+//! Each encoder keeps a [`Tally`] and adds it to the shared [`SiteCounts`] after each slice.
+//! Records with a descriptor are counted exactly. Identifying any other record takes a pass over
+//! its attributes, so a large slice counts only a random sample of those.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crate::record::RecordView;
+use crate::record::site::label::Label;
+use crate::record::site::{self, Call};
+use crate::sys::mutex::Mutex;
+
+/// The most sites without a descriptor. Further ones count as unidentified.
+const LABELLED_SITES_MAX: usize = 4096;
+/// The most bytes that are kept of a name, path or template.
+const TEXT_BYTES_MAX: usize = 200;
+/// This many records without a descriptor are identified in each slice before sampling starts.
+const EXACT_RECORDS: u32 = 64;
+/// The mean distance between samples.
+const SAMPLE_DISTANCE: u32 = 16;
+
+/// The volume of one call site. For unidentified records, all strings are empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SiteCount {
+    /// The logger name or Rust module.
+    pub(crate) logger: String,
+    pub(crate) file: String,
+    pub(crate) line: u32,
+    pub(crate) template: String,
+    pub(crate) records: u64,
+    /// Encoded for the output, before compression.
+    pub(crate) bytes: u64,
+}
+
+impl SiteCount {
+    fn new(label: &Label<'_>, Volume { records, bytes }: Volume) -> Self {
+        let text = |bytes: &[u8]| {
+            String::from_utf8_lossy(&bytes[..bytes.len().min(TEXT_BYTES_MAX)]).into_owned()
+        };
+        // The end of a path says more than its start.
+        let file = &label.origin.file[label.origin.file.len().saturating_sub(TEXT_BYTES_MAX)..];
+        let (logger, file, template) = (text(label.name()), text(file), text(label.template));
+        Self { logger, file, line: label.line, template, records, bytes }
+    }
+}
+
+/// Parses a value of `site.rate_max`, such as `1000/s`, into records per second. 0 means no limit.
+pub(crate) fn parse_rate(text: &str) -> Option<u32> {
+    match text.trim() {
+        "off" | "0" => Some(0),
+        rate => rate.strip_suffix("/s")?.parse().ok(),
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Volume {
+    records: u64,
+    bytes: u64,
+}
+
+impl Volume {
+    #[inline(always)]
+    fn add(&mut self, other: Volume) {
+        self.records += other.records;
+        self.bytes += other.bytes;
+    }
+}
+
+/// The cumulative counts of one pipeline.
+#[derive(Debug, Default)]
+pub(crate) struct SiteCounts(Mutex<Totals>);
+
+#[derive(Debug, Default)]
+struct Totals {
+    /// By descriptor index.
+    registered: Vec<Volume>,
+    /// By the hash of the label.
+    labelled: HashMap<u64, SiteCount>,
+    unidentified: Volume,
+}
+
+impl SiteCounts {
+    /// Returns up to `limit` sites with the most bytes, in descending order.
+    #[cfg_attr(not(test), allow(dead_code, reason = "nothing publishes the counts yet"))]
+    pub(crate) fn busiest(&self, limit: usize) -> Vec<SiteCount> {
+        let totals = self.0.lock();
+        let mut busiest: Vec<SiteCount> = Vec::new();
+        let mut offer = |bytes: u64, make: &dyn Fn() -> SiteCount| {
+            let at = busiest.partition_point(|other| other.bytes >= bytes);
+            if bytes > 0 && at < limit {
+                busiest.truncate(limit - 1);
+                busiest.insert(at, make());
+            }
+        };
+        let mut unidentified = totals.unidentified;
+        let registered = (0..=u16::MAX).zip(&totals.registered);
+        for (index, volume) in registered.filter(|(_, volume)| volume.records > 0) {
+            match Label::of_index(index) {
+                label if label.is_site() => {
+                    offer(volume.bytes, &|| SiteCount::new(&label, *volume))
+                }
+                _ => unidentified.add(*volume),
+            }
+        }
+        totals.labelled.values().for_each(|count| offer(count.bytes, &|| count.clone()));
+        offer(unidentified.bytes, &|| SiteCount::new(&Label::default(), unidentified));
+        busiest
+    }
+}
+
+/// One encoder's counts for the current slice.
+#[derive(Debug, Default)]
+pub(crate) struct Tally {
+    shared: Arc<SiteCounts>,
+    /// By descriptor index.
+    registered: Vec<Volume>,
+    /// The indexes with records in this slice.
+    touched: Vec<u16>,
+    unidentified: Volume,
+    /// The records with attributes but no descriptor in this slice.
+    seen: u32,
+    /// Those of them since the last sample. The next sample stands for them.
+    unsampled: u32,
+    /// The value of `seen` at the next sample.
+    next_sample: u32,
+}
+
+impl Tally {
+    pub(crate) fn new(shared: Arc<SiteCounts>) -> Self {
+        Self { shared, ..Self::default() }
+    }
+
+    /// Counts a record with a descriptor, which has `bytes` in the output.
+    #[inline(always)]
+    pub(crate) fn count_call(&mut self, index: u16, bytes: usize) {
+        let volume = Volume { records: 1, bytes: bytes as u64 };
+        match self.registered.get_mut(usize::from(index)) {
+            Some(sum) if sum.records > 0 => sum.add(volume),
+            _ => self.touch(index, volume),
+        }
+    }
+
+    #[cold]
+    fn touch(&mut self, index: u16, volume: Volume) {
+        grow(&mut self.registered, index).add(volume);
+        self.touched.push(index);
+    }
+
+    /// Counts any record, given in its ring encoding and as read.
+    #[inline(always)]
+    pub(crate) fn count(&mut self, encoded: &[u8], record: &RecordView<'_>, bytes: usize) {
+        if let Some(index) = Call::index_of(encoded) {
+            self.count_call(index, bytes);
+        } else if !record.has_attributes() {
+            self.unidentified.add(Volume { records: 1, bytes: bytes as u64 });
+        } else {
+            (self.seen, self.unsampled) = (self.seen + 1, self.unsampled + 1);
+            if self.seen >= self.next_sample {
+                self.sample(record, bytes as u64);
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn sample(&mut self, record: &RecordView<'_>, bytes: u64) {
+        let records = u64::from(std::mem::take(&mut self.unsampled));
+        let volume = Volume { records, bytes: records * bytes };
+        if self.seen >= EXACT_RECORDS {
+            // Irregular, so that statements that alternate are sampled alike.
+            let random = site::label::mix(record.ticks, self.seen.into()) as u32;
+            self.next_sample = self.seen + 1 + random % (2 * SAMPLE_DISTANCE - 1);
+        }
+        let label = Label::of_attributes(record.fields());
+        if !label.is_site() && label.name().is_empty() {
+            return self.unidentified.add(volume);
+        }
+        let (key, labelled) = (label.site_hash(), &mut self.shared.0.lock().labelled);
+        if let Some(count) = labelled.get_mut(&key) {
+            count.records += volume.records;
+            count.bytes += volume.bytes;
+        } else if labelled.len() < LABELLED_SITES_MAX {
+            labelled.insert(key, SiteCount::new(&label, volume));
+        } else {
+            self.unidentified.add(volume);
+        }
+    }
+
+    /// Adds the slice's counts to the shared ones. Unsampled records carry over to the next slice.
+    pub(crate) fn end_slice(&mut self) {
+        let mut totals = self.shared.0.lock();
+        for index in self.touched.drain(..) {
+            let volume = std::mem::take(&mut self.registered[usize::from(index)]);
+            grow(&mut totals.registered, index).add(volume);
+        }
+        totals.unidentified.add(std::mem::take(&mut self.unidentified));
+        (self.seen, self.next_sample) = (0, 0);
+    }
+}
+
+fn grow(volumes: &mut Vec<Volume>, index: u16) -> &mut Volume {
+    let index = usize::from(index);
+    volumes.resize(volumes.len().max(index + 1), Volume::default());
+    &mut volumes[index]
+}
+
+#[cfg(test)]
+#[cfg(not(miri))]
+mod tests {
+    use super::*;
+    use crate::common::ids::StreamId;
+    use crate::record::site::{Descriptor, Dialect, Location};
+    use crate::record::{Record, Severity};
+
+    fn count(tally: &mut Tally, ticks: u64, attributes: &[(&str, &[u8])], bytes: usize) {
+        let (severity, stream) = (Severity::Info, StreamId(0));
+        let encoded = Record { severity, stream, ticks, key: None, attributes, body: "" }.encoded();
+        tally.count(&encoded, &RecordView::parse(&encoded).unwrap(), bytes);
+    }
+
+    #[test]
+    fn encoders_add_up_and_sites_are_ordered_by_bytes() {
+        let location = Location { file: b"a.rs", line: 7, function: b"" };
+        let (dialect, format) = (Dialect::Literal, b"counted");
+        let site = Descriptor { dialect, format, arguments: 0, names: &[], location, flags: 0 };
+        let index = site.register_in_module(&[], b"shop::db").unwrap().to_bits() as u16;
+        let counts = Arc::new(SiteCounts::default());
+        for mut tally in [(); 2].map(|()| Tally::new(counts.clone())) {
+            for _slice in 0..2 {
+                (0..3).for_each(|_| tally.count_call(index, 10));
+                count(&mut tally, 0, &[("logger", b"web"), ("template", b"took {}")], 50);
+                count(&mut tally, 0, &[("other", b"")], 1);
+                count(&mut tally, 0, &[], 1);
+                tally.end_slice();
+            }
+        }
+        let describe = |SiteCount { logger, file, line, template, records, bytes }| {
+            format!("{logger} {file}:{line} {template}: {records} {bytes}")
+        };
+        let expected = ["web :0 took {}: 4 200", "shop::db a.rs:7 counted: 12 120", " :0 : 8 8"];
+        for limit in 0..5 {
+            let busiest = Vec::from_iter(counts.busiest(limit).into_iter().map(describe));
+            assert_eq!(busiest, expected[..limit.min(3)]);
+        }
+    }
+
+    #[test]
+    fn sampling_is_fair_to_alternating_sites_and_keeps_the_total() {
+        let counts = Arc::new(SiteCounts::default());
+        let mut tally = Tally::new(counts.clone());
+        for n in 0..64_001 {
+            if n % 8_000 == 0 {
+                tally.end_slice();
+            }
+            count(&mut tally, 90 * n, &[("template", [b"a", b"b"][n as usize % 2])], 1);
+        }
+        let records = Vec::from_iter(counts.busiest(9).iter().map(|site| site.records));
+        assert_eq!(records[0] + records[1], 64_001);
+        assert!(records[0] < 34_000, "{records:?}");
+    }
+
+    #[test]
+    fn sites_beyond_the_limit_count_as_unidentified() {
+        let counts = Arc::new(SiteCounts::default());
+        let mut tally = Tally::new(counts.clone());
+        for n in 0..LABELLED_SITES_MAX + 10 {
+            count(&mut tally, 0, &[("template", n.to_string().as_bytes())], 1);
+            tally.end_slice();
+        }
+        assert_eq!(counts.busiest(1), [SiteCount { records: 10, bytes: 10, ..Default::default() }]);
+    }
+}

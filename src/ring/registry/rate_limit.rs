@@ -1,0 +1,198 @@
+//! `site.rate_max`: a limit on the records of each call site per window of one second.
+//!
+//! A call adds 1 to its site's counter and reads no clock. A background thread ends each window: it
+//! resets the counters, and logs how many calls of each site were suppressed.
+
+use std::io::Write as _;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+
+use crate::common::ids::{Moment, StreamId};
+use crate::record::site::label::Label;
+use crate::record::value::{FieldsBuf, Value};
+use crate::record::{Record, SUPPRESSED_NAME, Severity, Structured};
+use crate::sys::intern::Interner;
+
+/// The most sites that are limited. Further ones are not.
+const BUCKETS: usize = 8192;
+const WINDOW_NANOS: u64 = 1_000_000_000;
+const PROBES_MAX: usize = 32;
+/// The most bytes of the name of a site in a summary.
+const NAME_BYTES_MAX: usize = 200;
+
+/// The names of the sites, in at most 512 KiB. Calls cannot allocate them.
+static NAMES: Interner<16_384> = Interner::new();
+
+#[derive(Default)]
+struct Bucket {
+    /// 0 while it is free. Never freed.
+    key: AtomicU64,
+    /// The calls in the current window that were admitted, or a few more.
+    calls: AtomicU64,
+    /// Suppressed calls that are not yet in a summary.
+    unreported: AtomicU64,
+    /// The index in [`NAMES`] plus 1, or 0 if the calls are not limited.
+    name: AtomicU32,
+}
+
+/// The call counts of one process and client.
+pub(crate) struct RateLimiter {
+    buckets: Box<[Bucket]>,
+    /// The suppressed calls that are in summaries.
+    reported: AtomicU64,
+    /// The [`Moment`] at which the current window ends.
+    window_end: AtomicU64,
+}
+
+impl RateLimiter {
+    pub(crate) fn new(now: Moment) -> Self {
+        let buckets = (0..BUCKETS).map(|_| Bucket::default()).collect();
+        let window_end = AtomicU64::new(now.0 + WINDOW_NANOS);
+        Self { buckets, reported: AtomicU64::new(0), window_end }
+    }
+
+    /// Returns `true` once for each window that has ended. A late call does not shift the schedule.
+    pub(super) fn is_due(&self, now: Moment) -> bool {
+        let next = |end: u64| Some(now.0 - now.0.checked_sub(end)? % WINDOW_NANOS + WINDOW_NANOS);
+        // Relaxed: it only elects one thread.
+        self.window_end.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+    }
+
+    /// Counts a call of the site with the hash `key`, and returns whether it is within the limit.
+    #[inline]
+    pub(crate) fn admits<'a>(
+        &self,
+        rate_max: u64,
+        key: u64,
+        label: &dyn Fn() -> Label<'a>,
+    ) -> bool {
+        let (first, key) = (&self.buckets[(key >> 32) as usize % BUCKETS], key | 1);
+        // Relaxed: counters. `NAMES` publishes its own entries.
+        let is_first = first.key.load(Ordering::Relaxed) == key;
+        let Some(bucket) = is_first.then_some(first).or_else(|| self.find(key, label)) else {
+            return true;
+        };
+        // Relaxed: as above.
+        let is_admitted = bucket.name.load(Ordering::Relaxed) == 0
+            || bucket.calls.load(Ordering::Relaxed) < rate_max
+                && bucket.calls.fetch_add(1, Ordering::Relaxed) < rate_max;
+        if !is_admitted {
+            // Relaxed: as above.
+            bucket.unreported.fetch_add(1, Ordering::Relaxed);
+        }
+        is_admitted
+    }
+
+    #[cold]
+    fn find<'a>(&self, key: u64, label: &dyn Fn() -> Label<'a>) -> Option<&Bucket> {
+        let probes = (0..PROBES_MAX).map(|at| &self.buckets[((key >> 32) as usize + at) % BUCKETS]);
+        for bucket in probes {
+            let claim = |old: u64| (old == 0).then_some(key);
+            // Relaxed: see `admits`.
+            match bucket.key.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim) {
+                Ok(_) => bucket.name.store(intern_name(&label()), Ordering::Relaxed),
+                Err(other) if other != key => continue,
+                Err(_) => {}
+            }
+            return Some(bucket);
+        }
+        None
+    }
+
+    /// The number of calls that were suppressed so far.
+    pub(crate) fn suppressed(&self) -> u64 {
+        // Relaxed: statistics.
+        let unreported = self.buckets.iter().map(|it| it.unreported.load(Ordering::Relaxed));
+        self.reported.load(Ordering::Relaxed) + unreported.sum::<u64>()
+    }
+
+    /// Starts a new window, and passes a summary for each site with suppressed calls to `log`. If
+    /// that returns `false`, the next summary includes them.
+    pub(super) fn end_window(
+        &self,
+        ticks: u64,
+        log: &mut dyn FnMut(&Record<'_, Structured<'_>>) -> bool,
+    ) {
+        for bucket in &self.buckets {
+            // Relaxed: see `admits`.
+            let Some(name) = bucket.name.load(Ordering::Relaxed).checked_sub(1) else { continue };
+            bucket.calls.store(0, Ordering::Relaxed);
+            let count = bucket.unreported.swap(0, Ordering::Relaxed);
+            if count > 0 {
+                let name = NAMES.get(name as u16).unwrap_or_default();
+                let is_logged = summarize(name, count, ticks, log);
+                let counter = if is_logged { &self.reported } else { &bucket.unreported };
+                // Relaxed: a counter.
+                counter.fetch_add(count, Ordering::Relaxed);
+            }
+        }
+    }
+}
+
+/// Returns the value for [`Bucket::name`].
+fn intern_name(label: &Label<'_>) -> u32 {
+    let mut buffer = [0; NAME_BYTES_MAX];
+    let mut rest = &mut buffer[..];
+    let (file, mut digits) = (label.origin.file, itoa::Buffer::new());
+    let pieces: [&[u8]; 3] = if label.has_location() {
+        let end_of_path = &file[file.len().saturating_sub(NAME_BYTES_MAX - ":4294967295".len())..];
+        [end_of_path, b":", digits.format(label.line).as_bytes()]
+    } else if label.name().is_empty() {
+        [label.template, b"", b""]
+    } else {
+        [label.name(), b": ", label.template]
+    };
+    let _truncated = pieces.iter().try_for_each(|piece| rest.write_all(piece));
+    let length = NAME_BYTES_MAX - rest.len();
+    let index = label.is_site().then(|| NAMES.intern(&buffer[..length])).flatten();
+    index.map_or(0, |index| u32::from(index) + 1)
+}
+
+fn summarize(
+    name: &[u8],
+    count: u64,
+    ticks: u64,
+    log: &mut dyn FnMut(&Record<'_, Structured<'_>>) -> bool,
+) -> bool {
+    let (site, plural) = (String::from_utf8_lossy(name), if count == 1 { "" } else { "s" });
+    let text = format!("logdrive: site.rate_max suppressed {count} record{plural} from {site}");
+    let mut fields = FieldsBuf::default();
+    fields.push_as_string(SUPPRESSED_NAME.as_bytes(), Value::Unsigned(count));
+    fields.push("suppressed", Value::Unsigned(count));
+    fields.push("site", Value::String(site.as_bytes()));
+    let body = Structured { fields: fields.fields(), time: None, text: text.as_bytes() };
+    let (severity, stream) = (Severity::Warn, StreamId(0));
+    log(&Record { severity, stream, ticks, key: None, attributes: &[], body })
+}
+
+#[cfg(all(test, not(loom)))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn windows_end_on_a_fixed_schedule() {
+        let limiter = RateLimiter::new(Moment(0));
+        let is_due = |millis: &u64| limiter.is_due(Moment(millis * 1_000_000));
+        let times = [999, 1090, 1100, 2000, 5500, 5600, 6000];
+        assert_eq!(Vec::from_iter(times.into_iter().filter(is_due)), [1090, 2000, 5500, 6000]);
+    }
+
+    #[test]
+    fn concurrent_calls_are_admitted_or_counted_and_a_failed_summary_is_retried() {
+        let limiter = RateLimiter::new(Moment(0));
+        let label = || Label { template: b"busy", ..Label::default() };
+        let admitted = || (0..500).filter(|_| limiter.admits(100, 7, &label)).count();
+        assert!(limiter.admits(100, 7, &label));
+        let admitted: usize = std::thread::scope(|scope| {
+            [(); 4].map(|()| scope.spawn(admitted)).map(|it| it.join().unwrap()).iter().sum()
+        });
+        assert_eq!((admitted, limiter.suppressed()), (99, 1901));
+        let mut counts = Vec::new();
+        for has_room in [false, true, true] {
+            limiter.end_window(0, &mut |summary| {
+                counts.push(summary.body.fields.get("suppressed") == Some(Value::Unsigned(1901)));
+                has_room
+            });
+        }
+        assert_eq!((counts, limiter.suppressed()), (vec![true; 2], 1901));
+    }
+}

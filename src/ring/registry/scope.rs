@@ -1,0 +1,159 @@
+//! The calling thread's context: its stack of scopes, and its ID and name.
+//!
+//! A forked child keeps the scopes of the forking thread, and reads its own ID.
+
+use std::cell::RefCell;
+use std::mem::ManuallyDrop;
+use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
+
+use crate::record::context::{ContextBuf, Section};
+use crate::record::value::{Fields, FieldsBuf, Value};
+use crate::ring::registry::{SEATS, leave_all, set_in_scope};
+use crate::sys::{fork, local, thread, thread_end};
+
+/// The deepest nesting of scopes. A deeper one adds no fields.
+const DEPTH_MAX: usize = 256;
+/// Each thread takes this many tokens at a time, so that no two threads use the same.
+const TOKEN_BLOCK: u64 = 1 << 20;
+
+static NEXT_TOKEN_BLOCK: AtomicU64 = AtomicU64::new(TOKEN_BLOCK);
+
+thread_local! {
+    /// Freed by [`clear`], after the destructors of other thread-locals, which may log.
+    static CONTEXT: ManuallyDrop<RefCell<ThreadContext>> =
+        const { ManuallyDrop::new(RefCell::new(ThreadContext::new())) };
+}
+
+struct ThreadContext {
+    /// Each scope has the fields of the outer ones too. Those from `depth` on only keep memory.
+    scopes: Vec<(u64, ContextBuf)>,
+    depth: usize,
+    last_token: u64,
+    /// The attributes of the thread, and the process generation that read them, or 0.
+    identity: (u64, ContextBuf),
+}
+
+impl ThreadContext {
+    const fn new() -> Self {
+        let identity = (0, ContextBuf::new());
+        Self { scopes: Vec::new(), depth: 0, last_token: TOKEN_BLOCK - 1, identity }
+    }
+
+    #[inline(always)]
+    fn fields(&self) -> Fields<'_> {
+        innermost(&self.scopes, self.depth)
+    }
+
+    fn push(&mut self, fields: Fields<'_>) -> Option<u64> {
+        if self.depth == DEPTH_MAX {
+            return None;
+        }
+        if self.depth == self.scopes.len() {
+            thread_end::call_at_end(leave_all);
+            self.scopes.push(Default::default());
+        }
+        self.last_token += 1;
+        if self.last_token.is_multiple_of(TOKEN_BLOCK) {
+            // Relaxed: only uniqueness matters.
+            self.last_token = NEXT_TOKEN_BLOCK.fetch_add(TOKEN_BLOCK, Ordering::Relaxed);
+        }
+        let (outer, unused) = self.scopes.split_at_mut(self.depth);
+        unused[0].0 = self.last_token;
+        unused[0].1.set(innermost(outer, self.depth), fields);
+        self.depth += 1;
+        Some(self.last_token)
+    }
+
+    #[cold]
+    fn read_identity(&mut self) {
+        thread_end::call_at_end(leave_all);
+        let (mut fields, mut buffer) = (FieldsBuf::default(), [0; _]);
+        fields.push("thread.id", Value::Unsigned(thread::current_id()));
+        fields.push("thread.name", Value::String(thread::current_name(&mut buffer)));
+        self.identity.1.set(Fields::default(), fields.fields());
+        self.identity.0 = fork::generation();
+    }
+}
+
+#[inline(always)]
+fn innermost(scopes: &[(u64, ContextBuf)], depth: usize) -> Fields<'_> {
+    scopes.get(depth.wrapping_sub(1)).map(|(_, buffer)| buffer.fields()).unwrap_or_default()
+}
+
+/// Runs `change`, unless the thread is inside a log call or another change.
+fn update<T>(change: impl FnOnce(&mut ThreadContext) -> Option<T>) -> Option<T> {
+    CONTEXT.with(|context| {
+        SEATS.with(|seats| {
+            let mut seats = seats.try_borrow_mut().ok()?;
+            let mut context = context.try_borrow_mut().ok()?;
+            // SeqCst: a signal handler must see the borrows before anything changes.
+            compiler_fence(Ordering::SeqCst);
+            let outcome = change(&mut context);
+            set_in_scope(&mut seats, context.depth > 0);
+            // SeqCst: it must see all changes before the borrows end.
+            compiler_fence(Ordering::SeqCst);
+            outcome
+        })
+    })
+}
+
+/// Adds `fields` to the thread's records, and returns a token for [`exit`], which is never 0.
+///
+/// Returns `None` beyond [`DEPTH_MAX`], and inside a log call.
+pub(crate) fn enter(fields: Fields<'_>) -> Option<u64> {
+    update(|context| context.push(fields))
+}
+
+/// Ends a scope of this thread, and those inside it. Returns `false` if it is not open.
+pub(crate) fn exit(token: u64) -> bool {
+    update(|context| {
+        let open = &context.scopes[..context.depth];
+        context.depth = open.iter().rposition(|(own, _)| *own == token)?;
+        Some(())
+    })
+    .is_some()
+}
+
+/// Calls `then` with the context of a record whose logger has the fields `bound`.
+///
+/// Returns `None` in a signal handler that has interrupted a change.
+#[inline(always)]
+pub(crate) fn with_context<T>(
+    bound: Fields<'_>,
+    sends_thread: bool,
+    then: impl FnOnce(Section<'_>) -> Option<T>,
+) -> Option<T> {
+    local::with(
+        &CONTEXT,
+        #[inline(always)]
+        |cell| {
+            if sends_thread && cell.try_borrow().ok()?.identity.0 != fork::generation() {
+                cell.try_borrow_mut().ok()?.read_identity();
+            }
+            let context = cell.try_borrow().ok()?;
+            let identity = if sends_thread { context.identity.1.fields().as_bytes() } else { &[] };
+            then(Section([bound.as_bytes(), context.fields().as_bytes(), identity]))
+        },
+    )
+}
+
+/// Returns a copy of the fields of the thread's scopes.
+pub(crate) fn current() -> ContextBuf {
+    let mut copy = ContextBuf::new();
+    CONTEXT.with(|context| {
+        if let Ok(context) = context.try_borrow() {
+            copy.set(context.fields(), Fields::default());
+        }
+    });
+    copy
+}
+
+/// Whether the thread has a scope, or is changing it.
+pub(super) fn is_active() -> bool {
+    CONTEXT.with(|context| context.try_borrow().ok().is_none_or(|context| context.depth > 0))
+}
+
+/// Frees the memory at the end of a thread.
+pub(super) fn clear() {
+    update(|context| Some(std::mem::replace(context, ThreadContext::new())));
+}
