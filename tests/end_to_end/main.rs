@@ -1,35 +1,35 @@
-//! The whole path with real processes and sockets: what was accepted is what comes out of the
-//! receivers' files, each record once, whatever is killed, cut, refused or closed meanwhile.
+//! Tests of the whole path with real processes and sockets, under kills, cut connections,
+//! rejections and closes.
 //!
-//! The oracle is reference/reliability.md's: every accepted record is delivered or named
-//! (conservation), nothing else is (no phantom, no garbage), once after de-duplication (unique), in
-//! order per thread.
+//! Every accepted record must be delivered or reported as lost, nothing else may be delivered, no
+//! record may appear twice after deduplication, and each thread's order must hold. See
+//! `support::oracle`.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 #[path = "../support/mod.rs"]
 mod support;
 
-mod answers;
+mod adoption;
 mod application;
 mod bad_input;
-mod blocked;
+mod blocked_topic;
 mod closing;
 mod clusters;
 mod context;
 mod contract;
 mod dead_letters;
 mod destinations;
+mod directories;
+mod error_responses;
 mod events;
+mod fresh_first;
 mod full_disk;
-mod heirs;
 mod network;
-mod order;
-mod places;
-mod reports;
+mod refusal_reports;
+mod shared_name;
 mod ship;
-mod ship_stuck;
+mod ship_stalled;
 mod signals;
 mod threads;
 mod topics;
-mod two_of_a_name;

@@ -88,7 +88,7 @@ fn a_program_delivers_what_the_one_left_whose_process_it_took_over() {
     let dirs = [site.receiver_dir(0)];
     let receiver = ReceiverProcess::start(&dirs[0], &[]);
     let mut program = Command::new(std::env::current_exe().unwrap())
-        .args(["heirs::child_process", "--exact"])
+        .args(["adoption::child_process", "--exact"])
         .env(REPLACED_URL, site.url(&[receiver.address], "adoption.interval=100ms"))
         .stdout(Stdio::null())
         .spawn()
