@@ -3,6 +3,7 @@
 //! Invariant: a record is exactly one line, and nothing in it can control a terminal.
 
 use std::fmt::Write as _;
+use std::io::Write as _;
 use std::time::Duration;
 
 use crate::batch::RecordView;
@@ -39,10 +40,51 @@ pub(crate) struct Renderer {
     /// `None` for text.
     json: Option<(Style, Encoder)>,
     has_colour: bool,
-    /// The last timestamp and its text, which consecutive records mostly share.
-    time: (Option<i64>, String),
+    surroundings: Surroundings,
     fields: FieldsBuf,
     document: Vec<u8>,
+}
+
+/// The text around a message. Consecutive records often share it, or at least its timestamp.
+#[derive(Default)]
+struct Surroundings {
+    before: String,
+    after: String,
+    /// The encoded headers that `before` and `after` were rendered from.
+    headers: Vec<u8>,
+    has_key: bool,
+    timestamp_ms: Option<i64>,
+    timestamp: String,
+}
+
+impl Surroundings {
+    #[inline]
+    fn fits(&self, record: &RecordView<'_>) -> bool {
+        self.timestamp_ms == Some(record.timestamp_ms)
+            && (!self.has_key && record.key.is_none())
+            && self.headers == record.headers().as_bytes()
+    }
+
+    fn render(&mut self, record: &RecordView<'_>, has_colour: bool) {
+        let (severity, nanos, attributes) = parts(record);
+        if self.timestamp_ms.replace(record.timestamp_ms) != Some(record.timestamp_ms) {
+            self.timestamp = UtcMillis(record.timestamp_ms).to_string();
+        }
+        record.headers().as_bytes().clone_into(&mut self.headers);
+        self.has_key = record.key.is_some();
+        self.before.clear();
+        match nanos {
+            Some(nanos) => _ = write!(self.before, "{}", UtcNanos(nanos)),
+            None => self.before.push_str(&self.timestamp),
+        }
+        let severity = severity.unwrap_or_default();
+        match has_colour.then(|| colour(severity)).flatten() {
+            Some(colour) => self.before.extend([" ", colour, &line::plain(severity), RESET]),
+            None => line::append_part(&mut self.before, severity),
+        }
+        self.after.clear();
+        line::append_attributes(&mut self.after, attributes);
+    }
 }
 
 impl Renderer {
@@ -50,11 +92,11 @@ impl Renderer {
     pub(crate) fn new(style: Option<Style>, has_colour: bool) -> Self {
         let json = style.map(|style| (style, Encoder::new(style)));
         let (fields, document) = (FieldsBuf::unbounded(), Vec::new());
-        Self { json, has_colour, time: Default::default(), fields, document }
+        Self { json, has_colour, surroundings: Surroundings::default(), fields, document }
     }
 
     /// Appends one line. Unless the record `is_own`, it may have been stored in another format.
-    pub(crate) fn append(&mut self, out: &mut String, record: &RecordView<'_>, is_own: bool) {
+    pub(crate) fn append(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();
         match &mut self.json {
             None => self.append_text(out, record),
@@ -76,26 +118,23 @@ impl Renderer {
                 append_json(out, &self.document);
             }
         }
-        out.push('\n');
+        out.push(b'\n');
     }
 
-    fn append_text(&mut self, out: &mut String, record: &RecordView<'_>) {
-        let (severity, nanos, attributes) = parts(record);
-        let (time_ms, time) = &mut self.time;
-        if let Some(nanos) = nanos {
-            let _infallible = write!(out, "{}", UtcNanos(nanos));
-        } else {
-            if time_ms.replace(record.timestamp_ms) != Some(record.timestamp_ms) {
-                *time = UtcMillis(record.timestamp_ms).to_string();
+    fn append_text(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>) {
+        if !self.surroundings.fits(record) {
+            self.surroundings.render(record, self.has_colour);
+        }
+        out.extend_from_slice(self.surroundings.before.as_bytes());
+        let message = line::without_line_ending(record.value.unwrap_or_default());
+        if !message.is_empty() {
+            out.push(b' ');
+            match line::is_printable_ascii(message) {
+                true => out.extend_from_slice(message),
+                false => out.extend_from_slice(line::plain(message).as_bytes()),
             }
-            out.push_str(time);
         }
-        let severity = severity.unwrap_or_default();
-        match self.has_colour.then(|| colour(severity)).flatten() {
-            Some(colour) => out.extend([" ", colour, &line::plain(severity), RESET]),
-            None => line::append_part(out, severity),
-        }
-        line::append_message(out, record.value.unwrap_or_default(), attributes);
+        out.extend_from_slice(self.surroundings.after.as_bytes());
     }
 }
 
@@ -139,16 +178,18 @@ fn is_document(value: &[u8], style: Style, members: &mut FieldsBuf) -> bool {
 }
 
 /// Appends valid JSON without the characters that JSON allows and a line must not have.
-fn append_json(out: &mut String, json: &[u8]) {
-    if let Some(text) = line::printable_ascii(json) {
-        return out.push_str(text);
+fn append_json(out: &mut Vec<u8>, json: &[u8]) {
+    if line::is_printable_ascii(json) {
+        return out.extend_from_slice(json);
     }
     for character in String::from_utf8_lossy(json).chars() {
         match character {
             // These can only be white space between tokens.
-            '\0'..' ' => out.push(' '),
-            _ if line::steers(character) => _ = write!(out, "\\u{:04x}", u32::from(character)),
-            _ => out.push(character),
+            '\0'..' ' => out.push(b' '),
+            _ if line::controls_terminal(character) => {
+                let _infallible = write!(out, "\\u{:04x}", u32::from(character));
+            }
+            _ => out.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),
         }
     }
 }
@@ -160,17 +201,37 @@ mod tests {
     use crate::common::ids::{BatchIdentity, InstanceId};
     use crate::record::json::Schema;
 
-    fn render(mut renderer: Renderer, value: &str, headers: &[(&str, &str)]) -> String {
-        let (mut builder, mut body, mut out) = (Builder::default(), Vec::new(), String::new());
-        let headers = headers.iter().map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
-        let value = Some(value.as_bytes());
-        builder.push(&Record { timestamp_ms: 5, key: None, value, headers });
-        let instance = InstanceId([7; 16]);
-        let identity = BatchIdentity { instance, batch: 0, first_record: 0, record_count: 1 };
+    fn render(renderer: Renderer, value: &str, headers: &[(&str, &str)]) -> String {
+        render_all(renderer, value, &[(5, None, headers)])
+    }
+
+    type Surrounding<'a> = (i64, Option<&'a str>, &'a [(&'a str, &'a str)]);
+
+    fn render_all(mut renderer: Renderer, value: &str, records: &[Surrounding<'_>]) -> String {
+        let (mut builder, mut body, mut out) = (Builder::default(), Vec::new(), Vec::new());
+        for &(timestamp_ms, key, headers) in records {
+            let headers = headers.iter().map(|it| (it.0.as_bytes(), Some(it.1.as_bytes())));
+            let (key, value) = (key.map(str::as_bytes), Some(value.as_bytes()));
+            builder.push(&Record { timestamp_ms, key, value, headers });
+        }
+        let (instance, record_count) = (InstanceId([7; 16]), builder.record_count());
+        let identity = BatchIdentity { instance, batch: 0, first_record: 0, record_count };
         let sealed = builder.seal(&identity, &mut Compressor::none(), &mut body).unwrap();
-        let batch = Unpacked::new(&sealed.header, &body).unwrap();
-        renderer.append(&mut out, &batch.records().next().unwrap().unwrap(), false);
-        out
+        for record in Unpacked::new(&sealed.header, &body).unwrap().records() {
+            renderer.append(&mut out, &record.unwrap(), false);
+        }
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn a_line_does_not_depend_on_the_record_before_it() {
+        let headers = [&[("severity", "INFO")][..], &[("severity", "INFO"), ("user", "ada")], &[]];
+        let rng = &mut fastrand::Rng::with_seed(1);
+        let records = Vec::from_iter((0..200).map(|_| {
+            (rng.i64(5..7), [None, None, Some("a"), Some("b")][rng.usize(..4)], headers[rng.usize(..3)])
+        }));
+        let text = |records: &[_]| render_all(Renderer::new(None, false), "message", records);
+        assert_eq!(text(&records), String::from_iter(records.chunks(1).map(text)));
     }
 
     #[test]

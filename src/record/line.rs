@@ -1,19 +1,17 @@
-//! One record as a line for people: `2026-12-18T15:54:15.373Z WARN slow request path=/cart ms=731`.
+//! A record as a readable line: `2026-12-18T15:54:15.373Z WARN slow request path=/cart ms=731`.
 //!
-//! Owns the look of that line, for the local outputs, `console` and `logdrive cat`. Knows neither
-//! rings nor batches. Invariant: a record is one line, whatever its text holds, and nothing in it
-//! steers a terminal.
+//! The local outputs, `console` and `logdrive cat` share this format. A record is always one line,
+//! and nothing in it can control a terminal.
 
 use std::fmt::Write as _;
 
 use crate::common::clock::UtcMillis;
 use crate::common::names::is_reserved;
 
-/// Appends the record to `out`, without a line end. Records of other producers may have no
+/// Appends the record to `out`, without a line ending. Records of other producers may have no
 /// severity, and attributes without a value.
 ///
-/// Control characters and bytes that are no UTF-8 are escaped. A name or a value stands in quotes
-/// where it would else not be told from what is beside it. A line end behind the text is left out.
+/// Control characters and invalid UTF-8 are escaped. Ambiguous names and values are quoted.
 pub(crate) fn append<'a>(
     out: &mut String,
     time: UtcMillis,
@@ -21,71 +19,77 @@ pub(crate) fn append<'a>(
     text: &[u8],
     attributes: impl IntoIterator<Item = (&'a [u8], Option<&'a [u8]>)>,
 ) {
-    // Writing into a string does not fail.
     let _infallible = write!(out, "{time}");
     append_part(out, severity.unwrap_or_default());
-    append_message(out, text, attributes);
+    append_part(out, without_line_ending(text));
+    append_attributes(out, attributes);
 }
 
 /// Appends a space and the escaped `part`, unless that is empty.
 pub(crate) fn append_part(out: &mut String, part: &[u8]) {
     if !part.is_empty() {
         out.push(' ');
-        match printable_ascii(part) {
-            Some(text) => out.push_str(text),
-            None => escape(out, part, steers),
+        match str::from_utf8(part) {
+            Ok(text) if is_printable_ascii(part) => out.push_str(text),
+            Ok(_) | Err(_) => escape(out, part, controls_terminal),
         }
     }
 }
 
-/// Returns `bytes` as text if they are all printable ASCII.
-pub(crate) fn printable_ascii(bytes: &[u8]) -> Option<&str> {
-    // Without an early exit, the loop vectorizes.
-    let is_printable = bytes.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
-    str::from_utf8(bytes).ok().filter(|_| is_printable)
+#[inline]
+pub(crate) fn is_printable_ascii(bytes: &[u8]) -> bool {
+    // Without an early exit, the loop vectorizes. The last block overlaps the one before it.
+    let check = |part: &[u8]| part.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
+    match bytes.last_chunk::<16>() {
+        Some(last) => check(last) && bytes.as_chunks::<16>().0.iter().all(|block| check(block)),
+        None => check(bytes),
+    }
 }
 
-/// Appends what follows the time and the severity.
-pub(crate) fn append_message<'a>(
+#[inline]
+pub(crate) fn without_line_ending(text: &[u8]) -> &[u8] {
+    let text = text.strip_suffix(b"\n").unwrap_or(text);
+    text.strip_suffix(b"\r").unwrap_or(text)
+}
+
+/// Appends ` name=value` for each attribute, except for logdrive's own.
+pub(crate) fn append_attributes<'a>(
     out: &mut String,
-    text: &[u8],
     attributes: impl IntoIterator<Item = (&'a [u8], Option<&'a [u8]>)>,
 ) {
-    let text = text.strip_suffix(b"\n").unwrap_or(text);
-    let text = text.strip_suffix(b"\r").unwrap_or(text);
-    append_part(out, text);
-    for (name, value) in attributes {
-        // What logdrive itself adds is not for people.
-        if !is_reserved(name) {
-            out.push(' ');
-            word(out, name);
-            out.push('=');
-            value.into_iter().for_each(|value| word(out, value));
-        }
+    for (name, value) in attributes.into_iter().filter(|(name, _)| !is_reserved(name)) {
+        out.push(' ');
+        word(out, name);
+        out.push('=');
+        value.into_iter().for_each(|value| word(out, value));
     }
 }
 
-/// A text of whatever bytes that neither begins a line nor steers a terminal.
+/// Escapes `text` so that it can neither start a line nor control a terminal.
 pub(crate) fn plain(text: &[u8]) -> String {
     let mut out = String::new();
-    escape(&mut out, text, steers);
+    escape(&mut out, text, controls_terminal);
     out
 }
 
-/// Appends a name or a value, in quotes where its end would not be seen.
+/// Appends a name or a value, in quotes if its end would otherwise be ambiguous.
 fn word(out: &mut String, word: &[u8]) {
-    let joins = |c: char| c.is_whitespace() || steers(c) || matches!(c, '"' | '=');
-    match std::str::from_utf8(word) {
-        Ok(plain) if !plain.is_empty() && !plain.contains(joins) => out.push_str(plain),
+    let needs_quotes = |c: char| match c {
+        '"' | '=' => true,
+        '!'..='~' => false,
+        _ => c.is_whitespace() || controls_terminal(c),
+    };
+    match str::from_utf8(word) {
+        Ok(plain) if !plain.is_empty() && !plain.contains(needs_quotes) => out.push_str(plain),
         Ok(_) | Err(_) => {
             out.push('"');
-            escape(out, word, |c| steers(c) || matches!(c, '"' | '\\'));
+            escape(out, word, |c| controls_terminal(c) || matches!(c, '"' | '\\'));
             out.push('"');
         }
     }
 }
 
-/// Appends `text` with the characters that `is_escaped` names as Rust writes them.
+/// Appends `text`, with Rust's escapes for invalid UTF-8 and wherever `is_escaped` matches.
 fn escape(out: &mut String, text: &[u8], is_escaped: impl Fn(char) -> bool) {
     for chunk in text.utf8_chunks() {
         let valid = chunk.valid();
@@ -102,9 +106,8 @@ fn escape(out: &mut String, text: &[u8], is_escaped: impl Fn(char) -> bool) {
     }
 }
 
-/// Whether a terminal does something else than show the character: controls, Unicode's line and
-/// paragraph separators, and what turns the direction of text.
-pub(crate) fn steers(character: char) -> bool {
+/// Matches control characters, Unicode's line and paragraph separators, and bidirectional controls.
+pub(crate) fn controls_terminal(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
@@ -131,7 +134,19 @@ mod tests {
     }
 
     #[test]
-    fn no_text_makes_a_second_line_or_steers_a_terminal() {
+    fn an_unprintable_byte_is_found_at_any_position() {
+        for length in 0..50 {
+            assert!(is_printable_ascii(&vec![b'~'; length]));
+            for (at, byte) in (0..length).zip([0x1f, 0x7f, 0x9b].into_iter().cycle()) {
+                let mut text = vec![b' '; length];
+                text[at] = byte;
+                assert!(!is_printable_ascii(&text), "{text:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn no_text_starts_a_second_line_or_controls_a_terminal() {
         let attributes: [(&[u8], Option<&[u8]>); 4] = [
             (b"empty", Some(b"")),
             (b"two words", Some(b"say \"hi\" \\ a=b")),

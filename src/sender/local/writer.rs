@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::batch::{HEADER_BYTES, Unpacked};
+use crate::batch::{self, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, RecordIter};
 use crate::common::ids::InstanceId;
 use crate::common::own_thread;
 use crate::config::Settings;
@@ -22,6 +22,8 @@ use crate::transport::local::{Place, Sink, count_lines};
 
 /// Lines are rendered until they exceed this, and then written.
 const CHUNK_BYTES: usize = 512 << 10;
+/// The capacity that each buffer keeps between jobs. Fresh memory would cost page faults.
+const KEPT_BYTES_MAX: usize = 3 << 20;
 /// How long closing waits for a blocked write or for compression.
 const STOP_PATIENCE: Duration = Duration::from_millis(1500);
 
@@ -82,6 +84,8 @@ impl Writer {
         let shared = Arc::<Shared>::default();
         let worker = Worker {
             shared: Arc::clone(&shared),
+            raw: Vec::new(),
+            lines: Vec::new(),
             renderer: Renderer::new(settings.batch.json_style(), has_colour),
             sink: Sink::new(place, settings.local.rotation(), settings.spool.sync != Sync::None)
                 .through(pinned),
@@ -121,6 +125,9 @@ impl Drop for Writer {
 
 struct Worker {
     shared: Arc<Shared>,
+    /// The decompressed records of the current job.
+    raw: Vec<u8>,
+    lines: Vec<u8>,
     renderer: Renderer,
     sink: Sink,
 }
@@ -134,6 +141,10 @@ impl Worker {
                 .unwrap_or_else(|error| Outcome::Failed(error.to_string()));
             if self.is_cancelled() {
                 return;
+            }
+            for buffer in [&mut self.raw, &mut self.lines] {
+                buffer.clear();
+                buffer.shrink_to(KEPT_BYTES_MAX);
             }
             let mut progress = self.shared.progress.lock();
             progress.outcome = Some(outcome);
@@ -154,23 +165,25 @@ impl Worker {
     }
 
     fn write(&mut self, job: &Job) -> io::Result<Outcome> {
-        let Ok(batch) = Unpacked::new(&job.header, &job.body) else {
+        let Ok(header) = Header::decode(&job.header) else { return Ok(Outcome::Unreadable) };
+        if batch::decompress(header.codec, &job.body, RECORDS_BYTES_MAX_HARD, &mut self.raw).is_err() {
             return Ok(Outcome::Unreadable);
-        };
+        }
         let count = (job.records.end - job.records.start) as usize;
-        let mut records = batch.records().map_while(Result::ok).skip(job.skipped).take(count);
-        let (mut next, mut lines) = (job.records.start, String::new());
+        let records = RecordIter::new(&header, &self.raw);
+        let mut records = records.map_while(Result::ok).skip(job.skipped).take(count);
+        let mut next = job.records.start;
         while next < job.records.end {
-            lines.clear();
-            while lines.len() < CHUNK_BYTES
+            self.lines.clear();
+            while self.lines.len() < CHUNK_BYTES
                 && let Some(record) = records.next()
             {
-                self.renderer.append(&mut lines, &record, job.is_own);
+                self.renderer.append(&mut self.lines, &record, job.is_own);
             }
-            if lines.is_empty() {
+            if self.lines.is_empty() {
                 return Ok(Outcome::Unreadable);
             }
-            let mut rest = lines.as_bytes();
+            let mut rest = &self.lines[..];
             while !rest.is_empty() {
                 if self.is_cancelled() {
                     return Err(io::ErrorKind::Interrupted.into());
