@@ -190,8 +190,8 @@ pub(super) fn parse_record<'a>(
     // The addition wraps, as in Java's client and as the builder's subtraction does.
     let timestamp_ms = base_timestamp.wrapping_add(varint::read_i64(&mut rest)?);
     let offset_delta = varint::read_i32(&mut rest)?;
-    let key = take_nullable(&mut rest)?;
-    let value = take_nullable(&mut rest)?;
+    let key = take_any_length_inline(&mut rest)?;
+    let value = take_any_length_inline(&mut rest)?;
     let count = varint::read_i32(&mut rest)?;
     let Ok(header_count) = u32::try_from(count) else {
         return Err(RecordProblem::NegativeHeaderCount { count });
@@ -236,6 +236,12 @@ fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordProb
 
 #[inline(never)]
 fn take_any_length<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordProblem> {
+    take_any_length_inline(rest)
+}
+
+/// For keys and values, which are often null or long.
+#[inline(always)]
+fn take_any_length_inline<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordProblem> {
     let length = varint::read_i32(rest)?;
     if length == -1 {
         return Ok(None);

@@ -92,7 +92,7 @@ fn append_long(out: &mut Vec<u8>, zigzagged: u64) {
 }
 
 /// Reads a `varint` from the front of `input`, which is unchanged after an error.
-#[inline]
+#[inline(always)]
 pub fn read_i32(input: &mut &[u8]) -> Result<i32, VarintError> {
     let zigzagged = read(input, i32::BITS)?;
     let half = (zigzagged >> 1) as u32;
@@ -100,7 +100,7 @@ pub fn read_i32(input: &mut &[u8]) -> Result<i32, VarintError> {
 }
 
 /// Reads a `varlong` from the front of `input`, which is unchanged after an error.
-#[inline]
+#[inline(always)]
 pub fn read_i64(input: &mut &[u8]) -> Result<i64, VarintError> {
     let zigzagged = read(input, i64::BITS)?;
     Ok(((zigzagged >> 1) ^ (zigzagged & 1).wrapping_neg()).cast_signed())
@@ -116,7 +116,7 @@ fn write_long(out: &mut [u8], mut at: usize, mut zigzagged: u64) -> usize {
     at + 1
 }
 
-#[inline]
+#[inline(always)]
 fn read(input: &mut &[u8], bits: u32) -> Result<u64, VarintError> {
     // Nearly every integer of a record takes one or two bytes, and no type has fewer than 14 bits.
     match **input {
@@ -128,10 +128,15 @@ fn read(input: &mut &[u8], bits: u32) -> Result<u64, VarintError> {
             *input = rest;
             Ok(u64::from(first & 0x7f) | u64::from(second) << 7)
         }
-        _ => read_long(input, bits),
+        _ => {
+            // The copy lets `input` stay in registers.
+            let mut rest = *input;
+            read_long(&mut rest, bits).inspect(|_| *input = rest)
+        }
     }
 }
 
+#[inline(never)]
 fn read_long(input: &mut &[u8], bits: u32) -> Result<u64, VarintError> {
     let mut value = 0u64;
     let mut shift = 0;

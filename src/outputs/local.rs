@@ -228,7 +228,11 @@ mod tests {
         let headers = [&[("severity", "INFO")][..], &[("severity", "INFO"), ("user", "ada")], &[]];
         let rng = &mut fastrand::Rng::with_seed(1);
         let records = Vec::from_iter((0..200).map(|_| {
-            (rng.i64(5..7), [None, None, Some("a"), Some("b")][rng.usize(..4)], headers[rng.usize(..3)])
+            (
+                rng.i64(5..7),
+                [None, None, Some("a"), Some("b")][rng.usize(..4)],
+                headers[rng.usize(..3)],
+            )
         }));
         let text = |records: &[_]| render_all(Renderer::new(None, false), "message", records);
         assert_eq!(text(&records), String::from_iter(records.chunks(1).map(text)));

@@ -47,7 +47,7 @@ impl Conversion {
     pub(super) fn shortcut(&self, kind: Kind) -> Shortcut {
         match (self, kind) {
             (Self::Display, _) => Shortcut::display(kind),
-            (Self::Precise(precision), Kind::Float) => Shortcut::fixed(*precision),
+            (Self::Precise(precision), Kind::Float) => Shortcut::fixed(*precision, 0),
             (Self::Precise(_), _) => Shortcut::None,
             (Self::Printf(conversion), _) => conversion.shortcut(kind),
             (Self::PlainBraces(style), _) => Spec::default().shortcut(kind, *style),

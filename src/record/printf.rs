@@ -101,12 +101,13 @@ impl Conversion {
         let (bits, fill) = (8 * self.bytes as u32, if self.has_zeros { b'0' } else { b' ' });
         let integer = |bits, radix| Shortcut::integer(bits, radix, self.width, fill);
         match (kind, self.letter) {
-            (Kind::Text, _) if self.width == 0 => Shortcut::Text,
-            (Kind::Float, _) if self.width == 0 => {
-                Shortcut::fixed(self.precision.unwrap_or(PRECISION))
+            (Kind::Text | Kind::Float, _) if self.has_zeros && self.width > 0 => Shortcut::None,
+            (Kind::Text, _) => Shortcut::text(self.width, self.is_left),
+            (Kind::Float, _) if !self.is_left => {
+                Shortcut::fixed(self.precision.unwrap_or(PRECISION), self.width)
             }
             _ if self.is_left || !matches!(kind, Kind::Signed | Kind::Unsigned) => Shortcut::None,
-            (_, b'd' | b'i') => integer(bits - 1, Radix::Decimal),
+            (_, b'd' | b'i') => integer(bits - 1, Radix::Decimal).with_sign(kind),
             (_, b'u') => integer(bits, Radix::Decimal),
             (_, b'x') => integer(bits, Radix::LowerHex),
             (_, b'X') => integer(bits, Radix::UpperHex),

@@ -32,7 +32,8 @@ fn word(rng: &mut Rng, words: &'static str) -> &'static str {
 
 fn integer(rng: &mut Rng) -> u64 {
     let near = [10_u64.pow(rng.u32(..20)), 1 << rng.u32(..64), rng.u64(..) >> rng.u32(..64), 0];
-    pick(rng, &near).wrapping_add_signed(rng.i64(-1..=1))
+    let number = pick(rng, &near).wrapping_add_signed(rng.i64(-1..=1));
+    pick(rng, &[number, number, number.wrapping_neg()])
 }
 
 fn double(rng: &mut Rng) -> f64 {
@@ -74,17 +75,20 @@ fn placeholder(rng: &mut Rng, dialect: Dialect, kind: Kind) -> &'static str {
     let is_integer = matches!(kind, Kind::Signed | Kind::Unsigned);
     let choices = match dialect {
         Dialect::Rust => "{} {} {x} {:.0} {:.2} {:.9} {:.10}",
-        Dialect::Printf if is_float => "%f %.0f %.3f %8.2f %.12f",
+        Dialect::Printf if is_float => "%f %.0f %.3f %8.2f %.12f %-8.2f %08.2f %4.0f %33.1f",
         Dialect::Printf if is_integer => "%d %u %lld %zu %hhx %lX %5d %05d %-5d %020lx %40d %c",
-        Dialect::Printf => "%s %s %9s %p",
+        Dialect::Printf => "%s %s %9s %-9s %32s %33s %p",
         Dialect::Fmt | Dialect::StdFormat if is_float => {
-            "{} {} {:} {:f} {:.0f} {:.2f} {:#.0f} {:.3} {:9} {:+} {:e} {:.2F} {:d}"
+            "{} {} {:} {:f} {:.0f} {:.2f} {:#.0f} {:.3} {:9} {:+} {:e} {:.2F} {:d} \
+             {:9.2f} {:>4.0f} {:<9.2f} {:^9.2f} {:09.2f}"
         }
         Dialect::Fmt | Dialect::StdFormat if is_integer => {
             "{} {:d} {:x} {:X} {:#x} {:#X} {:#010x} {:#9x} {:04} {:>8} {:>08} {:<8} {:*>8} {:+} \
              {:32} {:33} {:b} {:c}"
         }
-        Dialect::Fmt | Dialect::StdFormat => "{} {} {} {:s} {:6} {:é^9} {:.2} {:d} {:0} {x}",
+        Dialect::Fmt | Dialect::StdFormat => {
+            "{} {} {} {:s} {:6} {:<32} {:>9} {:^9} {:06} {:é^9} {:.2} {:d} {:0} {x}"
+        }
         _ => "{}",
     };
     word(rng, choices)

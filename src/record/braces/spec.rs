@@ -94,14 +94,20 @@ impl Spec {
 
     pub(in crate::record) fn shortcut(&self, kind: Kind, style: Style) -> Shortcut {
         let is_bare = self.width == 0 && !self.is_alternate;
+        let is_spaced = !self.is_alternate && !self.pads_with_zeros && self.align != Some(b'^');
         match (kind, self.presentation, self.precision) {
             _ if self.sign.is_some() || self.fill.is_some() => Shortcut::None,
-            (Kind::Signed | Kind::Unsigned, _, None) => self.integer_shortcut(),
+            (Kind::Signed | Kind::Unsigned, _, None) => self.integer_shortcut().with_sign(kind),
             (Kind::Float, None, None) if is_bare && style == Style::Standard => {
                 Shortcut::ShortestOfStdFormat
             }
             (_, None, None) if is_bare => Shortcut::display(kind),
-            (Kind::Float, Some(b'f'), Some(precision)) if is_bare => Shortcut::fixed(precision),
+            (Kind::Text, None, None) if is_spaced => {
+                Shortcut::text(self.width, self.align != Some(b'>'))
+            }
+            (Kind::Float, Some(b'f'), Some(precision)) if is_spaced && self.align != Some(b'<') => {
+                Shortcut::fixed(precision, self.width)
+            }
             _ => Shortcut::None,
         }
     }

@@ -67,7 +67,7 @@ impl Renderer {
 
     /// Renders a call whose values have a variable length at the bits of `variable`. Returns `None`
     /// if the plan declines it or it is malformed.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn call<'a>(
         &'a mut self,
         plan: &'a Plan,
@@ -88,7 +88,8 @@ impl Renderer {
         if offset != call.bytes.len() as u64 {
             return None;
         }
-        self.run(plan, &Input { bytes: call.bytes, message: &[], nanos })
+        let end = self.run(plan, &Input { bytes: call.bytes, message: &[], nanos })?;
+        Some(self.rendered(plan, end))
     }
 
     /// Renders a record that has the shape of the plan. Returns `None` if the plan declines it.
@@ -114,12 +115,14 @@ impl Renderer {
                 None => value.first().copied().unwrap_or_default().into(),
             };
         }
+        let end = self.run(plan, &Input { bytes, message, nanos })?;
         // The values of a shape include its messages and locations, which only a search finds.
-        Some(Rendered { keys: &[], ..self.run(plan, &Input { bytes, message, nanos })? })
+        Some(Rendered { keys: &[], ..self.rendered(plan, end) })
     }
 
+    /// Fills the window, and returns the length of the output.
     #[inline(never)]
-    fn run<'a>(&'a mut self, plan: &'a Plan, input: &Input<'_>) -> Option<Rendered<'a>> {
+    fn run(&mut self, plan: &Plan, input: &Input<'_>) -> Option<usize> {
         let mut out = Output { window: &mut self.window, end: 0 };
         self.general.escape_bytes = plan.escape_bytes;
         for (index, step) in plan.steps.iter().enumerate() {
@@ -135,9 +138,14 @@ impl Renderer {
                 out.write_length(start)?;
             }
         }
-        let end = out.end;
+        (out.end <= OUTPUT_BYTES_MAX).then_some(out.end)
+    }
+
+    /// Inlined, so that the result stays in registers.
+    #[inline(always)]
+    fn rendered<'a>(&'a self, plan: &'a Plan, end: usize) -> Rendered<'a> {
         let position = |mark: Mark| usize::from(self.starts[usize::from(mark.step)]) + mark.offset;
-        (end <= OUTPUT_BYTES_MAX).then(|| Rendered {
+        Rendered {
             bytes: &self.window[..end],
             value_bytes: position(plan.value_end),
             header_count: plan.header_count,
@@ -146,7 +154,7 @@ impl Renderer {
             message_bytes: position(plan.message[1])
                 - position(plan.message[0])
                 - self.general.escape_bytes,
-        })
+        }
     }
 }
 
@@ -203,6 +211,11 @@ fn is_plain(text: &[u8]) -> bool {
     json::plain_prefix::<true>(text) == text.len()
 }
 
+#[inline(always)]
+fn is_plain_ascii(text: &[u8]) -> bool {
+    text.iter().all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\'))
+}
+
 /// Methods that return `None` have not advanced the end.
 struct Output<'a> {
     window: &'a mut [u8; WINDOW_BYTES + PIECE_BYTES],
@@ -254,8 +267,14 @@ impl Output<'_> {
         match step.shortcut {
             Shortcut::End => {}
             Shortcut::Decimal(bits) if word >> bits == 0 => self.put(shortcut::decimal(word)),
+            Shortcut::Signed(bits) if word.cast_signed().unsigned_abs() >> bits == 0 => {
+                self.put((*b"-", (word >> 63) as usize));
+                self.put(shortcut::decimal(word.cast_signed().unsigned_abs()));
+            }
             Shortcut::Integer(integer) if word >> integer.bits == 0 => self.integer(word, integer),
-            Shortcut::None | Shortcut::Decimal(_) | Shortcut::Integer(_) => return None,
+            Shortcut::None | Shortcut::Decimal(_) | Shortcut::Signed(_) | Shortcut::Integer(_) => {
+                return None;
+            }
             Shortcut::Nanos => self.copy(itoa::Buffer::new().format(input.nanos).as_bytes())?,
             Shortcut::Timestamp => {
                 let start = time.start(input.nanos);
@@ -271,6 +290,16 @@ impl Output<'_> {
                 }
                 self.copy(text)?;
             }
+            Shortcut::PaddedText { width, is_left } => {
+                // Printable ASCII has one column per byte in every dialect.
+                let text =
+                    input.text(word).filter(|it| it.len() <= WIDTH_MAX && is_plain_ascii(it))?;
+                let padding = usize::from(width).saturating_sub(text.len());
+                self.put(([b' '; WIDTH_MAX], if is_left { 0 } else { padding }));
+                // A failure means that the output is full, so the record is declined anyway.
+                self.copy(text)?;
+                self.put(([b' '; WIDTH_MAX], if is_left { padding } else { 0 }));
+            }
             Shortcut::Digits => match input.text(word)? {
                 digits @ [b'1'..=b'9', rest @ ..]
                     if rest.len() < 18 && rest.iter().all(u8::is_ascii_digit) =>
@@ -281,7 +310,9 @@ impl Output<'_> {
             },
             Shortcut::Bool if word == 0 => self.put((*b"false", 5)),
             Shortcut::Bool => self.put((*b"true", 4)),
-            Shortcut::Fixed(precision) => self.fixed(f64::from_bits(word), precision)?,
+            Shortcut::Fixed { precision, width } => {
+                self.fixed(f64::from_bits(word), precision, width)?;
+            }
             Shortcut::Shortest | Shortcut::ShortestWithPoint | Shortcut::ShortestOfStdFormat => {
                 self.shortest(f64::from_bits(word), step.shortcut)?;
             }
@@ -304,12 +335,15 @@ impl Output<'_> {
     }
 
     #[inline(always)]
-    fn fixed(&mut self, number: f64, precision: u8) -> Option<()> {
+    fn fixed(&mut self, number: f64, precision: u8, width: u8) -> Option<()> {
         let (whole, fraction) = text::round_fixed(number, precision.into())?;
-        self.put(shortcut::decimal(whole));
-        if precision > 0 {
-            self.put((shortcut::decimals(fraction, precision), usize::from(precision) + 1));
+        let (digits, count) = shortcut::decimal(whole);
+        let decimals = if precision > 0 { usize::from(precision) + 1 } else { 0 };
+        if width > 0 {
+            self.put(([b' '; WIDTH_MAX], usize::from(width).saturating_sub(count + decimals)));
         }
+        self.put((digits, count));
+        self.put((shortcut::decimals(fraction, precision), decimals));
         Some(())
     }
 

@@ -1,4 +1,4 @@
-//! Fast conversions for the common values of a slot: non-negative numbers of moderate size.
+//! Fast conversions for the common values of a slot: short text, and numbers of moderate size.
 //!
 //! Digits are assembled in registers, with the first digit in the lowest byte.
 
@@ -9,7 +9,7 @@ const ZEROS: u64 = u64::from_le_bytes([b'0'; 8]);
 const TEN_TO_THE_8: u64 = 100_000_000;
 /// Numbers of this many bits have at most 16 decimal digits.
 const DECIMAL_BITS_MAX: u32 = 53;
-/// The widest padding of an integer.
+/// The largest width that a shortcut pads to.
 pub(super) const WIDTH_MAX: usize = 32;
 
 /// How the renderer writes a slot without the general conversion.
@@ -23,14 +23,24 @@ pub(crate) enum Shortcut {
     Timestamp,
     Message,
     Text,
+    /// ASCII text, padded with spaces.
+    PaddedText {
+        width: u8,
+        is_left: bool,
+    },
     /// Text that is the canonical form of an integer.
     Digits,
     Bool,
     /// An integer of at most this many bits.
     Decimal(u8),
+    /// As `Decimal`, for the magnitude of a signed integer.
+    Signed(u8),
     Integer(Integer),
-    /// A double with this many decimals.
-    Fixed(u8),
+    /// A double with `precision` decimals, right-aligned with spaces.
+    Fixed {
+        precision: u8,
+        width: u8,
+    },
     /// The shortest form of a double. A whole number has no point.
     Shortest,
     /// As `Shortest`, but a whole number ends in `.0`.
@@ -62,7 +72,8 @@ impl Shortcut {
     /// Returns the shortcut for Rust's `{}`.
     pub(in crate::record) fn display(kind: Kind) -> Self {
         match kind {
-            Kind::Signed | Kind::Unsigned => Self::Decimal(DECIMAL_BITS_MAX as u8),
+            Kind::Signed => Self::Signed(DECIMAL_BITS_MAX as u8),
+            Kind::Unsigned => Self::Decimal(DECIMAL_BITS_MAX as u8),
             Kind::Float => Self::Shortest,
             Kind::Bool => Self::Bool,
             Kind::Text | Kind::Bytes => Self::Text,
@@ -70,11 +81,27 @@ impl Shortcut {
         }
     }
 
-    pub(in crate::record) fn fixed(precision: usize) -> Self {
-        if precision <= text::FIXED_PRECISION_MAX {
-            Self::Fixed(precision as u8)
+    pub(in crate::record) fn text(width: usize, is_left: bool) -> Self {
+        match width {
+            0 => Self::Text,
+            1..=WIDTH_MAX => Self::PaddedText { width: width as u8, is_left },
+            _ => Self::None,
+        }
+    }
+
+    pub(in crate::record) fn fixed(precision: usize, width: usize) -> Self {
+        if precision <= text::FIXED_PRECISION_MAX && width <= WIDTH_MAX {
+            Self::Fixed { precision: precision as u8, width: width as u8 }
         } else {
             Self::None
+        }
+    }
+
+    /// Extends a shortcut for plain decimals to negative values, if `kind` has any.
+    pub(in crate::record) fn with_sign(self, kind: Kind) -> Self {
+        match (self, kind) {
+            (Self::Decimal(bits), Kind::Signed) => Self::Signed(bits),
+            _ => self,
         }
     }
 

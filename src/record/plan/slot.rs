@@ -62,9 +62,10 @@ impl Slot {
             (Form::Argument(conversion), _) => conversion.shortcut(kind),
             (Form::Text, Kind::Float) if is_c_text => Shortcut::ShortestWithPoint,
             (Form::Json, Kind::Float) if !is_c_text => Shortcut::ShortestWithPoint,
-            (Form::Text, _)
-            | (Form::Json, Kind::Signed | Kind::Unsigned | Kind::Bool)
-            | (Form::Integer, Kind::Signed | Kind::Unsigned) => Shortcut::display(kind),
+            (Form::Text, _) | (Form::Json, Kind::Signed | Kind::Unsigned | Kind::Bool) => {
+                Shortcut::display(kind)
+            }
+            (Form::Integer, Kind::Signed | Kind::Unsigned) => Shortcut::display(Kind::Unsigned),
             (Form::Integer, Kind::Text) => Shortcut::Digits,
             (Form::Json | Form::Integer | Form::Hexadecimal, _) => Shortcut::None,
         }

@@ -166,7 +166,9 @@ impl Worker {
 
     fn write(&mut self, job: &Job) -> io::Result<Outcome> {
         let Ok(header) = Header::decode(&job.header) else { return Ok(Outcome::Unreadable) };
-        if batch::decompress(header.codec, &job.body, RECORDS_BYTES_MAX_HARD, &mut self.raw).is_err() {
+        if batch::decompress(header.codec, &job.body, RECORDS_BYTES_MAX_HARD, &mut self.raw)
+            .is_err()
+        {
             return Ok(Outcome::Unreadable);
         }
         let count = (job.records.end - job.records.start) as usize;
