@@ -7,6 +7,7 @@ use std::ops::Deref;
 
 use crate::client::Client;
 use crate::common::error::Error;
+use crate::common::sort::Sort;
 use crate::config::Config;
 use crate::record::Reader;
 use crate::record::RecordView;
@@ -91,7 +92,7 @@ impl Client {
             }
         }
         consumer.reclaim_closed();
-        records.sort_by_key(|(time, _)| *time);
+        records.order_by_key(|(time, _)| *time);
         records.into_iter().map(|(_, record)| record).collect()
     }
 }

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use crate::common::names;
+use crate::common::sort::Sort;
 use crate::config::destination::is_place;
 use crate::config::value::Accepts;
 use crate::config::value::Kind;
@@ -111,7 +112,7 @@ pub(super) fn are_attributes<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>
     let mut names: Vec<_> = pairs.map(|(name, _)| name).collect();
     let are_legal =
         names.iter().all(|name| !name.is_empty() && !name.starts_with(names::RESERVED_PREFIX));
-    names.sort_unstable();
+    names.order();
     let is_each_once = names.windows(2).all(|pair| pair[0] != pair[1]);
     are_legal && is_each_once && text.len() <= 512 && names.len() <= 32 && !text.contains(is_unfit)
 }

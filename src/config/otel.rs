@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::common::names::SERVICE_NAME;
 use crate::common::names::is_topic;
+use crate::common::sort::Sort;
 use crate::config::choices::{Discovery, Format, SaslMechanism};
 use crate::config::endpoint::{Api, OTLP_PATH};
 use crate::config::error::{ConfigError, excerpt};
@@ -166,7 +167,7 @@ impl Otel {
         resource.extend(service.map(|name| (SERVICE_NAME.to_owned(), name.to_owned())));
         // The last value of a name wins. The service comes first, in case not all fit.
         let mut resource = Vec::from_iter(BTreeMap::from_iter(resource));
-        resource.sort_by_key(|(name, _)| !name.starts_with("service."));
+        resource.order_by_key(|(name, _)| !name.starts_with("service."));
         for (name, value) in resource {
             let topic = &mut config.groups.stream.topic;
             if is_otlp && name == SERVICE_NAME && (topic.is_some() || is_topic(&value)) {

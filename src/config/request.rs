@@ -4,6 +4,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use twox_hash::XxHash32;
 
+use crate::common::sort::Sort;
 use crate::config::choices::SaslMechanism;
 use crate::config::endpoint::{Api, escape_query};
 use crate::config::error::ConfigError;
@@ -67,7 +68,7 @@ pub(super) fn route(settings: &Settings) -> Option<String> {
         let principal = sasl.username.clone().or(token_file);
         parts.extend(principal.map(|principal| format!("@{principal}").into_bytes()));
     }
-    parts.sort_unstable();
+    parts.order();
     let text = parts.join(&b'\n');
     Some(format!("{:08x}{:08x}", XxHash32::oneshot(0, &text), XxHash32::oneshot(1, &text)))
 }

@@ -17,6 +17,7 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use crate::common::names;
+use crate::common::sort::Sort;
 
 /// Name of the file that a receiver locks in its directory.
 pub const LOCK_FILE: &str = "lock";
@@ -99,7 +100,7 @@ pub fn partitions(dir: &Path) -> std::io::Result<Vec<TopicPartition>> {
             found.push(partition);
         }
     }
-    found.sort();
+    found.order();
     Ok(found)
 }
 
@@ -127,7 +128,7 @@ pub fn segments(partition_dir: &Path) -> std::io::Result<Vec<SegmentFile>> {
             found.push(SegmentFile { base_offset, path: entry.path() });
         }
     }
-    found.sort_by_key(|segment| segment.base_offset);
+    found.order_by_key(|segment| segment.base_offset);
     Ok(found)
 }
 
@@ -164,7 +165,7 @@ pub(crate) fn renamed_segments(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
             found.extend(entry.file_name().to_str().is_some_and(is_renamed).then(|| entry.path()));
         }
     }
-    found.sort();
+    found.order();
     Ok(found)
 }
 

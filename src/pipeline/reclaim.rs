@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crate::common::clock::Clock;
 use crate::common::ids::InstanceId;
+use crate::common::sort::Sort;
 use crate::config::{Settings, SpoolFull};
 use crate::links::handover::Source;
 use crate::pipeline::adopt::{AdoptError, Adopting, Options};
@@ -139,7 +140,7 @@ impl Reclaimer<'_> {
         if counted.len() < 2 {
             return;
         }
-        counted.sort_unstable_by_key(|(count, _)| Reverse(*count));
+        counted.order_by_key(|(count, _)| Reverse(*count));
         let mut sources = counted.into_iter().take(ATTEMPTS_MAX).filter_map(|(_, instance)| {
             self.with_orphan(self.roots, instance, |adopting| {
                 let is_drained = |source: &mut Source| {

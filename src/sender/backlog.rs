@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::common::ids::{InstanceId, Moment};
 use crate::common::loss::{Cause, Loss};
+use crate::common::sort::Sort;
 use crate::config::{Settings, SpoolOrder};
 use crate::links::handover::{Handover, Source};
 use crate::outputs::session::Routing;
@@ -685,7 +686,7 @@ impl Backlog {
             self.losses.extend(found);
             self.counters.batch.spool_errors.add(source.reader.take_error().is_some().into());
         }
-        self.losses.sort_unstable_by_key(|loss| (loss.instance, loss.records.start));
+        self.losses.order_by_key(|loss| (loss.instance, loss.records.start));
         self.losses.dedup_by(|next, previous| previous.merge(next));
         std::mem::take(&mut self.losses)
     }

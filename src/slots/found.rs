@@ -10,6 +10,7 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use crate::common::ids::InstanceId;
+use crate::common::sort::Sort;
 use crate::config::Destination;
 use crate::slots::Roots;
 use crate::slots::files::ARENA_FILE;
@@ -75,7 +76,7 @@ pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
             found.extend(roots.instances().into_iter().map(|instance| look_at(&roots, instance)));
         }
     }
-    found.sort_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
+    found.order_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
     Ok(found)
 }
 

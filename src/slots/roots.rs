@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::common::ids::InstanceId;
+use crate::common::sort::Sort;
 use crate::config::Adopter;
 use crate::config::Destination;
 use crate::config::Settings;
@@ -345,7 +346,7 @@ impl Roots {
             is_wanted(&dir) && !is_ring_directory_only(&dir)
         });
         instances.extend(self.lost_rings());
-        instances.sort_unstable();
+        instances.order();
         instances
     }
 

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::common::ids::Moment;
+use crate::common::sort::Sort;
 use crate::stats::SenderStats;
 
 /// The number of blocked queues that are reported. Those blocked longest are kept.
@@ -49,7 +50,7 @@ pub(super) struct BlockedQueues {
 
 impl BlockedQueues {
     pub(super) fn new(mut queues: Vec<BlockedQueue>, taken_at: Moment) -> Self {
-        queues.sort_by_key(|queue| std::cmp::Reverse(queue.blocked_for));
+        queues.order_by_key(|queue| std::cmp::Reverse(queue.blocked_for));
         queues.truncate(BLOCKED_QUEUES_MAX);
         for BlockedQueue { cause, .. } in &mut queues {
             cause.truncate(cause.floor_char_boundary(CAUSE_BYTES_MAX));

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::common::ids::Moment;
+use crate::common::sort::Sort;
 use crate::common::warning::WarningKind;
 use crate::stats::blocked::BlockedQueue;
 use crate::stats::problem::{Problem, ProblemKind};
@@ -99,7 +100,7 @@ impl HealthCheck {
         problems.extend(web_page.map(|message| Problem::new(ProblemKind::Errors, message)));
         let sources = observed.failed_sources.iter();
         problems.extend(sources.map(|message| Problem::new(ProblemKind::Source, message)));
-        problems.sort_by_key(|problem| problem.kind);
+        problems.order_by_key(|problem| problem.kind);
         problems
     }
 

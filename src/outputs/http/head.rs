@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
+use crate::common::sort::Sort;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::{Credentials, Secret, joined};
 use crate::outputs::session::{Broken, Opening};
@@ -45,7 +46,7 @@ impl Head {
         let runs = Vec::from_iter(runs.filter(|it| it.len() >= RUN_BYTES_MIN).map(Secret::copy_of));
         secrets.extend(runs);
         secrets.retain(|secret| secret.expose().len() >= REDACTED_BYTES_MIN);
-        secrets.sort_by_key(|secret| Reverse(secret.expose().len()));
+        secrets.order_by_key(|secret| Reverse(secret.expose().len()));
 
         let host = host(opening.host, opening.port, options.is_tls);
         let pieces: Vec<&[u8]> = [("Host", host.as_bytes()), ("User-Agent", b"logdrive")]

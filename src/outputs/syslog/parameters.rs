@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::header::{Header, is_name_byte};
+use crate::common::sort::Sort;
 
 /// The SD-ID for attributes. RFC 5612 reserves this enterprise number for examples.
 const ATTRIBUTES_ID: &str = "logdrive@32473";
@@ -41,7 +42,7 @@ pub(super) fn collect<'a>(
 
 /// An SD-ID may occur only once in a message.
 pub(super) fn group(parameters: &mut [Parameter<'_>]) {
-    parameters.sort_by_key(|one| (one.element == ATTRIBUTES_ID, one.element));
+    parameters.order_by_key(|one| (one.element == ATTRIBUTES_ID, one.element));
 }
 
 /// The names in use, each with its last suffix. syslog-ng keeps only one value per name.

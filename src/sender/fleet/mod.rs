@@ -53,6 +53,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::common::sort::Sort;
 use crate::sender::backoff::Limits;
 use crate::sender::fleet::endpoint::EndpointState;
 use crate::sender::fleet::lane::{InFlight, Lane, Phase};
@@ -627,7 +628,7 @@ impl Fleet {
             .filter(|(target, _)| !is_used(**target))
             .filter_map(|(target, server)| Some((server.removed_at?, *target)))
             .collect();
-        removed.sort_unstable();
+        removed.order();
         for (_, target) in removed.iter().rev().skip(REMOVED_KEPT_MAX) {
             self.servers.remove(target);
         }

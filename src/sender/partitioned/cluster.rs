@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::common::sort::Sort;
 use crate::outputs::session::{self, Broker};
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::connection::{Connection, ConnectionError};
@@ -107,7 +108,7 @@ impl Cluster {
         (self.received_at, self.bootstrap_at) = (Some(cx.now), None);
         if !new.brokers.is_empty() {
             self.brokers = new.brokers.iter().map(endpoint).collect();
-            self.brokers.sort_unstable_by_key(|broker| broker.id);
+            self.brokers.order_by_key(|broker| broker.id);
             // Keep the latest spare, which may be the only broker that responds.
             self.first_spare = self.first_spare.wrapping_add(self.spares.saturating_sub(1));
             self.spares = 1;

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use crate::batch::{HEADER_BYTES, Header, Times};
 use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::common::sort::Sort;
 use crate::config::Settings;
 use crate::outputs::session::{
     self, Answer, Offer, Retriable, RetryHint, SequenceError, TopicState,
@@ -149,7 +150,7 @@ impl PartitionedRouter {
             // Prefer responsive brokers.
             let mut lanes: Vec<LaneId> = cx.pool.in_turn().collect();
             lanes.retain(|lane| cx.pool.connection(*lane).is_some_and(|it| it.is_open));
-            lanes.sort_by_key(|lane| cx.pool.balancer.oldest_age(cx.now, *lane) >= SILENCE_MAX);
+            lanes.order_by_key(|lane| cx.pool.balancer.oldest_age(cx.now, *lane) >= SILENCE_MAX);
             lanes.into_iter().any(|lane| self.request_metadata(cx, lane));
         }
     }

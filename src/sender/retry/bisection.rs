@@ -3,6 +3,8 @@
 //! The selection narrows after each failure and widens after each success. A record that fails
 //! alone becomes a suspect, and waits until the others are resolved.
 
+use crate::common::sort::Sort;
+
 /// The factor by which the selection grows after a success.
 const GROWTH: usize = 4;
 
@@ -75,7 +77,7 @@ impl Bisection {
         };
         let equal = open.filter(|it| !self.is_divisible || Some(rank(&self.records[*it])) == first);
         self.selected = equal.take(width).map(|index| index as u32).collect();
-        self.selected.sort_unstable();
+        self.selected.order();
         if is_sample && self.is_divisible {
             self.selected = Vec::from_iter(self.selected.pop());
         }

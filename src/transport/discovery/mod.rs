@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::own_thread;
+use crate::common::sort::Sort;
 use crate::sys::mutex::Condvar;
 use crate::sys::mutex::Mutex;
 use crate::transport::host::HostError;
@@ -162,7 +163,7 @@ fn poll_source(
 
 /// Sorts and deduplicates a list, and checks its length.
 fn checked(place: &str, mut hosts: Hosts) -> Result<Hosts, DiscoveryError> {
-    hosts.sort_unstable();
+    hosts.order();
     hosts.dedup();
     match hosts.len() {
         0 => Err(DiscoveryError::Empty(place.to_owned())),

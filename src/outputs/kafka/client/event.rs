@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::common::sort::Sort;
 use crate::outputs::kafka::client::error::SessionError;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::ApiKey;
@@ -196,7 +197,7 @@ fn topic_view(topic: &metadata::Topic<'_>) -> Result<TopicView, SessionError> {
             error: partition.error,
         });
     }
-    partitions.sort_unstable_by_key(|partition| partition.index);
+    partitions.order_by_key(|partition| partition.index);
     if partitions.windows(2).any(|pair| pair[0].index == pair[1].index) {
         return Err(impossible("duplicate partition"));
     }
