@@ -61,7 +61,7 @@ pub(crate) fn add(client: usize, logger: Logger) -> Result<usize, Code> {
     for _ in 0..SLOTS.len() {
         // Relaxed: only uniqueness matters.
         let serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
-        let handle = MARK | (serial << SERIAL_SHIFT) % (1 << MARK_SHIFT) | client & LEVEL_BITS;
+        let handle = MARK | ((serial << SERIAL_SHIFT) % (1 << MARK_SHIFT)) | (client & LEVEL_BITS);
         let slot = slot(handle);
         // Acquire: pairs with `remove`, which has emptied the slot.
         if slot.handle.compare_exchange(0, handle, Ordering::Acquire, Ordering::Relaxed).is_ok() {

@@ -12,9 +12,11 @@ use logdrive_core::statement::Throttle;
 /// `state` is NULL, or starts as 0 and is accessed only by this function.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn logdrive_every_n(state: *mut u64, n: u64) -> i32 {
-    // SAFETY: promised by the caller. `Throttle` is an `AtomicU64`.
-    let throttle = unsafe { state.cast::<Throttle>().as_ref() };
-    guard::value(0, || throttle.is_some_and(|throttle| throttle.every_n(n)).into())
+    guard::value(0, || {
+        // SAFETY: promised by the caller. `Throttle` is an `AtomicU64`.
+        let throttle = unsafe { state.cast::<Throttle>().as_ref() };
+        throttle.is_some_and(|throttle| throttle.every_n(n)).into()
+    })
 }
 
 /// Returns 1 if `ms` milliseconds have passed since it last did with `state`, and otherwise 0.
@@ -24,7 +26,9 @@ pub unsafe extern "C" fn logdrive_every_n(state: *mut u64, n: u64) -> i32 {
 /// As for logdrive_every_n.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn logdrive_every_ms(state: *mut u64, ms: u64) -> i32 {
-    // SAFETY: as above.
-    let throttle = unsafe { state.cast::<Throttle>().as_ref() };
-    guard::value(0, || throttle.is_some_and(|it| it.every(Duration::from_millis(ms))).into())
+    guard::value(0, || {
+        // SAFETY: as above.
+        let throttle = unsafe { state.cast::<Throttle>().as_ref() };
+        throttle.is_some_and(|throttle| throttle.every(Duration::from_millis(ms))).into()
+    })
 }
