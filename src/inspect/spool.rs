@@ -167,11 +167,12 @@ impl Reader {
             self.saved_frames.extend(batch.records.iter().map(|it| it.start));
         }
         // Recovery copies the Kafka bindings of earlier releases to the send log.
-        let is_progress =
-            |it: &spool::Binding| it.producer_id < 0 && it.part != spool::Part::default();
+        let is_progress = |it: &spool::SendState| {
+            it.producer_id < 0 && it.part != spool::SplitProgress::default()
+        };
         let is_saved = self.saved_frames.range(records.clone()).next().is_some();
         if let Some(binding) = stored.binding.filter(|it| !is_saved && !is_progress(it)) {
-            let spool::Binding { partition, producer_id, epoch, base_sequence, .. } = binding;
+            let spool::SendState { partition, producer_id, epoch, base_sequence, .. } = binding;
             let (records, rest) = (vec![records], SavedBatch::default());
             let batch =
                 SavedBatch { records, partition, producer_id, epoch, base_sequence, ..rest };

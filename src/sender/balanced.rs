@@ -24,7 +24,7 @@ use crate::sender::retry::Verdict;
 use crate::sender::retry::breakers::{Attempt, Breakers, Probe};
 use crate::sender::retry::unnumbered::{AttemptOutcome, Evaluation, RetryHistory};
 use crate::sender::router;
-use crate::spool::{Binding, DropReason, Entry, Part, QueueKey, Resolution};
+use crate::spool::{DropReason, Entry, QueueKey, Resolution, SendState, SplitProgress};
 use crate::stats::blocked::BlockedQueue;
 
 /// The only partition of a receiver.
@@ -472,17 +472,18 @@ impl BalancedRouter {
         }
         let is_adopted = pending.batch.selection.spool != backlog::OWN;
         let earlier = frame.filter(|_| is_numbered && is_adopted).and_then(|it| it.binding());
-        if let Some(binding) = earlier.filter(is_for_receivers) {
-            let Binding { producer_id, epoch, base_sequence: next, .. } = binding;
+        if let Some(send_state) = earlier.filter(is_for_receivers) {
+            let SendState { producer_id, epoch, base_sequence: next, .. } = send_state;
             pending.sequence = Some(Sequence { producer_id, epoch, next });
             return;
         }
         pending.sequence = self.assign(payload.record_count());
         let Sequence { producer_id, epoch, next } = pending.sequence.unwrap_or(Sequence::NONE);
-        let binding = Binding { producer_id, epoch, base_sequence: next, ..Binding::default() };
+        let send_state =
+            SendState { producer_id, epoch, base_sequence: next, ..SendState::default() };
         if let Some((frame, reader)) = frame.zip(cx.backlog.reader(pending.batch.selection.spool)) {
             // The frame was unresolved when it was loaded a moment ago.
-            let _ = reader.bind(frame, &binding);
+            let _ = reader.bind(frame, &send_state);
         }
     }
 
@@ -516,11 +517,11 @@ impl BalancedRouter {
 type Head = (bool, Position, Option<backlog::Offer>);
 
 /// Whether a send state was saved for a whole frame and a logdrive receiver, rather than for Kafka.
-fn is_for_receivers(binding: &Binding) -> bool {
-    binding.producer_id >= 0
-        && binding.partition == PARTITION
-        && !binding.origin.has_cluster()
-        && binding.part == Part::default()
+fn is_for_receivers(send_state: &SendState) -> bool {
+    send_state.producer_id >= 0
+        && send_state.partition == PARTITION
+        && !send_state.origin.has_cluster()
+        && send_state.part == SplitProgress::default()
 }
 
 /// Responses.

@@ -11,7 +11,7 @@ use std::ops::Range;
 use crate::common::checksum;
 use crate::spool::disk::DiskFile;
 use crate::spool::format::{
-    self, Address, COMMITTED, Compacted, DATA_START, FRAME_BINDINGS, FRAME_TOPIC, FrameHeader,
+    self, Address, COMMITTED, Compacted, DATA_START, FRAME_SEND_STATES, FRAME_TOPIC, FrameHeader,
     SegmentHeader, array_at, u32_at, u64_at,
 };
 use crate::spool::frame::Frame;
@@ -184,7 +184,7 @@ impl CompactedFile {
         bytes.resize(frame_header.frame_bytes as usize, 0);
         if let Some(send_state) = frame.binding() {
             let words = format::encode_send_state(&self.address, self.end, 1, &send_state);
-            put_words(&mut bytes[FRAME_BINDINGS[0]..], &words);
+            put_words(&mut bytes[FRAME_SEND_STATES[0]..], &words);
         }
         let table = bytes.len() - format::table_bytes(batch.partition, batch.record_count);
         if let Some(outcomes) = outcomes.filter(|_| table < bytes.len()) {

@@ -19,9 +19,9 @@ use crate::common::ids::SourcePosition;
 use crate::spool::origin::Origin;
 use crate::spool::types::BATCH_HEADER_BYTES;
 use crate::spool::types::Batch;
-use crate::spool::types::Binding;
 use crate::spool::types::DropReason;
-use crate::spool::types::Part;
+use crate::spool::types::SendState;
+use crate::spool::types::SplitProgress;
 
 /// The version of all layouts in this file.
 pub(crate) const VERSION: u32 = 2;
@@ -418,12 +418,13 @@ pub(crate) const COMMITTED: usize = 64;
 pub(crate) const FRAME_STATE: usize = FRAME_HEADER_BYTES;
 
 /// The offsets of the two send state slots within a frame.
-pub(crate) const FRAME_BINDINGS: [usize; 2] = [FRAME_STATE + 16, FRAME_STATE + 16 + BINDING_BYTES];
+pub(crate) const FRAME_SEND_STATES: [usize; 2] =
+    [FRAME_STATE + 16, FRAME_STATE + 16 + SEND_STATE_BYTES];
 
 /// Words in a send state slot.
-pub(crate) const BINDING_WORDS: usize = 7;
+pub(crate) const SEND_STATE_WORDS: usize = 7;
 
-pub(crate) const BINDING_BYTES: usize = 8 * BINDING_WORDS;
+pub(crate) const SEND_STATE_BYTES: usize = 8 * SEND_STATE_WORDS;
 
 /// Encodes the `committed` word for `bytes` of groups after `DATA_START`. The low half is their
 /// length in [`ALIGNMENT`] units and the high half its complement, so one store updates it and a
@@ -445,8 +446,8 @@ pub(crate) fn encode_send_state(
     address: &Address,
     offset: usize,
     generation: u32,
-    send_state: &Binding,
-) -> [u64; BINDING_WORDS] {
+    send_state: &SendState,
+) -> [u64; SEND_STATE_WORDS] {
     let epoch = u64::from(send_state.epoch.cast_unsigned());
     let part = send_state.part;
     let rewrite = u64::from(part.rewrite) << 16;
@@ -469,20 +470,20 @@ pub(crate) fn encode_send_state(
 pub(crate) fn decode_send_state(
     address: &Address,
     offset: usize,
-    words: &[u64; BINDING_WORDS],
-) -> Option<(u32, Binding)> {
+    words: &[u64; SEND_STATE_WORDS],
+) -> Option<(u32, SendState)> {
     let generation = words[0] as u32;
     if (words[0] >> 32) as u32 != send_state_crc(address, offset, generation, words) {
         return None;
     }
-    let send_state = Binding {
+    let send_state = SendState {
         producer_id: words[1].cast_signed(),
         epoch: (words[2] as u16).cast_signed(),
         base_sequence: ((words[2] >> 32) as u32).cast_signed(),
         partition: (words[3] as u32).cast_signed(),
         batch_crc: (words[3] >> 32) as u32,
         origin: Origin::from_word(words[5] as u32),
-        part: Part {
+        part: SplitProgress {
             first: words[4] as u32,
             count: (words[4] >> 32) as u32,
             rejected: (words[5] >> 32) as u32,

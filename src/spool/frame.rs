@@ -6,7 +6,7 @@ use crate::common::checksum;
 use crate::spool::format::{FrameHeader, array_at};
 use crate::spool::scan::ScanSource;
 use crate::spool::segment::SegmentBytes;
-use crate::spool::{BATCH_HEADER_BYTES, Binding};
+use crate::spool::{BATCH_HEADER_BYTES, SendState};
 
 /// A committed batch, whose bytes never change (I4).
 ///
@@ -88,7 +88,7 @@ impl Frame {
     }
 
     /// Returns the send state that was saved last, if any.
-    pub fn binding(&self) -> Option<Binding> {
+    pub fn binding(&self) -> Option<SendState> {
         self.bytes.segment.progress(self.offset).binding()
     }
 

@@ -8,7 +8,7 @@
 //!
 //! ```text
 //!  batcher                                              sender
-//!  Writer::commit -> group copied behind `committed`
+//!  Writer::commit -> group copied above `committed`
 //!                    `committed` raised: survives kill -9
 //!  (rings store their positions)
 //!  Writer::publish -----------------------------------> Reader::index      adds frames to queues
@@ -58,7 +58,6 @@ use crate::common::ids::SourcePosition;
 use crate::spool::disk::Directory;
 use crate::spool::disk::Disk;
 use crate::spool::disk::SystemDisk;
-use crate::spool::format::DATA_START;
 use crate::spool::ledger::LEDGER_FILE;
 use crate::spool::ledger::Ledger;
 use crate::spool::ledger::LedgerFile;
@@ -116,38 +115,6 @@ pub use crate::spool::store::StoreKind;
 pub use crate::spool::types::*;
 pub(crate) use crate::spool::unreadable::Ended;
 pub use crate::spool::writer::Writer;
-
-impl Default for Options {
-    fn default() -> Self {
-        Self {
-            segment_bytes: 4 << 20,
-            bytes_max: 64 << 20,
-            sync: Sync::None,
-            store: None,
-            memory_bytes_max: 16 << 20,
-            headroom: Headroom::default(),
-            is_trimmed: false,
-        }
-    }
-}
-
-impl Options {
-    fn check(&self) -> Result<(), SpoolError> {
-        let refuse = |name, value, allowed| Err(SpoolError::Options { name, value, allowed });
-        let segment_bytes = self.segment_bytes;
-        if !(64 << 10..=SEGMENT_BYTES_MAX).contains(&segment_bytes)
-            || !segment_bytes.is_multiple_of(DATA_START as u64)
-        {
-            let allowed = "a multiple of 4096 from 65536 to 1073741824";
-            return refuse("segment_bytes", segment_bytes, allowed);
-        }
-        // One segment is written while the previous one is read.
-        if self.bytes_max / segment_bytes < 2 {
-            return refuse("bytes_max", self.bytes_max, "at least two segments");
-        }
-        Ok(())
-    }
-}
 
 /// A recovered spool, and the position that its previous owner had reached.
 #[derive(Debug)]
@@ -266,12 +233,12 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
         },
     };
     let end = LogPosition {
-        group: ordered.survey.next_group.max(ledger.next_group),
-        record: ordered.survey.next_record.max(ledger.records),
-        batches: ordered.survey.batches.max(ledger.batches),
+        group: ordered.tail.next_group.max(ledger.next_group),
+        record: ordered.tail.next_record.max(ledger.records),
+        batches: ordered.tail.batches.max(ledger.batches),
     };
     ordered.report.tail_unknown =
-        ordered.survey.tail_unknown || ledger.account_unknown && ordered.survey.items == 0;
+        ordered.tail.tail_unknown || ledger.account_unknown && ordered.tail.items == 0;
     let shared = SharedState::new(end.record, end.batches, ordered.segment_bytes);
     let ledger = (ledger_file, ledger);
     let log = SegmentLog::new(directory, options, shared, ledger, quarantine, ordered.tracked);
@@ -280,7 +247,7 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
         writer,
         reader,
         instance,
-        positions: ordered.survey.positions,
+        positions: ordered.tail.positions,
         next_group: end.group,
         next_record: end.record,
         report: ordered.report,

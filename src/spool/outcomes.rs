@@ -10,10 +10,10 @@ use crate::spool::format::{
     outcome_states, outcome_word,
 };
 use crate::spool::ledger::OutcomeCounts;
-use crate::spool::{DropReason, Part};
+use crate::spool::{DropReason, SplitProgress};
 
-/// A flag in [`Part::rewrite`]. If set, the records after the part are delivered, and
-/// [`Part::time_ms`] is a bitmap with one bit per 64th of the part. A clear bit means delivered.
+/// A flag in [`SplitProgress::rewrite`]. If set, the records after the part are delivered, and
+/// [`SplitProgress::time_ms`] is a bitmap with one bit per 64th of the part. A clear bit means delivered.
 const SPARSE: u16 = 1 << 7;
 /// The state of a rejected record that a send state counts but does not identify. It is never
 /// stored.
@@ -49,7 +49,7 @@ impl Outcomes {
     }
 
     /// Decodes the progress in a send state.
-    pub(crate) fn from_part(records: Range<u64>, part: Part) -> Self {
+    pub(crate) fn from_part(records: Range<u64>, part: SplitProgress) -> Self {
         let count = (records.end - records.start) as u32;
         let first = part.first.min(count.saturating_sub(1));
         let is_sparse = part.rewrite & SPARSE != 0 && part.count > 0;
@@ -79,7 +79,7 @@ impl Outcomes {
 
     /// Returns the progress to store in a send state, and the frame state for the remaining
     /// records.
-    pub(super) fn to_part(&self) -> (Part, u8) {
+    pub(super) fn to_part(&self) -> (SplitProgress, u8) {
         // A part can only count delivered and rejected records, and needs a record to start at.
         let last = self.states.last();
         let tail = self.states.iter().rposition(|it| Some(it) != last).map_or(0, |at| at + 1);
@@ -90,7 +90,8 @@ impl Outcomes {
         let state = worst.unwrap_or(STATE_STORED);
         let rejected = resolved.iter().filter(|state| **state >= STATE_DROPPED).count() as u32;
         let count = if first == 0 { 0 } else { rest.len() as u32 };
-        let part = Part { first: first as u32, count, rejected, ..Part::default() };
+        let part =
+            SplitProgress { first: first as u32, count, rejected, ..SplitProgress::default() };
         let is_open = |state: &u8| *state != STATE_DELIVERED;
         let Some(last) = rest.iter().rposition(is_open).filter(|_| !rest.iter().all(is_open))
         else {
@@ -99,7 +100,7 @@ impl Outcomes {
         let count = last as u32 + 1;
         let slices = rest[..=last].chunks(count.div_ceil(i64::BITS) as usize).rev();
         let time_ms = slices.fold(0, |bits: i64, it| bits << 1 | i64::from(it.iter().any(is_open)));
-        (Part { count, rewrite: SPARSE, time_ms, ..part }, state)
+        (SplitProgress { count, rewrite: SPARSE, time_ms, ..part }, state)
     }
 
     /// The numbers of all records.

@@ -28,7 +28,7 @@ use crate::spool::segment::Segment;
 use crate::spool::segment_state::{Content, FrameTotals, LogPosition, SegmentState};
 use crate::spool::send_log::{EntryId, SavedBatch};
 use crate::spool::unreadable::Ended;
-use crate::spool::{Binding, Damage, Resolution, SpoolError, Totals};
+use crate::spool::{Damage, Resolution, SendState, SpoolError, Totals};
 use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
 /// The limit on records with cached outcome tables, which take one byte each.
@@ -56,7 +56,7 @@ pub struct Reader {
     /// Batches that an earlier process may have sent, until they are taken.
     saved: Vec<(EntryId, SavedBatch)>,
     /// The send states that hold such batches in a spool from a release without a send log.
-    legacy_send_states: Vec<(Range<u64>, Binding)>,
+    legacy_send_states: Vec<(Range<u64>, SendState)>,
     /// If enabled, batches that were indexed (true) or resolved (false) since the last call.
     batch_changes: Option<Vec<(u64, bool)>>,
     /// The ledger was unreadable, so the first valid item shows how many records were released.
@@ -611,7 +611,7 @@ impl Reader {
     /// Stores the sequence under which a whole frame is about to be sent to logdrive receivers
     /// (I4). It survives a crash when this returns, unless the disk refuses it or the frame is in
     /// memory. Fails if the frame is already resolved.
-    pub(crate) fn bind(&mut self, frame: &Frame, send_state: &Binding) -> io::Result<()> {
+    pub(crate) fn bind(&mut self, frame: &Frame, send_state: &SendState) -> io::Result<()> {
         let entry = self.find(&self.queueing.key_of(frame), frame.first_record()).ok().flatten();
         let entry = entry.filter(|entry| entry.records() == frame.records());
         let entry = entry.ok_or(io::ErrorKind::NotFound)?;
@@ -697,8 +697,8 @@ impl Reader {
             } else {
                 let (part, state) = outcomes.to_part();
                 let unnumbered =
-                    Binding { producer_id: -1, base_sequence: -1, ..Binding::default() };
-                segment.set_send_state(offset, &Binding { part, ..unnumbered })?;
+                    SendState { producer_id: -1, base_sequence: -1, ..SendState::default() };
+                segment.set_send_state(offset, &SendState { part, ..unnumbered })?;
                 segment.set_state(offset, state)
             }
         });

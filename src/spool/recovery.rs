@@ -74,7 +74,7 @@ pub(crate) struct RecoveredSegments {
     /// Segments that may hold unresolved frames.
     pub tracked: VecDeque<SegmentState>,
     /// The end of the log and its source positions.
-    pub survey: Survey,
+    pub tail: Survey,
     /// Number of the next segment.
     pub next_segment: u64,
     /// The total size of the remaining files.
@@ -157,7 +157,7 @@ impl OrphanedFiles {
             let address = Address { instance, segment: number };
             if info.header.is_err() {
                 report.segments_scanned += 1;
-                if survey(&self.directory, &path, &address)?.1.items == 0 {
+                if scan_segment(&self.directory, &path, &address)?.1.items == 0 {
                     set_aside(&path, SetAsideReason::Unreadable, quarantine, &mut report)?;
                     continue;
                 }
@@ -168,16 +168,11 @@ impl OrphanedFiles {
             let last = info.last_segment().unwrap_or(number);
             tracked.push_back(SegmentState { last, ..SegmentState::new(number, content) });
         }
-        let (survey, newest_bytes) = survey_newest(
-            &self.directory,
-            instance,
-            &mut tracked,
-            &mut segment_bytes,
-            &mut report,
-        )?;
+        let (tail, newest_bytes) =
+            scan_tail(&self.directory, instance, &mut tracked, &mut segment_bytes, &mut report)?;
         report.segments = tracked.len();
         let next_segment = plan.next_segment;
-        Ok(RecoveredSegments { tracked, survey, next_segment, segment_bytes, report, newest_bytes })
+        Ok(RecoveredSegments { tracked, tail, next_segment, segment_bytes, report, newest_bytes })
     }
 
     /// Treats a valid header as damaged if the file's groups and frames match only its name,
@@ -192,8 +187,8 @@ impl OrphanedFiles {
                 && info.committed != Some(0)
                 && is_segment_length(info.bytes);
             if is_doubtful
-                && survey(&self.directory, path, &header.address)?.1.items == 0
-                && survey(&self.directory, path, &named)?.1.items > 0
+                && scan_segment(&self.directory, path, &header.address)?.1.items == 0
+                && scan_segment(&self.directory, path, &named)?.1.items > 0
             {
                 info.header = Err(SegmentHeaderFault::Damaged);
             }
@@ -226,7 +221,7 @@ impl OrphanedFiles {
 
 /// Scans from the newest segment backwards until one has content, and removes those that never had
 /// any. Also returns [`RecoveredSegments::newest_bytes`].
-fn survey_newest(
+fn scan_tail(
     directory: &Directory,
     instance: InstanceId,
     tracked: &mut VecDeque<SegmentState>,
@@ -239,14 +234,14 @@ fn survey_newest(
         index -= 1;
         let Content::Closed { path, file_bytes, .. } = &tracked[index].content else { continue };
         let address = Address { instance, segment: tracked[index].number };
-        let (sections, survey, is_trimmable) = survey(directory, path, &address)?;
+        let (sections, tail, is_trimmable) = scan_segment(directory, path, &address)?;
         report.segments_scanned += 1;
-        tail_unknown |= survey.tail_unknown;
-        if survey.items > 0 {
+        tail_unknown |= tail.tail_unknown;
+        if tail.items > 0 {
             let is_trimmable = is_trimmable && !tail_unknown && index + 1 == tracked.len();
             let end = sections.ranges.back().filter(|_| is_trimmable).map(|last| last.end);
             let bytes = end.map(|end| end.next_multiple_of(DATA_START) as u64);
-            return Ok((Survey { tail_unknown, ..survey }, bytes));
+            return Ok((Survey { tail_unknown, ..tail }, bytes));
         }
         if sections.ranges.is_empty() {
             // The segment was activated, but the process died before its first group.
@@ -259,7 +254,7 @@ fn survey_newest(
 }
 
 /// Scans a whole segment. The flag says whether it can be truncated after its last section.
-fn survey(
+fn scan_segment(
     directory: &Directory,
     path: &Path,
     address: &Address,
@@ -269,17 +264,17 @@ fn survey(
     let bytes = retry_read(|| segment.load(0..segment.view.len()));
     let bytes = bytes.map_err(SpoolError::io("read", path))?;
     let sections = Sections::of(&bytes, address, segment.committed());
-    let mut survey = Survey::of(&bytes, address, &sections);
+    let mut tail = Survey::of(&bytes, address, &sections);
     let summary = Summary::read(&bytes);
     let is_trimmable = summary.is_none() && !segment.is_dead();
     if let Some(Summary { end, .. }) = summary {
         let LogPosition { group: next_group, record: next_record, batches } = end;
-        survey = Survey { items: 1, next_group, next_record, batches, ..Survey::default() };
+        tail = Survey { items: 1, next_group, next_record, batches, ..Survey::default() };
     } else {
         // Only the summary knew how many records were omitted after the last frame.
-        survey.tail_unknown |= segment.compacted().is_some();
+        tail.tail_unknown |= segment.compacted().is_some();
     }
-    Ok((sections, survey, is_trimmable))
+    Ok((sections, tail, is_trimmable))
 }
 
 fn set_aside(

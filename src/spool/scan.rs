@@ -15,15 +15,15 @@ use crate::common::ids::SourcePosition;
 use crate::spool::format;
 use crate::spool::format::ALIGNMENT;
 use crate::spool::format::Address;
-use crate::spool::format::BINDING_WORDS;
 use crate::spool::format::DATA_START;
 use crate::spool::format::FRAME_HEADER_BYTES;
 use crate::spool::format::FRAME_TOPIC;
 use crate::spool::format::FrameHeader;
 use crate::spool::format::GROUP_HEADER_BYTES;
 use crate::spool::format::GroupHeader;
+use crate::spool::format::SEND_STATE_WORDS;
 use crate::spool::format::array_at;
-use crate::spool::types::Binding;
+use crate::spool::types::SendState;
 use crate::sys::faults::Canary;
 use crate::sys::faults::is_broken;
 
@@ -171,31 +171,31 @@ impl Survey {
         address: &Address,
         sections: &Sections,
     ) -> Survey {
-        let mut survey = Survey { tail_unknown: !sections.committed_fits, ..Survey::default() };
+        let mut tail = Survey { tail_unknown: !sections.committed_fits, ..Survey::default() };
         let mut positions = BTreeMap::<PartId, u64>::new();
         for section in &sections.ranges {
             let mut offset = section.start;
             while let Some(found) = next_item(source, address, offset..section.end, Trust::Nothing)
             {
                 offset = found.end().min(section.end);
-                survey.items += 1;
+                tail.items += 1;
                 match found.item {
                     Item::Group(header) => {
-                        survey.add_group(&header);
+                        tail.add_group(&header);
                         let bytes = source.bytes(found.offset..found.end());
                         for SourcePosition { part, place } in header.positions(bytes) {
                             let highest = positions.entry(part).or_default();
                             *highest = place.max(*highest);
                         }
                     }
-                    Item::Frame(header) => survey.add_frame(&header),
+                    Item::Frame(header) => tail.add_frame(&header),
                 }
             }
-            survey.tail_unknown |= offset < section.end;
+            tail.tail_unknown |= offset < section.end;
         }
-        survey.positions =
+        tail.positions =
             positions.into_iter().map(|(part, place)| SourcePosition { part, place }).collect();
-        survey
+        tail
     }
 
     fn add_group(&mut self, header: &GroupHeader) {
@@ -217,11 +217,11 @@ impl Survey {
 }
 
 /// Returns the slot index, generation and contents of a frame's newest valid send state.
-pub(crate) fn newest_binding(
+pub(crate) fn newest_send_state(
     address: &Address,
     offset: usize,
-    words: &[[u64; BINDING_WORDS]; 2],
-) -> Option<(usize, u32, Binding)> {
+    words: &[[u64; SEND_STATE_WORDS]; 2],
+) -> Option<(usize, u32, SendState)> {
     let slots = [0, 1].map(|slot| {
         let decoded = format::decode_send_state(address, offset, &words[slot]);
         decoded.map(|(generation, send_state)| (slot, generation, send_state))
@@ -292,7 +292,7 @@ fn cut_group_end<S: ScanSource + ?Sized>(
     None
 }
 
-/// Where the group at `offset` ends, if it and all its frames are good.
+/// Returns the end of the group at `offset`, if it and all its frames are valid.
 fn whole_group_at<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,

@@ -24,7 +24,7 @@ use crate::spool::format;
 use crate::spool::format::Address;
 use crate::spool::format::COMMITTED;
 use crate::spool::format::DATA_START;
-use crate::spool::format::FRAME_BINDINGS;
+use crate::spool::format::FRAME_SEND_STATES;
 use crate::spool::format::FRAME_STATE;
 use crate::spool::format::FRAME_WORDS_BYTES;
 use crate::spool::format::SegmentHeader;
@@ -34,7 +34,7 @@ use crate::spool::store::CopiedRange;
 use crate::spool::store::Store;
 use crate::spool::store::StoreReader;
 use crate::spool::store::StoreWriter;
-use crate::spool::types::Binding;
+use crate::spool::types::SendState;
 use crate::sys::faults::Point;
 use crate::sys::faults::crash_point;
 
@@ -81,11 +81,11 @@ pub(crate) struct FrameState {
     /// One of the `STATE_*` values.
     pub state: u8,
     /// The slot index, generation and contents of its newest valid send state.
-    newest: Option<(usize, u32, Binding)>,
+    newest: Option<(usize, u32, SendState)>,
 }
 
 impl FrameState {
-    pub(crate) fn binding(&self) -> Option<Binding> {
+    pub(crate) fn binding(&self) -> Option<SendState> {
         self.newest.map(|(_, _, send_state)| send_state)
     }
 }
@@ -237,11 +237,11 @@ impl Segment {
     pub(crate) fn progress(&self, offset: usize) -> FrameState {
         // All words are read together, because an unmapped file needs a system call per read.
         let words: [u64; FRAME_WORDS_BYTES / 8] = self.view.words(offset + FRAME_STATE);
-        let slots = FRAME_BINDINGS.map(|slot| {
+        let slots = FRAME_SEND_STATES.map(|slot| {
             let first = (slot - FRAME_STATE) / 8;
             std::array::from_fn(|index| words[first + index])
         });
-        let newest = scan::newest_binding(&self.address, offset, &slots);
+        let newest = scan::newest_send_state(&self.address, offset, &slots);
         FrameState { state: format::state_number(words[0]), newest }
     }
 
@@ -259,13 +259,13 @@ impl Segment {
     /// # Errors
     ///
     /// As for [`StoreReader::store_words`]. This process still sees the new value.
-    pub(crate) fn set_send_state(&self, offset: usize, send_state: &Binding) -> io::Result<()> {
+    pub(crate) fn set_send_state(&self, offset: usize, send_state: &SendState) -> io::Result<()> {
         let (slot, generation) = match self.progress(offset).newest {
             Some((slot, generation, _)) => (1 - slot, generation.wrapping_add(1)),
             None => (0, 1),
         };
         let words = format::encode_send_state(&self.address, offset, generation, send_state);
-        let at = offset + FRAME_BINDINGS[slot];
+        let at = offset + FRAME_SEND_STATES[slot];
         // The first word, with the checksum, is stored last, so a torn slot is invalid.
         if cfg!(feature = "crash_points") {
             self.store_words(at + 8, &words[1..])?;

@@ -16,7 +16,7 @@ use crate::spool::format::{
     self, ALIGNMENT, COUNT_MAX, STATE_DELIVERED, STATE_STORED, array_at, u32_at, u64_at,
 };
 use crate::spool::ledger::LEDGER_BYTES;
-use crate::spool::{Binding, DropReason, Origin, Resolution};
+use crate::spool::{DropReason, Origin, Resolution, SendState};
 
 const HEADER_MAGIC: [u8; 4] = *b"LDS1";
 const ENTRY_MAGIC: [u8; 4] = *b"LDB1";
@@ -59,7 +59,7 @@ pub(crate) struct SavedBatch {
     pub(crate) epoch: i16,
     pub(crate) base_sequence: i32,
     pub(crate) origin: Origin,
-    /// The codec and the timestamps, as in [`Part`](super::Part).
+    /// The codec and the timestamps, as in [`SplitProgress`](super::SplitProgress).
     pub(crate) rewrite: u16,
     pub(crate) time_ms: i64,
     /// The lowest offset that it can get if all earlier batches of its producer are stored.
@@ -125,10 +125,10 @@ impl SavedBatch {
     /// The send states of a merged batch were written from its last frame to its first (the head),
     /// so an incomplete batch was never sent. Its outcome was stored in the head before any frame
     /// was resolved.
-    pub(super) fn from_send_states(frames: &[(Range<u64>, Binding)]) -> Vec<Self> {
+    pub(super) fn from_send_states(frames: &[(Range<u64>, SendState)]) -> Vec<Self> {
         let mut batches: BTreeMap<u64, (Self, u32)> = BTreeMap::new();
         for (records, send_state) in frames {
-            let Binding { producer_id, epoch, base_sequence, partition, part, .. } = *send_state;
+            let SendState { producer_id, epoch, base_sequence, partition, part, .. } = *send_state;
             let mut batch = Self {
                 records: vec![records.clone()],
                 partition,

@@ -5,7 +5,9 @@ use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 
+use crate::spool::format::DATA_START;
 use crate::spool::format::{STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED};
+use crate::spool::recovery::SEGMENT_BYTES_MAX;
 
 pub(crate) use crate::common::ids::BATCH_HEADER_BYTES;
 use crate::common::ids::InstanceId;
@@ -40,6 +42,38 @@ pub struct Options {
     /// For an orphaned spool, which keeps no room for later groups: recovery truncates the newest
     /// segment to its contents, and a new segment just fits its group.
     pub is_trimmed: bool,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            segment_bytes: 4 << 20,
+            bytes_max: 64 << 20,
+            sync: Sync::None,
+            store: None,
+            memory_bytes_max: 16 << 20,
+            headroom: Headroom::default(),
+            is_trimmed: false,
+        }
+    }
+}
+
+impl Options {
+    pub(super) fn check(&self) -> Result<(), SpoolError> {
+        let refuse = |name, value, allowed| Err(SpoolError::Options { name, value, allowed });
+        let segment_bytes = self.segment_bytes;
+        if !(64 << 10..=SEGMENT_BYTES_MAX).contains(&segment_bytes)
+            || !segment_bytes.is_multiple_of(DATA_START as u64)
+        {
+            let allowed = "a multiple of 4096 from 65536 to 1073741824";
+            return refuse("segment_bytes", segment_bytes, allowed);
+        }
+        // One segment is written while the previous one is read.
+        if self.bytes_max / segment_bytes < 2 {
+            return refuse("bytes_max", self.bytes_max, "at least two segments");
+        }
+        Ok(())
+    }
 }
 
 /// The space that a spool leaves free for other users of its file system. The default is none.
@@ -104,7 +138,7 @@ pub struct Committed {
 /// progress of a frame without an outcome table. Releases without a send log also kept their Kafka
 /// batches here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Binding {
+pub struct SendState {
     /// Kafka's producer id.
     pub producer_id: i64,
     /// Its epoch.
@@ -118,7 +152,7 @@ pub struct Binding {
     /// The cluster and topic in which the producer ID is valid.
     pub origin: Origin,
     /// Which of the frame's records it covers.
-    pub part: Part,
+    pub part: SplitProgress,
 }
 
 /// The records of a frame that a send state covers, and the outcomes of those before them.
@@ -127,7 +161,7 @@ pub struct Binding {
 /// struct determine a part's bytes, so recovery can resend the same part. The default value stands
 /// for the whole, unchanged frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Part {
+pub struct SplitProgress {
     /// The number of records before this part, which are all delivered or rejected.
     pub first: u32,
     /// The number of records in the part; 0 means the whole frame.

@@ -13,18 +13,18 @@ use std::path::Path;
 
 use crate::common::ids::InstanceId;
 use crate::spool::BATCH_HEADER_BYTES;
-use crate::spool::Binding;
 use crate::spool::SEGMENT_BYTES_MAX;
+use crate::spool::SendState;
 use crate::spool::format;
 use crate::spool::format::Address;
-use crate::spool::format::BINDING_BYTES;
 use crate::spool::format::COMMITTED;
 use crate::spool::format::DATA_START;
-use crate::spool::format::FRAME_BINDINGS;
+use crate::spool::format::FRAME_SEND_STATES;
 use crate::spool::format::FRAME_STATE;
 use crate::spool::format::FRAME_TOPIC;
 use crate::spool::format::FrameHeader;
 use crate::spool::format::SEGMENT_HEADER_BYTES;
+use crate::spool::format::SEND_STATE_BYTES;
 use crate::spool::format::STATE_STORED;
 use crate::spool::format::SegmentHeader;
 use crate::spool::format::SegmentHeaderFault;
@@ -70,7 +70,7 @@ pub(crate) struct Stored<'a> {
     /// The Kafka batch header, as written when the batch was sealed.
     pub batch_header: &'a [u8],
     /// The producer ID and sequence most recently saved in the frame.
-    pub binding: Option<Binding>,
+    pub binding: Option<SendState>,
     /// The state of each record. At least one is unresolved.
     pub outcomes: Outcomes,
 }
@@ -182,11 +182,11 @@ impl<'a> Contents<'a> {
         if format::state_number(format::u64_at(frame, FRAME_STATE)) != STATE_STORED {
             return None;
         }
-        let words = FRAME_BINDINGS.map(|start| {
-            let slot = &frame[start..start + BINDING_BYTES];
+        let words = FRAME_SEND_STATES.map(|start| {
+            let slot = &frame[start..start + SEND_STATE_BYTES];
             std::array::from_fn(|index| format::u64_at(slot, 8 * index))
         });
-        let binding = scan::newest_binding(&self.address, offset, &words).map(|it| it.2);
+        let binding = scan::newest_send_state(&self.address, offset, &words).map(|it| it.2);
         let records = header.first_record..header.first_record + u64::from(header.record_count);
         let outcomes = match format::table_bytes(header.partition, header.record_count) {
             0 => Outcomes::from_part(records, binding.unwrap_or_default().part),

@@ -11,13 +11,13 @@ use crate::common::ids::RingId;
 use crate::common::ids::SourcePosition;
 use crate::spool::BATCH_HEADER_BYTES;
 use crate::spool::Batch;
-use crate::spool::Binding;
 use crate::spool::Group;
 use crate::spool::Options;
 use crate::spool::Origin;
-use crate::spool::Part;
 use crate::spool::Reader as SpoolReader;
 use crate::spool::Resolution;
+use crate::spool::SendState;
+use crate::spool::SplitProgress;
 use crate::spool::Writer;
 
 const INSTANCE: InstanceId = InstanceId([3; 16]);
@@ -73,14 +73,14 @@ fn what_waits_is_counted_beside_a_living_owner_and_what_is_resolved_is_not() {
     reader.resolve(&first, Resolution::Delivered);
     for base_sequence in [100, 110] {
         let frame = reader.next().unwrap();
-        let binding = Binding {
+        let binding = SendState {
             producer_id: 77,
             epoch: 2,
             base_sequence,
             partition: 4,
             batch_crc: 1,
             origin: Origin::default(),
-            part: Part::default(),
+            part: SplitProgress::default(),
         };
         reader.bind(&frame, &binding).unwrap();
     }

@@ -7,8 +7,8 @@ use proptest::prelude::*;
 
 use crate::common::ids::RingId;
 use crate::spool::Origin;
-use crate::spool::types::Binding;
-use crate::spool::types::Part;
+use crate::spool::types::SendState;
+use crate::spool::types::SplitProgress;
 
 const ADDRESS: Address = Address { instance: InstanceId([0xab; 16]), segment: 3 };
 
@@ -193,14 +193,20 @@ fn golden_frame() {
 
 #[test]
 fn golden_binding() {
-    let send_state = Binding {
+    let send_state = SendState {
         producer_id: 0x11,
         epoch: -2,
         base_sequence: 0x22,
         partition: -1,
         batch_crc: 0x33,
         origin: Origin::from_word(0x8044_0099),
-        part: Part { first: 0x55, count: 0x66, rejected: 0x77, rewrite: 0x88, time_ms: -9 },
+        part: SplitProgress {
+            first: 0x55,
+            count: 0x66,
+            rejected: 0x77,
+            rewrite: 0x88,
+            time_ms: -9,
+        },
     };
     let words = encode_send_state(&ADDRESS, 4224, 6, &send_state);
     let expected = [

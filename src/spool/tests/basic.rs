@@ -220,14 +220,14 @@ fn bindings_survive_and_the_newest_holds() {
     writer.publish();
     let frames = drain(&mut reader);
     assert_eq!(frames[0].binding(), None);
-    let send_state = |sequence| Binding {
+    let send_state = |sequence| SendState {
         producer_id: 77,
         epoch: 3,
         base_sequence: sequence,
         partition: 5,
         batch_crc: 0xdead_beef,
         origin: Origin::default(),
-        part: Part::default(),
+        part: SplitProgress::default(),
     };
     for sequence in 0..5 {
         reader.bind(&frames[0], &send_state(sequence)).unwrap();
@@ -241,7 +241,7 @@ fn bindings_survive_and_the_newest_holds() {
     let torn = copy_dir(dir.path());
     let path = torn.path().join(segment::segment_name(1));
     let mut bytes = fs::read(&path).unwrap();
-    let slot = frames[0].offset() + format::FRAME_BINDINGS[0];
+    let slot = frames[0].offset() + format::FRAME_SEND_STATES[0];
     bytes[slot..slot + 8].fill(0);
     fs::write(&path, bytes).unwrap();
     let mut recovered = recover(torn.path(), &options(4)).unwrap();
@@ -270,8 +270,8 @@ fn a_frame_that_ended_in_parts_is_counted_by_part_also_after_a_crash() {
     }
     reader.resolve_records(&queue("app-logs"), 20..29, rejected);
     // Counts beyond the frame take nothing from the account.
-    let part = Part { first: 99, rejected: 999, ..Part::default() };
-    reader.bind(&frames[2], &Binding { part, ..Binding::default() }).unwrap();
+    let part = SplitProgress { first: 99, rejected: 999, ..SplitProgress::default() };
+    reader.bind(&frames[2], &SendState { part, ..SendState::default() }).unwrap();
     let copy = copy_dir(dir.path());
     let mut heir = recover(copy.path(), &options(4)).unwrap().reader;
     heir.index();

@@ -1,6 +1,7 @@
 //! A blocked queue keeps only its own bytes in the spool.
 
 use super::*;
+use crate::spool::format::DATA_START;
 
 use crate::spool::format::{COMMITTED, u64_at};
 

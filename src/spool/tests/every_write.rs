@@ -34,7 +34,7 @@ struct Entry {
     /// From 1: also the position that the group names, of one of two rings.
     group: u64,
     committed: Span,
-    bindings: Vec<(Span, Binding)>,
+    bindings: Vec<(Span, SendState)>,
     ended: Option<(Span, Resolution)>,
 }
 
@@ -148,14 +148,14 @@ impl Run {
 
     fn bind(&mut self, reader: &mut Reader, frame: &Frame) {
         for base_sequence in 0..3 {
-            let send_state = Binding {
+            let send_state = SendState {
                 producer_id: 1 << 40,
                 epoch: 7,
                 base_sequence,
                 partition: 2,
                 batch_crc: base_sequence.cast_unsigned(),
                 origin: Origin::default(),
-                part: Part::default(),
+                part: SplitProgress::default(),
             };
             let (span, bound) = self.spanned(|| reader.bind(frame, &send_state));
             bound.unwrap();
@@ -275,9 +275,9 @@ impl Run {
 }
 
 /// Of two bindings one is whole at every moment.
-fn judge_binding(writes: usize, entry: &Entry, send_state: Option<Binding>) {
+fn judge_binding(writes: usize, entry: &Entry, send_state: Option<SendState>) {
     let had = |wanted| {
-        let had = move |(span, _): &&(Span, Binding)| had_happened(span, writes) == wanted;
+        let had = move |(span, _): &&(Span, SendState)| had_happened(span, writes) == wanted;
         entry.bindings.iter().rev().find(had).map(|(_, send_state)| *send_state)
     };
     assert!(

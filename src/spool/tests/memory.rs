@@ -43,7 +43,7 @@ fn a_directory_that_cannot_be_made_is_found_when_it_can() {
         assert!(!condition.is_memory_mode());
         reader.index();
         reader.index();
-        let send_state = Binding {
+        let send_state = SendState {
             producer_id: 1,
             epoch: 2,
             base_sequence: 3,

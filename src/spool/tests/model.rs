@@ -78,7 +78,7 @@ struct Model {
     batches: u64,
     held: Option<Frame>,
     /// The first record of the frame that was bound last, while none of it is resolved.
-    bound: Option<(u64, Binding)>,
+    bound: Option<(u64, SendState)>,
 }
 
 impl Model {
@@ -165,7 +165,8 @@ impl Model {
         let Some(frame) = self.pick(0, index).map(|record| self.load(record)) else { return };
         if self.records[frame.first_record() as usize].resolution.is_none() {
             let base_sequence = self.records.len() as i32;
-            let send_state = Binding { producer_id: 1 << 40, base_sequence, ..Binding::default() };
+            let send_state =
+                SendState { producer_id: 1 << 40, base_sequence, ..SendState::default() };
             self.reader.bind(&frame, &send_state).unwrap();
             self.bound = Some((frame.first_record(), send_state));
         }

@@ -164,17 +164,20 @@ fn a_new_ledger_file_gets_the_saved_batches() {
 }
 
 /// The binding that earlier releases gave to a frame of a merged batch with codec 3.
-fn member(base_sequence: i32, role: u16, frames: u32, link: i64) -> Binding {
+fn member(base_sequence: i32, role: u16, frames: u32, link: i64) -> SendState {
     let rewrite = 3 << 12 | role << 8;
-    bound(base_sequence, Part { rewrite, rejected: frames, time_ms: link, ..Part::default() })
+    bound(
+        base_sequence,
+        SplitProgress { rewrite, rejected: frames, time_ms: link, ..SplitProgress::default() },
+    )
 }
 
-fn bound(base_sequence: i32, part: Part) -> Binding {
-    Binding { producer_id: 7, partition: 2, base_sequence, part, ..Binding::default() }
+fn bound(base_sequence: i32, part: SplitProgress) -> SendState {
+    SendState { producer_id: 7, partition: 2, base_sequence, part, ..SendState::default() }
 }
 
 /// A spool of an earlier release, with a frame of ten records for each binding.
-fn bound_spool(bindings: &[Option<Binding>]) -> tempfile::TempDir {
+fn bound_spool(bindings: &[Option<SendState>]) -> tempfile::TempDir {
     let dir = private_dir().unwrap();
     let (_writer, mut reader) = spool(dir.path(), bindings.len());
     for (frame, send_state) in drain(&mut reader).iter().zip(bindings) {
@@ -185,12 +188,12 @@ fn bound_spool(bindings: &[Option<Binding>]) -> tempfile::TempDir {
 
 #[test]
 fn bindings_of_single_frames_are_converted() {
-    let part = Part { first: 2, count: 3, rejected: 1, rewrite: 0x12, time_ms: 99 };
+    let part = SplitProgress { first: 2, count: 3, rejected: 1, rewrite: 0x12, time_ms: 99 };
     let dir = bound_spool(&[
-        Some(bound(0, Part { rewrite: 1 << 6, ..Part::default() })),
+        Some(bound(0, SplitProgress { rewrite: 1 << 6, ..SplitProgress::default() })),
         None,
         Some(bound(10, part)),
-        Some(Binding { producer_id: -1, ..bound(-1, Part::default()) }),
+        Some(SendState { producer_id: -1, ..bound(-1, SplitProgress::default()) }),
     ]);
     let expected = [
         SavedBatch { evidence: Evidence::Passed, ..saved_batch(0, [0..10]) },

@@ -13,29 +13,40 @@ use crate::batch::HEADER_BYTES;
 use crate::common::ids::Moment;
 use crate::outputs::kafka::client::error::CommandError;
 use crate::outputs::kafka::client::error::SessionError;
+use crate::outputs::kafka::client::event::ClusterView;
 use crate::outputs::kafka::client::event::Event;
 use crate::outputs::kafka::client::event::Outcome;
 use crate::outputs::kafka::client::event::Produced;
 use crate::outputs::kafka::client::session::batches::Batches;
 use crate::outputs::kafka::client::versions;
 use crate::outputs::kafka::client::versions::Versions;
+use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::ApiKey;
 use crate::outputs::kafka::wire::EncodeError;
+use crate::outputs::kafka::wire::Reader;
 use crate::outputs::kafka::wire::RequestHeader;
+use crate::outputs::kafka::wire::WireError;
 use crate::outputs::kafka::wire::Writer;
 use crate::outputs::kafka::wire::api_versions;
+use crate::outputs::kafka::wire::api_versions::ApiRange;
 use crate::outputs::kafka::wire::frame::FrameBuffer;
+use crate::outputs::kafka::wire::header;
 use crate::outputs::kafka::wire::init_producer_id;
 use crate::outputs::kafka::wire::metadata;
+use crate::outputs::kafka::wire::produce;
+use crate::outputs::kafka::wire::sasl_authenticate;
+use crate::outputs::kafka::wire::sasl_handshake;
+use crate::outputs::sasl::Exchange;
+use crate::outputs::sasl::Step;
 use crate::outputs::transmit::Transmit;
 
-mod answers;
 mod batches;
 mod sasl;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use sasl::Authentication;
+use sasl::{Pending, SecretMessage, printable};
 
 /// Which acknowledgement a batch waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -82,6 +93,10 @@ pub(crate) struct ProduceRequest<'a> {
     pub body_bytes: u32,
 }
 
+/// Our SaslHandshake versions. After version 0, messages would have no Kafka header.
+const SASL_HANDSHAKE: (i16, i16) = (1, 1);
+/// Our SaslAuthenticate versions. Version 0 reports no session lifetime.
+const SASL_AUTHENTICATE: (i16, i16) = (0, 2);
 /// A safety limit on unanswered requests, far above what the sender's windows allow.
 const REQUESTS_MAX: usize = 1024;
 
@@ -137,7 +152,7 @@ pub(crate) struct Session {
 #[derive(Debug)]
 enum Phase {
     Negotiating,
-    Authenticating(Box<sasl::Pending>),
+    Authenticating(Box<Pending>),
     Ready(Versions),
     Ended(SessionError),
 }
@@ -464,6 +479,241 @@ impl Session {
             self.unanswered.push_back(request);
         }
         self.outbox.extend(transmits.into_iter().map(|transmit| (correlation_id, transmit)));
+    }
+}
+
+/// Handling responses.
+impl Session {
+    fn handle_frames(&mut self, now: Moment, frames: &mut FrameBuffer) -> Result<(), SessionError> {
+        while let Some(frame) = frames.next_frame()? {
+            let mut reader = Reader::new(frame);
+            let request = self.match_request(&mut reader)?;
+            if let Err(error) = self.handle_answer(now, &request, &mut reader) {
+                // The response is unusable, so the request stays unanswered and its batches in
+                // doubt.
+                self.unanswered.push_front(request);
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes and returns the request for a response, which must be the oldest one and fully sent.
+    fn match_request(&mut self, reader: &mut Reader<'_>) -> Result<Request, SessionError> {
+        let received =
+            header::decode_correlation_id(reader).map_err(|_| SessionError::NoCorrelationId)?;
+        let outbox = &self.outbox;
+        let due = self.unanswered.pop_front_if(|request| {
+            request.correlation_id == received && outbox.iter().all(|(id, _)| *id != received)
+        });
+        due.ok_or_else(|| SessionError::UnexpectedResponse {
+            received,
+            expected: self.unanswered.front().map(|request| request.correlation_id),
+        })
+    }
+
+    fn handle_answer(
+        &mut self,
+        now: Moment,
+        request: &Request,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), SessionError> {
+        let (api, version) = (request.kind.api(), request.version);
+        let malformed = malformed(api);
+        header::skip_response_tags(reader, api, version).map_err(malformed)?;
+        match &request.kind {
+            Kind::ApiVersions => {
+                let response =
+                    api_versions::Response::decode(version, reader).map_err(malformed)?;
+                self.mute(now, api, version, response.throttle_ms);
+                self.negotiate(now, version, &response)
+            }
+            Kind::Heartbeat => {
+                let response = metadata::Response::decode(version, reader).map_err(malformed)?;
+                self.mute(now, api, version, response.throttle_ms);
+                self.events.push_back(Event::HeartbeatAnswered);
+                Ok(())
+            }
+            Kind::Metadata => {
+                let response = metadata::Response::decode(version, reader).map_err(malformed)?;
+                self.mute(now, api, version, response.throttle_ms);
+                if response.error != ErrorCode::None {
+                    return Err(SessionError::MetadataRefused(response.error));
+                }
+                self.events.push_back(Event::Metadata(ClusterView::from_wire(&response)?));
+                Ok(())
+            }
+            Kind::Produce(batches) => {
+                let response = produce::Response::decode(version, reader).map_err(malformed)?;
+                let mut throttle = self.mute(now, api, version, response.throttle_ms);
+                for (token, outcome) in batches.answers(&response)? {
+                    // The throttle time is reported once per response.
+                    let throttle = std::mem::take(&mut throttle);
+                    self.events.push_back(Event::Produced(Produced { token, outcome, throttle }));
+                }
+                Ok(())
+            }
+            Kind::ProducerId => {
+                let response =
+                    init_producer_id::Response::decode(version, reader).map_err(malformed)?;
+                self.mute(now, api, version, response.throttle_ms);
+                self.events.push_back(producer_id_event(&response)?);
+                Ok(())
+            }
+            Kind::SaslHandshake => {
+                let response = sasl_handshake::Response::decode(reader).map_err(malformed)?;
+                self.handle_sasl_handshake(now, &response)
+            }
+            Kind::SaslAuthenticate => {
+                let response =
+                    sasl_authenticate::Response::decode(version, reader).map_err(malformed)?;
+                self.handle_sasl_step(now, &response)
+            }
+        }
+    }
+
+    fn negotiate(
+        &mut self,
+        now: Moment,
+        version: i16,
+        response: &api_versions::Response,
+    ) -> Result<(), SessionError> {
+        match response.error {
+            ErrorCode::None => {
+                let versions = Versions::negotiate(&response.apis)?;
+                self.authenticate(now, versions, &response.apis)?;
+            }
+            ErrorCode::UnsupportedVersion if version > 0 => {
+                self.request_versions(now, 0)
+                    .expect("the same request was expressible in a longer version");
+            }
+            refused => return Err(SessionError::Refused(refused)),
+        }
+        Ok(())
+    }
+
+    /// Pauses sending for the broker's throttle time, and extends all deadlines accordingly.
+    /// Returns the time that the broker asked for.
+    fn mute(&mut self, now: Moment, api: ApiKey, version: i16, throttle_ms: i32) -> Duration {
+        let throttle = Duration::from_millis(u64::try_from(throttle_ms).unwrap_or(0));
+        if throttle.is_zero() || !versions::client_throttles(api, version) {
+            return throttle;
+        }
+        let until = now.after(throttle.min(THROTTLE_MAX));
+        let until = self.muted_until.map_or(until, |earlier| earlier.max(until));
+        self.muted_until = Some(until);
+        let deadline = until.after(self.options.request_timeout);
+        for request in self.unanswered.iter_mut().chain(&mut self.unwritten) {
+            request.deadline = request.deadline.max(deadline);
+        }
+        throttle
+    }
+
+    fn unmute(&mut self, now: Moment) {
+        self.muted_until = self.muted_until.filter(|until| *until > now);
+    }
+}
+
+fn producer_id_event(response: &init_producer_id::Response) -> Result<Event, SessionError> {
+    let &init_producer_id::Response { error, producer_id, producer_epoch, .. } = response;
+    if error != ErrorCode::None {
+        return Ok(Event::ProducerIdFailed(error));
+    }
+    if producer_id < 0 || producer_epoch < 0 {
+        let reason = "a negative producer id or epoch";
+        return Err(SessionError::InvalidResponse { api: ApiKey::InitProducerId, reason });
+    }
+    Ok(Event::ProducerId { producer_id, producer_epoch })
+}
+
+fn malformed(api: ApiKey) -> impl Fn(WireError) -> SessionError + Copy {
+    move |source| SessionError::Malformed { api, source }
+}
+
+/// SASL authentication.
+impl Session {
+    /// Starts the SASL handshake, or makes the session ready if there are no credentials.
+    fn authenticate(
+        &mut self,
+        now: Moment,
+        versions: Versions,
+        offered: &[ApiRange],
+    ) -> Result<(), SessionError> {
+        let Some(authentication) = &self.options.authentication else {
+            self.phase = Phase::Ready(versions);
+            self.events.push_back(Event::Ready);
+            return Ok(());
+        };
+        let common =
+            |api, ours| versions::highest_common(offered, api, ours).ok_or(SessionError::NoSasl);
+        let handshake = common(ApiKey::SaslHandshake, SASL_HANDSHAKE)?;
+        let authenticate = common(ApiKey::SaslAuthenticate, SASL_AUTHENTICATE)?;
+        let Authentication { credentials, nonce, .. } = authentication;
+        let mechanism = credentials.mechanism();
+        let (exchange, first) = Exchange::start(credentials, nonce);
+        let first = Some(SecretMessage(first));
+        let pending = Pending { versions, authenticate, exchange, first };
+        self.phase = Phase::Authenticating(Box::new(pending));
+        let request = sasl_handshake::Request { mechanism };
+        self.queue_request(now, handshake, Kind::SaslHandshake, |writer| request.encode(writer))?;
+        Ok(())
+    }
+
+    /// Handles the SaslHandshake response.
+    fn handle_sasl_handshake(
+        &mut self,
+        now: Moment,
+        response: &sasl_handshake::Response<'_>,
+    ) -> Result<(), SessionError> {
+        let Phase::Authenticating(pending) = &mut self.phase else { return Ok(()) };
+        if response.error != ErrorCode::None {
+            return Err(SessionError::MechanismRefused {
+                offered: printable(&response.mechanisms.join(", ")),
+            });
+        }
+        match pending.first.take() {
+            Some(SecretMessage(first)) => self.send_sasl(now, &first),
+            None => Ok(()),
+        }
+    }
+
+    /// Handles a SaslAuthenticate response.
+    fn handle_sasl_step(
+        &mut self,
+        now: Moment,
+        response: &sasl_authenticate::Response<'_>,
+    ) -> Result<(), SessionError> {
+        if response.error != ErrorCode::None {
+            let reason = response.error_message.unwrap_or("no reason given");
+            return Err(SessionError::AuthenticationFailed { reason: printable(reason) });
+        }
+        let Phase::Authenticating(pending) = &mut self.phase else { return Ok(()) };
+        match pending.exchange.answer(response.message)? {
+            Step::Send(message) => self.send_sasl(now, &message),
+            Step::Done => {
+                self.phase = Phase::Ready(pending.versions);
+                self.events.push_back(Event::Ready);
+                let lifetime = u64::try_from(response.session_lifetime_ms).unwrap_or(0);
+                if let Some(authentication) = &self.options.authentication
+                    && lifetime > 0
+                {
+                    let percent = u64::from(authentication.renew_percent.min(100));
+                    let renew = Duration::from_millis(lifetime / 100 * percent);
+                    self.expires_at = Some(now.after(renew));
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn send_sasl(&mut self, now: Moment, message: &[u8]) -> Result<(), SessionError> {
+        let Phase::Authenticating(pending) = &self.phase else { return Ok(()) };
+        let version = pending.authenticate;
+        let request = sasl_authenticate::Request { message };
+        self.queue_request(now, version, Kind::SaslAuthenticate, |writer| {
+            request.encode(version, writer)
+        })?;
+        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ use crate::outputs::kafka::broker::BrokerError;
 use crate::outputs::kafka::broker::Handled;
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::kafka::client::SessionOptions;
+use crate::outputs::kafka::client::session::*;
 use crate::outputs::kafka::server;
 use crate::outputs::kafka::wire::Writer;
 use crate::outputs::kafka::wire::header;
