@@ -1,8 +1,9 @@
-//! The only reader of clocks. Everything else takes the time as an argument.
+//! The only module that reads clocks. All other code takes the time as an argument.
 //!
-//! Three readings: [`Clock::moment`] (monotonic, for timers), [`Clock::wall_nanos`] (for people)
-//! and [`Clock::ticks`] (the cheapest there is, for the call path; a record is stamped with ticks
-//! and the batcher turns them into wall time through a [`Calibration`] taken at the drain).
+//! * [`Clock::moment`] is monotonic, for timers.
+//! * [`Clock::wall_nanos`] is the wall-clock time.
+//! * [`Clock::ticks`] is the cheapest clock. A log call stamps its record with ticks, and the
+//!   batcher converts them to wall-clock time with a recent [`Calibration`].
 
 use std::fmt;
 use std::time::Duration;
@@ -13,14 +14,16 @@ use crate::common::ids::Moment;
 use crate::sys::set_once::SetOnce;
 use crate::sys::tsc;
 
-/// A rate may change by one part of so many: the first one is good to 0.03 %.
+/// The measured tick rate may change by one part in this many. The first measurement is accurate to
+/// 0.03 %.
 const RATE_CHANGE_PARTS: u64 = 100;
 /// How many readings `read_with_ticks` chooses from.
 const READINGS: usize = 3;
 
-/// A point where ticks and wall time were read together, and the rate between them.
+/// Converts ticks to wall-clock time, from the tick rate and an *anchor*: a simultaneous reading of
+/// both.
 ///
-/// It is kept in the arena's header too, so that a record left behind by `kill -9` keeps its time.
+/// The arena's header has a copy, so that records recovered after a crash keep their timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Calibration {
     /// Ticks at the anchor.
@@ -32,8 +35,8 @@ pub struct Calibration {
 }
 
 impl Calibration {
-    /// With the rate of `before` where its own is far from that: the time stamp counter begins anew
-    /// while a machine is suspended, and the rate was measured over its whole life.
+    /// Keeps the rate of `before` if the new one differs too much. The time stamp counter restarts
+    /// after a suspend, which invalidates a rate that is measured over the clock's whole life.
     pub fn steadied(self, before: &Calibration) -> Calibration {
         let is_steady = self.nanos_per_tick.abs_diff(before.nanos_per_tick)
             <= before.nanos_per_tick / RATE_CHANGE_PARTS;
@@ -57,29 +60,30 @@ impl Calibration {
 
 /// Where [`Clock::ticks`] comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Source {
-    /// The time stamp counter, where it is invariant.
+enum TickSource {
+    /// The CPU's time stamp counter, if its rate is constant.
     TimeStampCounter,
-    /// The monotonic clock, elsewhere; one tick is one nanosecond.
+    /// The monotonic clock. One tick is one nanosecond.
     Monotonic,
 }
 
 /// A process-wide clock; cheap to copy, safe to share.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    source: Source,
+    source: TickSource,
     start: Instant,
     start_ticks: u64,
 }
 
 impl Clock {
-    /// Starts a clock. Spins for 100 µs where the time stamp counter is used, so that the first
-    /// rate is good to about 0.03 %; [`Clock::calibrate`] sharpens it as time passes.
+    /// Starts a clock. With the time stamp counter, spins for 100 µs so that the first rate is
+    /// accurate to about 0.03 %. Later calls of [`Clock::calibrate`] improve on that.
     #[allow(clippy::disallowed_methods, reason = "this module is the reader of clocks")]
     pub fn start() -> Self {
-        let source = if tsc::is_invariant() { Source::TimeStampCounter } else { Source::Monotonic };
+        let source =
+            if tsc::is_invariant() { TickSource::TimeStampCounter } else { TickSource::Monotonic };
         let (start_ticks, start) = read_with_ticks(tsc::ticks, Instant::now);
-        if source == Source::TimeStampCounter {
+        if source == TickSource::TimeStampCounter {
             while start.elapsed() < Duration::from_micros(100) {
                 std::hint::spin_loop();
             }
@@ -87,12 +91,13 @@ impl Clock {
         Self { source, start, start_ticks }
     }
 
-    /// Ticks of the cheapest clock: about 9 ns, no system call. Thread-safe; rises within a thread.
+    /// Reads the cheapest clock, in about 9 ns and without a system call. Monotonic within a
+    /// thread.
     #[inline(always)]
     pub fn ticks(&self) -> u64 {
         match self.source {
-            Source::TimeStampCounter => tsc::ticks(),
-            Source::Monotonic => {
+            TickSource::TimeStampCounter => tsc::ticks(),
+            TickSource::Monotonic => {
                 std::hint::cold_path();
                 self.moment().0
             }
@@ -105,7 +110,7 @@ impl Clock {
         Moment(u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 
-    /// Wall time in nanoseconds since 1970; 0 where the wall clock stands before 1970.
+    /// Returns the wall-clock time in nanoseconds since 1970, or 0 if it is earlier.
     #[allow(clippy::disallowed_methods, reason = "this module is the reader of clocks")]
     pub fn wall_nanos(&self) -> u64 {
         SystemTime::now()
@@ -118,8 +123,8 @@ impl Clock {
         let (ticks, (elapsed, wall_nanos)) =
             read_with_ticks(|| self.ticks(), || (self.moment(), self.wall_nanos()));
         let nanos_per_tick = match self.source {
-            Source::Monotonic => 1 << 32,
-            Source::TimeStampCounter => {
+            TickSource::Monotonic => 1 << 32,
+            TickSource::TimeStampCounter => {
                 let elapsed_ticks = u128::from(ticks.saturating_sub(self.start_ticks).max(1));
                 let elapsed_nanos = u128::from(elapsed.0);
                 u64::try_from((elapsed_nanos << 32) / elapsed_ticks).unwrap_or(1 << 32)
@@ -147,8 +152,7 @@ fn read_with_ticks<T>(ticks: impl Fn() -> u64, read: impl Fn() -> T) -> (u64, T)
     others.into_iter().fold(first, |best, next| if next.0 < best.0 { next } else { best }).1
 }
 
-/// A point in time, in milliseconds since 1970, printed as people and other programs read it:
-/// `2026-11-20T11:15:55.123Z` (RFC 3339, proleptic Gregorian calendar, UTC).
+/// Milliseconds since 1970, displayed in RFC 3339 format in UTC: `2026-11-20T11:15:55.123Z`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UtcMillis(pub i64);
 
@@ -171,7 +175,7 @@ impl fmt::Display for UtcNanos {
     }
 }
 
-/// Writes date and time of seconds since 1970.
+/// Writes the date and time for a number of seconds since 1970.
 fn write_seconds(f: &mut fmt::Formatter<'_>, seconds: i64) -> fmt::Result {
     const DAY_SECONDS: i64 = 86_400;
     let (year, month, day) = civil_date(seconds.div_euclid(DAY_SECONDS));
@@ -180,8 +184,8 @@ fn write_seconds(f: &mut fmt::Formatter<'_>, seconds: i64) -> fmt::Result {
     write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
 }
 
-/// Nanoseconds since 1970 of a time such as `2026-12-23T10:00:00.123456789+01:00` (RFC 3339). None
-/// where it is no such text, or a time before 1970.
+/// Parses an RFC 3339 time, such as `2026-12-23T10:00:00.123456789+01:00`, into nanoseconds since
+/// 1970. Returns `None` for invalid text or an earlier time.
 pub fn parse_rfc3339(text: &[u8]) -> Option<u64> {
     let number = |range: std::ops::Range<usize>| -> Option<i64> {
         let digits = std::str::from_utf8(text.get(range)?).ok()?;
@@ -190,13 +194,13 @@ pub fn parse_rfc3339(text: &[u8]) -> Option<u64> {
     let has = |at: usize, expected: &[u8]| expected.contains(text.get(at).unwrap_or(&0));
     let has_marks =
         has(4, b"-") && has(7, b"-") && has(10, b"Tt ") && has(13, b":") && has(16, b":");
-    let days = day_of(number(0..4)?, number(5..7)?, number(8..10)?);
+    let days = days_from_civil(number(0..4)?, number(5..7)?, number(8..10)?);
     let seconds = number(11..13)? * 3600 + number(14..16)? * 60 + number(17..19)?;
     let fraction = match has(19, b".,") {
         true => text[20..].iter().take_while(|byte| byte.is_ascii_digit()).count(),
         false => 0,
     };
-    // Beyond nanoseconds nothing counts.
+    // Digits beyond nanoseconds are ignored.
     let digits = fraction.min(9);
     let nanos =
         if digits > 0 { number(20..20 + digits)? * 10_i64.pow(9 - digits as u32) } else { 0 };
@@ -214,8 +218,8 @@ pub fn parse_rfc3339(text: &[u8]) -> Option<u64> {
     u64::try_from(nanos).ok().filter(|_| has_marks)
 }
 
-/// Days since 1970-01-01 of a day; the inverse of [`civil_date`], by the same author.
-fn day_of(year: i64, month: i64, day: i64) -> i64 {
+/// Returns the days from 1970-01-01 to a date; the inverse of [`civil_date`], from the same source.
+fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
     let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
     let march_month = (month + 9) % 12;
@@ -223,7 +227,7 @@ fn day_of(year: i64, month: i64, day: i64) -> i64 {
     era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
 }
 
-/// Year, month and day of a day counted from 1970-01-01.
+/// Returns the year, month and day for a number of days since 1970-01-01.
 ///
 /// After Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", `civil_from_days`: years
 /// begin in March, so that the leap day is the last one, and 400 of them have 146,097 days.

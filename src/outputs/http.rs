@@ -514,12 +514,12 @@ mod tests {
         for (code, expected) in [
             (201, "delivered"),
             (400, "Records"),
-            (401, "Allowed"),
-            (404, "Allowed"),
+            (401, "Denied"),
+            (404, "Denied"),
             (413, "Size"),
-            (429, "Calm"),
-            (500, "Clear"),
-            (503, "Calm"),
+            (429, "Throttled"),
+            (500, "Unknown"),
+            (503, "Throttled"),
         ] {
             let mut session = session(None).unwrap();
             send(&mut *session, 7);

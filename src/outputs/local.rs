@@ -95,7 +95,7 @@ impl Renderer {
         Self { json, has_colour, surroundings: Surroundings::default(), fields, document }
     }
 
-    /// Appends one line. Unless the record `is_own`, it may have been stored in another format.
+    /// Appends one line. Unless `is_own` is set, the record may have been stored in another format.
     pub(crate) fn append(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();
         match &mut self.json {
@@ -177,7 +177,7 @@ fn is_document(value: &[u8], style: Style, members: &mut FieldsBuf) -> bool {
         && (style.passthrough || members.fields().get(style.schema.names().time).is_some())
 }
 
-/// Appends valid JSON without the characters that JSON allows and a line must not have.
+/// Appends valid JSON, replacing any character that could end the line or control a terminal.
 fn append_json(out: &mut Vec<u8>, json: &[u8]) {
     if line::is_printable_ascii(json) {
         return out.extend_from_slice(json);

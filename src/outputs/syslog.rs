@@ -58,7 +58,8 @@ const IDLE_MAX: Duration = Duration::from_millis(250);
 const LIFETIME_MAX: Duration = Duration::from_secs(5);
 /// The limit on the stored bytes of one connection.
 const BYTES_MAX: u32 = 2 << 20;
-/// The higher limit that applies while servers confirm full connections within [`FAST_CONFIRMATION`].
+/// The higher limit that applies while servers confirm full connections within
+/// [`FAST_CONFIRMATION`].
 const PROVEN_BYTES_MAX: u32 = 3 << 20;
 /// The initial limit on the records of one connection. It adapts to what the servers can read well
 /// within [`SHUTDOWN_DELAY`].

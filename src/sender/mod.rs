@@ -26,8 +26,9 @@
 //!
 //! Kafka and logdrive receivers get *numbered* batches, which carry a producer ID and a sequence
 //! number. These are saved in the spool before the first attempt and reused by every retry, so the
-//! server recognizes a duplicate. [`partitioned`] has the rules for Kafka. The other network
-//! outputs have no sequence numbers, and a retry after an unknown outcome can duplicate records.
+//! server recognizes a duplicate. [`partitioned`] has the rules for Kafka. Other network outputs
+//! have no sequence numbers. Elasticsearch detects duplicates by document ID; elsewhere a retry
+//! after an unknown outcome can duplicate records.
 //!
 //! After a crash, another process adopts the spool and resends the saved batches under their
 //! original numbers.

@@ -379,7 +379,8 @@ impl ConnectionPool {
         }
     }
 
-    /// Whether every event of the lane must go to [`ConnectionPool::read`], even if it is not readable.
+    /// Whether every event of the lane must go to [`ConnectionPool::read`], even if it is not
+    /// readable.
     pub(crate) fn is_checking_close(&self, lane: LaneId) -> bool {
         self.connection(lane).is_some_and(Connection::is_checking_close)
     }

@@ -236,8 +236,8 @@ impl SegmentLog {
         self.scan(at, range, Trust::Nothing)
     }
 
-    /// Like [`SegmentLog::scan`], for bytes that are already indexed. Returns `None` if they are lost for
-    /// good.
+    /// Like [`SegmentLog::scan`], for bytes that are already indexed. Returns `None` if they are
+    /// lost for good.
     pub(super) fn rescan(
         &mut self,
         at: usize,

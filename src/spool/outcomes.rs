@@ -13,7 +13,8 @@ use crate::spool::ledger::OutcomeCounts;
 use crate::spool::{DropReason, SplitProgress};
 
 /// A flag in [`SplitProgress::rewrite`]. If set, the records after the part are delivered, and
-/// [`SplitProgress::time_ms`] is a bitmap with one bit per 64th of the part. A clear bit means delivered.
+/// [`SplitProgress::time_ms`] is a bitmap with one bit per 64th of the part. A clear bit means
+/// delivered.
 const SPARSE: u16 = 1 << 7;
 /// The state of a rejected record that a send state counts but does not identify. It is never
 /// stored.

@@ -333,7 +333,8 @@ impl Reader {
         (self.offset, self.position) = (DATA_START, position);
     }
 
-    /// Indexes and counts the items of a scan, starting at `position`. Returns the position after them.
+    /// Indexes and counts the items of a scan, starting at `position`. Returns the position after
+    /// them.
     fn account(&mut self, at: usize, scan: Scan, mut position: LogPosition) -> LogPosition {
         let Scan { bytes, items, corrupt, summary } = scan;
         self.log.quarantine_ranges(&bytes, corrupt);

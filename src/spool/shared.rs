@@ -115,7 +115,8 @@ impl SharedState {
         self.published.load(Ordering::Acquire)
     }
 
-    /// Returns the published records and batches, at least as of the last [`SharedState::published`].
+    /// Returns the published records and batches, at least as of the last
+    /// [`SharedState::published`].
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.records.load(Ordering::Relaxed), self.batches.load(Ordering::Relaxed))
     }

@@ -1,13 +1,11 @@
-//! Threads of ours, started by the C library alone.
+//! Starts threads with `pthread_create` directly, so that they work in a forked child.
 //!
-//! The standard library's threads take a lock of its own while they begin and end (the table by
-//! which its handler of stack overflows knows them, in programs whose `main` is Rust's). Where a
-//! process forks at such a moment, that lock stays taken in the child for ever, and no thread that
-//! the standard library starts there gets to its work: the child's `close` would hang. The C
-//! library puts its own locks right in a child.
+//! In a program with a Rust `main`, the standard library takes a lock while a thread starts and
+//! ends, for its stack overflow handler. A fork at that moment leaves the lock held in the child,
+//! so no std thread could start there and the child's `close` would hang. The C library resets its
+//! own locks in a child.
 //!
-//! Knows nothing of what the threads do. Invariant: a body's panic ends its thread and nothing
-//! else.
+//! A panic ends only its own thread.
 
 use std::ffi::CString;
 use std::io;
@@ -24,9 +22,9 @@ use crate::sys::mutex::Condvar;
 use crate::sys::mutex::Mutex;
 use crate::sys::os;
 
-/// Bytes of a thread's stack, as the standard library has it: the host's limit may be any.
+/// The standard library's default stack size. The host's own default could be too small.
 const STACK_BYTES: usize = 2 << 20;
-/// Of a name, without the NUL at its end: the kernel takes no more.
+/// The kernel's limit on a thread name, without the final NUL.
 const NAME_BYTES_MAX: usize = 15;
 
 /// The system's ID of the calling thread, as `ps` and debuggers show it.
@@ -42,14 +40,14 @@ pub(crate) fn current_name(buffer: &mut [u8; 64]) -> &[u8] {
     buffer.split(|byte| *byte == 0).next().unwrap_or_default()
 }
 
-/// A thread that was started. Dropping it lets the thread run on.
+/// A handle to a running thread. Dropping it detaches the thread.
 pub(crate) struct Thread<T> {
-    /// None where it was joined.
+    /// `None` once it is joined.
     id: Option<Id>,
-    shared: Arc<Shared<T>>,
+    shared: Arc<JoinState<T>>,
 }
 
-/// What the C library knows a thread by: a number in glibc, a pointer in musl.
+/// A `pthread_t`, which is an integer in glibc and a pointer in musl.
 #[derive(Clone, Copy)]
 struct Id(libc::pthread_t);
 
@@ -58,25 +56,25 @@ unsafe impl Send for Id {}
 // SAFETY: as above.
 unsafe impl Sync for Id {}
 
-struct Shared<T> {
-    end: Mutex<End<T>>,
+struct JoinState<T> {
+    end: Mutex<Completion<T>>,
     ended: Condvar,
     handle: OnceLock<std::thread::Thread>,
 }
 
-/// What a body left.
-struct End<T> {
-    has_come: bool,
-    /// None where it panicked.
+/// Whether a thread has finished, and its result.
+struct Completion<T> {
+    is_finished: bool,
+    /// `None` if it panicked.
     result: Option<T>,
 }
 
-/// Tells of the end, whether it is a return or a panic.
-struct Ending<'a, T>(&'a Shared<T>);
+/// Signals the end of the thread when dropped, so that a panic does too.
+struct CompletionGuard<'a, T>(&'a JoinState<T>);
 
-impl<T> Drop for Ending<'_, T> {
+impl<T> Drop for CompletionGuard<'_, T> {
     fn drop(&mut self) {
-        self.0.end.lock().has_come = true;
+        self.0.end.lock().is_finished = true;
         self.0.ended.notify_all();
     }
 }
@@ -86,54 +84,49 @@ struct Start {
     body: Box<dyn FnOnce() + Send>,
 }
 
-/// Starts a thread of that name (15 bytes of it are used).
-///
-/// # Errors
-///
-/// What `pthread_create` says.
+/// Starts a thread. The name is cut to 15 bytes.
 pub(crate) fn start<T: Send + 'static>(
     name: &str,
     body: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<Thread<T>> {
     super::module::pin();
-    let end = Mutex::new(End { has_come: false, result: None });
-    let shared = Arc::new(Shared { end, ended: Condvar::default(), handle: OnceLock::new() });
+    let end = Mutex::new(Completion { is_finished: false, result: None });
+    let shared = Arc::new(JoinState { end, ended: Condvar::default(), handle: OnceLock::new() });
     let theirs = shared.clone();
     let body = move || {
-        // Nobody else sets it.
+        // Only this thread sets the handle.
         let _first = theirs.handle.set(std::thread::current());
-        // SeqCst: partner is the fence in `unpark`.
+        // SeqCst: pairs with the fence in `unpark`.
         fence(Ordering::SeqCst);
-        let _ending = Ending(&theirs);
+        let _completion = CompletionGuard(&theirs);
         let result = body();
         theirs.end.lock().result = Some(result);
     };
     let name = CString::new(&name.as_bytes()[..name.len().min(NAME_BYTES_MAX)])?;
     let start = Box::new(Start { name, body: Box::new(body) });
-    // What the system may refuse is nothing that the thread cannot do without.
-    let id = create(start, set_apart).or_else(|(start, _refused)| create(start, |_| {}));
+    // The scheduling attributes are optional, so retry without them if they are refused.
+    let id = create(start, set_scheduling).or_else(|(start, _refused)| create(start, |_| {}));
     let id = id.map_err(|(_start, error)| error)?;
     Ok(Thread { id: Some(id), shared })
 }
 
-/// Lets a thread run as ordinary ones do, wherever it is started: the first record may come from a
-/// thread that spins on a core of its own, or with a priority that leaves no time for others, and
-/// both are inherited.
-fn set_apart(attributes: *mut libc::pthread_attr_t) {
+/// Gives the new thread normal scheduling and the process's CPU set. It would otherwise inherit
+/// those of the first thread that logs, which may be real-time or spin on a dedicated core.
+fn set_scheduling(attributes: *mut libc::pthread_attr_t) {
     if matches!(os::scheduling_policy(), libc::SCHED_FIFO | libc::SCHED_RR) {
-        // SAFETY: the attributes are initialised, and say SCHED_OTHER.
+        // SAFETY: the attributes are initialised. Their default policy is SCHED_OTHER.
         unsafe { libc::pthread_attr_setinheritsched(attributes, libc::PTHREAD_EXPLICIT_SCHED) };
     }
-    set_cores(attributes);
+    set_affinity(attributes);
 }
 
-/// The main thread's cores are those of the process, as `taskset` and containers set them. Only a
-/// thread that left them asks for them: a filter that forbids `sched_setaffinity` (systemd's
-/// `@resources`) may end the process for the call.
+/// Requests the main thread's CPU set, which is the one that `taskset` and containers configure. It
+/// does so only if the caller's set differs, because a seccomp filter (systemd's `@resources`) may
+/// kill the process for calling `sched_setaffinity`.
 #[cfg(target_env = "gnu")]
-fn set_cores(attributes: *mut libc::pthread_attr_t) {
-    let (Some(main), Some(own)) = (cores_of(std::process::id()), cores_of(0)) else { return };
-    // SAFETY: both sets are whole.
+fn set_affinity(attributes: *mut libc::pthread_attr_t) {
+    let (Some(main), Some(own)) = (affinity_of(std::process::id()), affinity_of(0)) else { return };
+    // SAFETY: both sets are initialised.
     if !unsafe { libc::CPU_EQUAL(&main, &own) } {
         // SAFETY: the attributes are initialised; the set is copied.
         unsafe {
@@ -142,35 +135,34 @@ fn set_cores(attributes: *mut libc::pthread_attr_t) {
     }
 }
 
-/// musl has no attribute for them: a thread stays on those that it inherits.
+/// musl has no affinity attribute, so the thread inherits the caller's CPU set.
 #[cfg(not(target_env = "gnu"))]
-fn set_cores(_attributes: *mut libc::pthread_attr_t) {}
+fn set_affinity(_attributes: *mut libc::pthread_attr_t) {}
 
-/// Where a thread may run, 0 for the calling one.
+/// Returns the CPU set of a thread; 0 is the calling thread.
 #[cfg(target_env = "gnu")]
-fn cores_of(thread: u32) -> Option<libc::cpu_set_t> {
-    // SAFETY: a set of bits, all of which may be zero.
+fn affinity_of(thread: u32) -> Option<libc::cpu_set_t> {
+    // SAFETY: all zeros is a valid, empty set.
     let mut cores = unsafe { std::mem::zeroed::<libc::cpu_set_t>() };
     let thread = libc::pid_t::try_from(thread).ok()?;
-    // SAFETY: `cores` has room for so many bytes.
+    // SAFETY: `cores` has the given size.
     let code = unsafe { libc::sched_getaffinity(thread, size_of_val(&cores), &raw mut cores) };
     (code == 0).then_some(cores)
 }
 
-/// With the start given back where the system refuses the thread.
+/// Returns `start` with the error if the thread cannot be created.
 fn create(
     start: Box<Start>,
     set: impl FnOnce(*mut libc::pthread_attr_t),
 ) -> Result<Id, (Box<Start>, io::Error)> {
     let mut attributes = MaybeUninit::<libc::pthread_attr_t>::uninit();
-    // SAFETY: has room for the attributes; glibc's cannot fail, and what it says is looked at
-    // below.
+    // SAFETY: `attributes` has room for the result, and the return code is checked below.
     let code = unsafe { libc::pthread_attr_init(attributes.as_mut_ptr()) };
     if code != 0 {
         return Err((start, io::Error::from_raw_os_error(code)));
     }
     set(attributes.as_mut_ptr());
-    // SAFETY: they were initialised; where the size is refused the default stays.
+    // SAFETY: the attributes are initialised. If the size is refused, the default stays.
     unsafe { libc::pthread_attr_setstacksize(attributes.as_mut_ptr(), STACK_BYTES) };
     let argument = Box::into_raw(start);
     let mut id = MaybeUninit::uninit();
@@ -182,7 +174,7 @@ fn create(
     // SAFETY: initialised above, and not used again.
     unsafe { libc::pthread_attr_destroy(attributes.as_mut_ptr()) };
     if code != 0 {
-        // SAFETY: made by `into_raw` above, and no thread got it.
+        // SAFETY: the pointer came from `into_raw` above, and no thread has received it.
         let start = unsafe { Box::from_raw(argument) };
         return Err((start, io::Error::from_raw_os_error(code)));
     }
@@ -191,42 +183,41 @@ fn create(
 }
 
 extern "C" fn enter(argument: *mut libc::c_void) -> *mut libc::c_void {
-    // SAFETY: the box that `create` gave away, to this thread alone.
+    // SAFETY: `create` has passed ownership of this box to this thread.
     let start = unsafe { Box::from_raw(argument.cast::<Start>()) };
     os::set_thread_name(&start.name);
-    // Unwind safety: who joins it is told that there is no result. The panic was reported by its
-    // hook.
+    // Unwind safety: `join` returns no result, and the panic hook has reported the panic.
     if let Err(payload) = catch_unwind(AssertUnwindSafe(start.body)) {
-        // Its own drop might panic, out of C.
+        // Dropping the payload could panic again, and unwind into C.
         std::mem::forget(payload);
     }
     std::ptr::null_mut()
 }
 
 impl<T> Thread<T> {
-    /// As [`Thread::join`], but a thread that has not ended after `patience` is left to itself.
-    pub(crate) fn join_within(self, patience: Duration) -> Option<T> {
+    /// Like [`Thread::join`], but detaches the thread if it has not ended within `timeout`.
+    pub(crate) fn join_within(self, timeout: Duration) -> Option<T> {
         let end = self.shared.end.lock();
-        let end = self.shared.ended.wait_timeout_while(end, patience, |end| !end.has_come);
-        let has_come = end.has_come;
+        let end = self.shared.ended.wait_timeout_while(end, timeout, |end| !end.is_finished);
+        let is_finished = end.is_finished;
         drop(end);
-        if has_come { self.join() } else { None }
+        if is_finished { self.join() } else { None }
     }
 
-    /// Waits for its end; none where its body panicked.
+    /// Waits for the thread to end. Returns `None` if it panicked.
     pub(crate) fn join(mut self) -> Option<T> {
         if let Some(id) = self.id.take() {
-            // SAFETY: a thread of ours that was neither joined nor detached. The code says nothing
-            // else then.
+            // SAFETY: the thread was neither joined nor detached, so the call cannot fail.
             unsafe { libc::pthread_join(id.0, std::ptr::null_mut()) };
         }
         self.shared.end.lock().result.take()
     }
 
-    /// Ends its `std::thread::park`, or the next one. What was stored before is seen by it.
+    /// Wakes the thread from its current or next `std::thread::park`. It then sees all earlier
+    /// stores.
     pub(crate) fn unpark(&self) {
-        // SeqCst: partner is the fence in `start`. Either its handle is seen here, or the thread
-        // has not looked at anything yet and will see what was stored before.
+        // SeqCst: pairs with the fence in `start`. Either the handle is visible here, or the thread
+        // has not run its body yet and will see the earlier stores.
         fence(Ordering::SeqCst);
         if let Some(handle) = self.shared.handle.get() {
             handle.unpark();
@@ -237,7 +228,7 @@ impl<T> Thread<T> {
 impl<T> Drop for Thread<T> {
     fn drop(&mut self) {
         if let Some(id) = self.id.take() {
-            // SAFETY: as in `join`; nobody will ask for it any more.
+            // SAFETY: as in `join`, and the ID is not used again.
             unsafe { libc::pthread_detach(id.0) };
         }
     }
@@ -335,7 +326,7 @@ mod tests {
         let host = std::thread::spawn(|| {
             forbid_setting_cores();
             let start = Box::new(Start { name: CString::default(), body: Box::new(|| {}) });
-            create(start, set_apart).map(|_id| ()).map_err(|(_start, error)| error)
+            create(start, set_scheduling).map(|_id| ()).map_err(|(_start, error)| error)
         });
         host.join().unwrap().expect("no call that a filter refuses");
     }

@@ -156,8 +156,8 @@ impl Socket {
             Err(error) => error.kind() == io::ErrorKind::UnexpectedEof,
         };
         // A TLS peer responds to our close_notify, which precedes our FIN, and its own
-        // close_notify precedes its FIN. `is_clean_close` needs the outcome of both FINs, and the socket
-        // becomes readable again when that is known.
+        // close_notify precedes its FIN. `is_clean_close` needs the outcome of both FINs, and the
+        // socket becomes readable again when that is known.
         if has_ended && self.is_finished && stream.peer_addr().is_ok() {
             return Ok(None);
         }

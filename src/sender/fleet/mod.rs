@@ -500,8 +500,8 @@ impl Fleet {
 
 /// Endpoints and their servers.
 ///
-/// `EndpointState::addresses` counts the endpoint's servers that are not removed. A server is forgotten only
-/// when no lane uses it, and a failed lookup removes nothing.
+/// `EndpointState::addresses` counts the endpoint's servers that are not removed. A server is
+/// forgotten only when no lane uses it, and a failed lookup removes nothing.
 impl Fleet {
     /// Replaces the endpoints. Lanes to unchanged endpoints stay connected, and the others drain.
     pub fn set_endpoints(

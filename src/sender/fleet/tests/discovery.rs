@@ -91,7 +91,8 @@ fn a_name_that_resolves_late_is_used_without_any_rebinding() {
 }
 
 /// A resolver may take its time, and the driver looks names up on its own account as well, of which
-/// the balancer does not know: meanwhile a discovery may give the endpoint's number to another host.
+/// the balancer does not know: meanwhile a discovery may give the endpoint's number to another
+/// host.
 #[test]
 fn an_answer_about_the_host_that_an_endpoint_had_before_is_not_taken_for_that_of_its_new_one() {
     for was_known in [false, true] {

@@ -227,14 +227,8 @@ impl Network {
                 host.balancer.handle_timeout(now);
             }
             Event::Resolved(number, endpoint) => {
-                let addresses: Vec<SocketAddr> = self
-                    .endpoints_by_id
-                    .get(&endpoint)
-                    .into_iter()
-                    .flatten()
-                    .copied()
-                    .map(address)
-                    .collect();
+                let known = self.endpoints_by_id.get(&endpoint).into_iter().flatten();
+                let addresses: Vec<SocketAddr> = known.copied().map(address).collect();
                 let asked = &endpoints([endpoint].iter())[0];
                 self.hosts[number].balancer.handle_resolved(now, asked, &addresses);
             }
@@ -257,11 +251,8 @@ impl Network {
             Event::Acknowledged(number, lane, serial, token) => {
                 if self.is_alive(number, lane, serial) {
                     let host = &mut self.hosts[number];
-                    assert!(
-                        host.balancer.handle_acknowledged(now, lane, token),
-                        "seed {}",
-                        self.seed
-                    );
+                    let was_in_flight = host.balancer.handle_acknowledged(now, lane, token);
+                    assert!(was_in_flight, "seed {}", self.seed);
                     assert!(host.done.insert(token), "acknowledged twice, seed {}", self.seed);
                     host.sizes.remove(&token);
                 }
