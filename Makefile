@@ -12,7 +12,7 @@ SYSTEM := privileged network faults models loom fuzz-smoke posix
 CHECKS := $(TEST) $(LINT) $(BINDINGS) $(PEERS) $(SYSTEM)
 TASKS := setup soak miri audit release bench bench-bindings
 
-.PHONY: help demo install test lint test-bindings test-peers test-system test-all \
+.PHONY: help demo demo-control install test lint test-bindings test-peers test-system test-all \
 	docs-generate header-generate $(CHECKS) $(TASKS)
 
 help: ## list the targets
@@ -23,6 +23,10 @@ demo: ## log to three receivers, kill one, verify delivery (FILES="..." to use y
 	@echo "Eight threads log for 16 seconds to three receivers, one of which is killed and restarted."
 	@echo "Then each line is read back and compared. The first time this is built, which takes a minute or two."
 	@cargo run --profile demo -p logdrive-demo -- $(FILES)
+
+demo-control: ## find a noisy statement, limit it and change levels in a running service
+	@cargo build --profile demo -p logdrive -p logdrive-demo --features logdrive/cli --bin logdrive --bin shop
+	@examples/demo/control.sh "$${CARGO_TARGET_DIR:-target}/demo"
 
 PREFIX ?= /usr/local
 install: ## build the command and install it, stripped, in PREFIX/bin (PREFIX=/usr/local)

@@ -4,6 +4,7 @@
 //! Exit codes: 0 on success, 1 when the command ran and found a problem, 2 when it could not run.
 
 mod commands;
+mod control;
 mod dead_letters;
 mod delivery;
 mod figures;
@@ -18,6 +19,7 @@ mod processes;
 mod progress;
 mod record_json;
 mod retention;
+mod sites;
 mod summary;
 mod target;
 mod totals;
@@ -32,7 +34,9 @@ use clap::Parser;
 use clap::Subcommand;
 
 use crate::common::stdio;
-use commands::{cat, doctor, drain, exporter, manual, receive, ship, sidecar, spool, top, verify};
+use commands::{
+    cat, doctor, drain, exporter, level, manual, receive, ship, sidecar, spool, top, verify,
+};
 
 /// Crash-safe log shipping to Kafka, Elasticsearch, OTLP, syslog, HTTP and logdrive receivers.
 #[derive(Parser)]
@@ -52,6 +56,8 @@ enum Command {
     Ship(ship::Arguments),
     Sidecar(sidecar::Arguments),
     Top(top::Arguments),
+    Sites(commands::sites::Arguments),
+    Level(level::Arguments),
     Metrics(exporter::Arguments),
     Doctor(doctor::Arguments),
     Cat(cat::Arguments),
@@ -87,6 +93,8 @@ pub fn main() -> ExitCode {
         Command::Ship(arguments) => ship::run(&arguments),
         Command::Sidecar(arguments) => sidecar::run(&arguments),
         Command::Top(arguments) => top::run(&arguments),
+        Command::Sites(arguments) => commands::sites::run(&arguments),
+        Command::Level(arguments) => level::run(&arguments),
         Command::Metrics(arguments) => exporter::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),
         Command::Cat(arguments) => cat::run(&arguments),

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use crate::InstanceId;
 use crate::cli::health;
+use crate::cli::sites::Site;
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
 use crate::inspect::spool;
@@ -66,6 +67,13 @@ pub(crate) struct Process {
     pub figures: Value,
     /// What a sidecar has to read: `files`, `bytes`, and the `largest` with `path` and `bytes`.
     pub unread: Value,
+    /// Its answer to the control file; `false` with `control=off`, null if it publishes none.
+    pub control: Value,
+    pub sites: Vec<Site>,
+    /// The calls that `site.rate_max` has suppressed.
+    pub suppressed: u64,
+    /// Its ring directory.
+    pub root: Option<PathBuf>,
     /// When that was said, in milliseconds since 1970.
     pub written_ms: u64,
     /// Most serious first.
@@ -95,6 +103,9 @@ struct Said {
     written_ms: u64,
     figures: Value,
     unread: Value,
+    control: Value,
+    sites: Vec<Site>,
+    suppressed: u64,
     /// `None` if its version publishes none.
     problems: Option<Vec<Problem>>,
 }
@@ -217,6 +228,10 @@ impl Processes {
             waiting,
             figures: said.figures,
             unread: said.unread,
+            control: said.control,
+            sites: said.sites,
+            suppressed: said.suppressed,
+            root: slots::root_above(&slot.ring_dir).map(Path::to_owned),
             written_ms: said.written_ms,
             problems,
         }
@@ -270,6 +285,9 @@ fn said(reader: &FiguresReader) -> Said {
         written_ms: number(&said, "written_ms"),
         figures: said.get_mut("figures").map(Value::take).unwrap_or_default(),
         unread: said.get_mut("unread").map(Value::take).unwrap_or_default(),
+        control: said.get_mut("control").map(Value::take).unwrap_or_default(),
+        sites: serde::Deserialize::deserialize(&said["sites"]).unwrap_or_default(),
+        suppressed: number(&said, "suppressed"),
         problems: said["problems"].as_array().map(|problems| health::parse(problems)),
     }
 }

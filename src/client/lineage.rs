@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 use std::sync::MutexGuard;
+use std::sync::Weak;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
@@ -24,6 +25,7 @@ use crate::config::Settings;
 use crate::pipeline;
 use crate::pipeline::Pipeline;
 use crate::pipeline::StartError;
+use crate::pipeline::control::Controlled;
 use crate::pipeline::exit;
 use crate::pipeline::intake::Intake;
 use crate::ring::Arena;
@@ -76,6 +78,7 @@ pub(crate) struct Lineage {
     first: Node,
     settings: Arc<Settings>,
     is_closed: AtomicBool,
+    controlled: Option<Weak<dyn Controlled>>,
 }
 
 impl Node {
@@ -167,7 +170,7 @@ impl Lineage {
         crate::sys::stderr::occupy_closed_streams();
         let clock = Clock::start();
         let first = Node::start(&settings, clock, std::slice::from_ref(&settings.topic), others)?;
-        Ok(Self { first, clock, settings, is_closed: AtomicBool::new(false) })
+        Ok(Self { first, clock, settings, is_closed: AtomicBool::new(false), controlled: None })
     }
 
     /// Rings in private memory and nothing behind them; also the arena, for who reads them.
@@ -178,7 +181,20 @@ impl Lineage {
         let _first = arena.add_stream(&settings.topic);
         let first = Node::over(Arc::new(Registry::new(arena.clone())), None);
         let is_closed = AtomicBool::new(false);
-        Ok((Self { first, clock: Clock::start(), settings, is_closed }, arena))
+        Ok((Self { first, clock: Clock::start(), settings, is_closed, controlled: None }, arena))
+    }
+
+    /// Makes every pipeline apply the control file to `client`.
+    pub(crate) fn controlling(mut self, client: Weak<dyn Controlled>) -> Self {
+        self.controlled = Some(client);
+        self.hand_control_to(&self.first);
+        self
+    }
+
+    fn hand_control_to(&self, node: &Node) {
+        if let (Some(client), Some(pipeline)) = (&self.controlled, node.pipeline()) {
+            pipeline.control(client.clone());
+        }
     }
 
     /// Whether a pipeline would find a place for its files; starts nothing.
@@ -324,7 +340,10 @@ impl Lineage {
         let topics = parent.registry.arena().streams();
         let started =
             match Node::start(&self.settings.for_successor(), self.clock, &topics, Vec::new()) {
-                Ok(node) => child.node.set(Box::new(node)).ok(),
+                Ok(node) => {
+                    self.hand_control_to(&node);
+                    child.node.set(Box::new(node)).ok()
+                }
                 Err(_refused) => {
                     // Relaxed: a hint.
                     child.retry_at.store(now.after(RETRY_AFTER).0, Ordering::Relaxed);

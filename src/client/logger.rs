@@ -9,6 +9,7 @@
 //! or the thread has no ring of its own.
 
 pub(crate) mod context;
+mod control;
 pub(crate) mod levels;
 pub(crate) mod route;
 

@@ -17,7 +17,7 @@ pub(crate) mod to_value;
 mod values;
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::client::lineage::Lineage;
@@ -31,6 +31,7 @@ use crate::common::names;
 use crate::common::warning::Warning;
 use crate::config::Builder;
 use crate::config::Config;
+use crate::config::Control;
 use crate::pipeline::StartError;
 use crate::pipeline::account::Account;
 use crate::pipeline::intake::Intake;
@@ -64,8 +65,9 @@ struct Shared {
     calls: Arc<Calls>,
     /// Reads the rings of a `memory://` client.
     capture: Option<Mutex<Consumer>>,
-    /// Invalidates what a logging framework has cached of the level.
-    on_level_change: OnceLock<fn()>,
+    /// Whether changes of the level invalidate the caches of `tracing`.
+    #[cfg(feature = "tracing")]
+    is_watched: std::sync::atomic::AtomicBool,
 }
 
 fn start_error(error: StartError) -> Error {
@@ -153,10 +155,21 @@ impl Client {
     }
 
     fn over(lineage: Lineage, capture: Option<Consumer>) -> Self {
-        let calls = Arc::new(Calls::new(lineage));
+        let calls =
+            Arc::new_cyclic(|calls: &Weak<Calls>| Calls::new(lineage.controlling(calls.clone())));
         let logger = Logger::new(calls.clone(), FIRST_STREAM);
-        let (capture, on_level_change) = (capture.map(Mutex::new), OnceLock::new());
-        Self { shared: Arc::new(Shared { calls, capture, on_level_change }), logger }
+        // A change that is already in force applies from the first call.
+        logger.level_override();
+        if calls.lineage().settings().client.control == Control::Eager {
+            logger.start_threads();
+        }
+        let shared = Shared {
+            calls,
+            capture: capture.map(Mutex::new),
+            #[cfg(feature = "tracing")]
+            is_watched: false.into(),
+        };
+        Self { shared: Arc::new(shared), logger }
     }
 
     /// Whether [`Client::start`] would find its configuration right and a place for its files;
@@ -345,17 +358,9 @@ impl Client {
         self.shared.calls.lineage().settings().client.close_deadline
     }
 
-    /// Sets the minimum severity for all loggers of this client.
+    /// Sets the minimum severity for all loggers that no rule of the option `level` matches.
     pub fn set_level(&self, level: Severity) {
         self.shared.calls.set_level(level);
-        if let Some(invalidate) = self.shared.on_level_change.get() {
-            invalidate();
-        }
-    }
-
-    #[cfg(feature = "tracing")]
-    fn on_level_change(&self, invalidate: fn()) {
-        self.shared.on_level_change.get_or_init(|| invalidate);
     }
 
     /// For bindings that use `Config::poll_warnings`: removes and returns the due warnings.

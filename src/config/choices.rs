@@ -64,6 +64,16 @@ macro_rules! choices {
 }
 
 choices! {
+    /// When a process follows `logdrive level` (`control`).
+    Control {
+        /// From its first record, which starts the background threads.
+        Lazy = "lazy",
+        /// From opening, which then starts the background threads.
+        Eager = "eager",
+        /// Never.
+        Off = "off" | "false",
+    }
+
     /// What the value of a Kafka record holds (`format`).
     Format {
         /// The text as the application gave it; severity and attributes are record headers.

@@ -43,6 +43,7 @@ pub use crate::batch::Codec;
 pub use crate::config::builder::{Builder, OptionValue};
 pub use crate::config::choices::Compression;
 pub use crate::config::choices::Console;
+pub use crate::config::choices::Control;
 pub use crate::config::choices::Discovery;
 pub use crate::config::choices::Format;
 pub use crate::config::choices::RingFull;
@@ -284,6 +285,8 @@ impl Config {
             ));
         }
         client.warnings = false;
+        // A raised level would discard input that the command reports as shipped.
+        client.control = Control::Off;
         self.ignore_environment_destinations();
         Ok(self.settings()?.client.ignored_variables)
     }

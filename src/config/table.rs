@@ -30,6 +30,7 @@ use crate::config::accepted::range;
 use crate::config::accepted::{HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY, PROXY, SASL_EXTENSIONS};
 use crate::config::choices::Compression;
 use crate::config::choices::Console;
+use crate::config::choices::Control;
 use crate::config::choices::Discovery;
 use crate::config::choices::Format;
 use crate::config::choices::RingFull;
@@ -77,6 +78,9 @@ options! {
         /// Maximum records per second from each call site. The rest are suppressed, and a WARN
         /// record reports their number each second.
         site_rate_max: String = ("site.rate_max", "off", RATE);
+        /// When the process follows `logdrive level`: from its first record (`lazy`), from opening,
+        /// which then starts its threads (`eager`), or never.
+        control: Control = ("control", "lazy", choice(Control::NAMES));
         /// How long closing waits for acknowledgements, including those of recovered records.
         /// Undelivered records stay in the spool for the next process with this `name`.
         close_deadline: Duration = ("close.deadline", "5s", duration(0, 3_600_000));

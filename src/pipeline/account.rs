@@ -2,16 +2,19 @@
 //! second.
 
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use crate::common::ids::Moment;
+use crate::common::warning::WarningKind;
 use crate::config::Settings;
 use crate::pipeline::assembly::Shared;
+use crate::pipeline::control::{Controlled, Follower};
 use crate::pipeline::intake::Unread;
 use crate::pipeline::promises;
 use crate::pipeline::warnings::Warnings;
 use crate::record::json;
+use crate::record::volume::{SiteCount, SiteCounts};
 use crate::ring::Arena;
 use crate::ring::Refusal;
 use crate::ring::Registry;
@@ -27,6 +30,9 @@ use crate::sys::process;
 
 /// How often others are told.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The most call sites that are published, and the size at which their JSON ends early.
+const SITES_MAX: usize = 50;
+const SITES_BYTES_MAX: usize = 24 << 10;
 
 /// The statistics and warnings of one destination.
 #[derive(Clone)]
@@ -38,6 +44,8 @@ pub(crate) struct Account {
     spool_bytes_max: u64,
     place_is_passing: bool,
     pub(crate) warnings: Arc<Warnings>,
+    /// Set only for the main destination.
+    pub(super) controlled: Arc<OnceLock<Weak<dyn Controlled>>>,
 }
 
 impl Account {
@@ -51,6 +59,7 @@ impl Account {
         Self {
             shared: shared.clone(),
             warnings,
+            controlled: Arc::default(),
             arena: arena.clone(),
             spool: (writer.store(), writer.condition()),
             spool_bytes_max: writer.quota_bytes(),
@@ -158,18 +167,36 @@ pub(crate) struct Notice {
     written_at: Option<Moment>,
     /// Weak, because the registry owns the threads.
     registry: Weak<Registry>,
+    sites: Arc<SiteCounts>,
+    /// `None` with `control=off`.
+    follower: Option<Follower>,
 }
 
 impl Notice {
     /// Beside the slots below `roots`.
-    pub(crate) fn new(account: Account, roots: &Roots, registry: Weak<Registry>) -> Self {
+    pub(crate) fn new(
+        account: Account,
+        roots: &Roots,
+        registry: Weak<Registry>,
+        sites: Arc<SiteCounts>,
+    ) -> Self {
+        let follower = account.settings().follows_control().then(|| Follower::new(roots));
         let writer = FiguresWriter::new(roots, account.shared.instance);
-        Self { account, owner: process::token(), writer, written_at: None, registry }
+        Self {
+            account,
+            owner: process::token(),
+            writer,
+            written_at: None,
+            registry,
+            sites,
+            follower,
+        }
     }
 
     /// The slots are below these roots now.
     pub(crate) fn move_to(&mut self, roots: &Roots) {
         self.writer = FiguresWriter::new(roots, self.account.shared.instance);
+        self.follower.iter_mut().for_each(|follower| follower.move_to(roots));
     }
 
     /// Writes the figures, and ends the window of the rate limit, once a second.
@@ -178,8 +205,21 @@ impl Notice {
         let now = self.account.shared.clock.moment();
         if self.written_at.is_none_or(|at| now.since(at) >= INTERVAL) {
             self.written_at = Some(now);
+            self.follow_control();
             self.account.warn(Check::Periodic);
             self.write(unread());
+        }
+    }
+
+    fn controlled(&self) -> Option<Arc<dyn Controlled>> {
+        self.account.controlled.get()?.upgrade()
+    }
+
+    fn follow_control(&mut self) {
+        if let Some(client) = self.controlled()
+            && let Some(warning) = self.follower.as_mut().and_then(|it| it.poll(&*client))
+        {
+            self.account.warnings.add(WarningKind::Configuration, warning);
         }
     }
 
@@ -201,11 +241,38 @@ impl Notice {
         let now_ms = self.account.shared.clock.wall_nanos() / 1_000_000;
         let (owner, figures) = (&self.owner, health.stats.to_json());
         let problems = problems_to_json(&health.problems);
+        let control = match (&self.follower, self.controlled()) {
+            (None, _) => "false".to_owned(),
+            (Some(_), None) => "{}".to_owned(),
+            (Some(follower), Some(client)) => follower.status(&*client),
+        };
+        let suppressed = self.registry.upgrade().map_or(0, |registry| registry.suppressed());
+        let sites = sites_as_json(&self.sites.busiest(SITES_MAX));
         format!(
             "{{\"owner\":\"{owner}\",\"written_ms\":{now_ms},\"figures\":{figures},\
-             \"problems\":{problems},\"unread\":{unread}}}"
+             \"problems\":{problems},\"unread\":{unread},\"control\":{control},\
+             \"sites\":{sites},\"suppressed\":{suppressed}}}"
         )
     }
+}
+
+fn sites_as_json(sites: &[SiteCount]) -> String {
+    let mut out = Vec::new();
+    for SiteCount { logger, file, line, template, records, bytes } in sites {
+        let separator = if out.is_empty() { "" } else { "," };
+        let counts =
+            format!("{separator}{{\"records\":{records},\"bytes\":{bytes},\"line\":{line}");
+        out.extend_from_slice(counts.as_bytes());
+        for (name, text) in [("logger", logger), ("file", file), ("format", template)] {
+            out.extend_from_slice(format!(",\"{name}\":").as_bytes());
+            json::write_string(&mut out, text.as_bytes());
+        }
+        out.push(b'}');
+        if out.len() > SITES_BYTES_MAX {
+            break;
+        }
+    }
+    format!("[{}]", String::from_utf8_lossy(&out))
 }
 
 fn as_json(Unread { files, bytes, largest }: Unread) -> String {

@@ -64,7 +64,8 @@ impl Prepared {
         let Self { stores, shared, roots, mut encoders } = self;
         encoders.iter_mut().for_each(|encoder| encoder.set_arena_bytes(arena.bytes()));
         let account = Account::new(&shared, arena, &stores.writer, warnings);
-        let notice = Notice::new(account.clone(), &roots, registry);
+        let workers = Workers::new(encoders, shared.counters.clone());
+        let notice = Notice::new(account.clone(), &roots, registry, workers.site_counts().clone());
         let promises = Promises::new(&shared, &stores.writer.condition(), &stores.slot);
         let starts_now = roots.has_left_slots() || !others.is_empty();
         if !others.is_empty() {
@@ -80,7 +81,7 @@ impl Prepared {
             shared.clone(),
             intake::sources(rings, others),
             arena.clone(),
-            Workers::new(encoders, shared.counters.clone()),
+            workers,
             writer,
             pressure,
             promises,

@@ -15,7 +15,7 @@
 //! recovers them (`adopt`).
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use thiserror::Error;
 
@@ -26,6 +26,7 @@ use crate::common::warning::WarningKind;
 use crate::config::Settings;
 use crate::pipeline::account::Account;
 use crate::pipeline::branch::{Branch, Prepared};
+use crate::pipeline::control::Controlled;
 use crate::pipeline::intake::Intake;
 use crate::pipeline::intake::Rings;
 use crate::pipeline::recovery::Recovery;
@@ -53,6 +54,7 @@ mod batcher;
 mod bottleneck;
 mod branch;
 mod console;
+pub(crate) mod control;
 pub(crate) mod encode;
 pub(crate) mod exit;
 mod headroom;
@@ -216,6 +218,16 @@ impl Pipeline {
     #[inline(always)]
     pub(crate) fn registry(&self) -> &Arc<Registry> {
         &self.registry
+    }
+
+    /// Names the client to which the control file applies.
+    pub(crate) fn control(&self, client: Weak<dyn Controlled>) {
+        self.branches[0].account.controlled.get_or_init(|| client);
+    }
+
+    /// Whether the threads were started.
+    pub(crate) fn has_threads(&self) -> bool {
+        !self.branches[0].threads.are_parked()
     }
 
     /// Asks all destinations to seal what was accepted so far. Waiting needs no pipeline.

@@ -58,8 +58,9 @@ impl Warnings {
 
     /// Queues a warning for the next check.
     pub(super) fn add(&self, kind: WarningKind, message: String) {
-        if self.is_enabled {
-            self.state.lock().pending.push_back(Warning { kind, count: 0, message });
+        let mut state = self.state.lock();
+        if self.is_enabled && state.pending.len() < PENDING_MAX {
+            state.pending.push_back(Warning { kind, count: 0, message });
         }
     }
 

@@ -101,7 +101,6 @@ impl Workers {
     }
 
     /// The records and bytes that the encoders have counted per call site.
-    #[expect(dead_code, reason = "nothing publishes the counts yet")]
     pub(crate) fn site_counts(&self) -> &Arc<SiteCounts> {
         &self.sites
     }

@@ -8,7 +8,7 @@ use thiserror::Error;
 use crate::record::Severity;
 
 /// Maximum length of the text form.
-pub(crate) const DIRECTIVES_BYTES_MAX: usize = 4096;
+const DIRECTIVES_BYTES_MAX: usize = 4096;
 /// Maximum number of `selector=level` rules in one text.
 const RULES_MAX: usize = 64;
 const SELECTOR_BYTES_MAX: usize = 256;
@@ -117,11 +117,7 @@ impl Directives {
     /// A file beats a wildcard, then come directory, logger and module. Within a kind the longer
     /// selector wins. Does not allocate.
     pub fn threshold(&self, origin: Origin<'_>) -> Option<Threshold> {
-        let matches = self.rules().filter_map(|(selector, threshold)| {
-            Some(((classify(selector.as_bytes(), origin)?, selector.len()), threshold))
-        });
-        let best = matches.max_by_key(|(specificity, _)| *specificity);
-        best.map(|(_, threshold)| threshold).or(self.default.map(Threshold::from))
+        most_specific(&mut self.rules(), origin).or(self.default.map(Threshold::from))
     }
 
     /// The most verbose threshold among the rules and the default.
@@ -213,6 +209,17 @@ impl fmt::Display for Directives {
         }
         Ok(())
     }
+}
+
+/// The threshold of the most specific rule that matches. Among equals, the last one wins.
+pub(crate) fn most_specific(
+    rules: &mut dyn Iterator<Item = (&str, Threshold)>,
+    origin: Origin<'_>,
+) -> Option<Threshold> {
+    let matches = rules.filter_map(|(selector, threshold)| {
+        Some(((classify(selector.as_bytes(), origin)?, selector.len()), threshold))
+    });
+    matches.max_by_key(|(specificity, _)| *specificity).map(|(_, threshold)| threshold)
 }
 
 fn check_selector(selector: &str) -> Result<(), &'static str> {

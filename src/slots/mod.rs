@@ -18,6 +18,7 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 
+pub(crate) mod control;
 mod figures;
 mod files;
 mod found;

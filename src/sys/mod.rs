@@ -8,6 +8,8 @@ pub(crate) mod allocate;
 pub(crate) mod append;
 pub(crate) mod cancel;
 pub(crate) mod descriptor;
+#[cfg(feature = "cli")]
+pub(crate) mod directory;
 pub(crate) mod downcast;
 pub(crate) mod errno;
 pub(crate) mod exit;
@@ -37,5 +39,6 @@ pub(crate) mod stream;
 pub(crate) mod thread;
 pub(crate) mod thread_end;
 pub(crate) mod tsc;
+pub(crate) mod uptime;
 #[cfg(feature = "receiver")]
 pub(crate) mod wall_clock;

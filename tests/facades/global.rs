@@ -15,7 +15,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::support::ReceiverProcess;
 use crate::support::site::{Site, cat_lines};
-use crate::support::wait;
+use crate::support::{logdrive, wait};
 
 const URL: &str = "FACADES_GLOBAL_URL";
 const SCENARIO: &str = "FACADES_GLOBAL_SCENARIO";
@@ -100,6 +100,55 @@ fn log_has_a_level_per_target() {
     assert_eq!(delivered("targets", ""), ["pool warns", "query details", "shop informs"]);
 }
 
+#[test]
+fn directives_apply_to_targets_and_paths_in_every_adapter() {
+    let options = "level=error,db=debug,facades/global.rs=debug,hidden.rs=off";
+    assert_eq!(delivered("directives", options), ["tracing", "slog", "log"]);
+}
+
+#[test]
+fn the_level_command_changes_what_log_and_tracing_enable() {
+    let lines = delivered("control", "level=info&name=shop");
+    let lines = Vec::from_iter(lines.iter().filter(|line| !line.starts_with("logdrive:")));
+    assert_eq!(lines, ["started", "log 1", "tracing 1"]);
+}
+
+fn directives(client: &Client) {
+    use log::Log as _;
+
+    tracing_subscriber::registry().with(layer(client)).init();
+    tracing::debug!(target: "web", "tracing");
+    tracing::trace!(target: "db", "hidden");
+    let root = slog::Logger::root(facade::slog::Drain::new(client), slog::o!());
+    slog::info!(root, "slog");
+    let bridge = facade::log::Bridge::new(client);
+    for (target, file, text) in
+        [("db::pool", "a.rs", "log"), ("dbus", "a.rs", "hidden"), ("db", "hidden.rs", "hidden")]
+    {
+        let mut record = log::Record::builder();
+        record.level(log::Level::Debug).target(target).file(Some(file));
+        bridge.log(&record.args(format_args!("{text}")).build());
+    }
+}
+
+fn control(client: &Client) {
+    let _guard = facade::log::install(client, log::LevelFilter::Warn).unwrap().keep_open();
+    let subscriber = tracing_subscriber::registry().with(layer(client));
+    tracing::subscriber::set_global_default(subscriber).unwrap();
+    let url = std::env::var(URL).unwrap();
+    let rings = url.split(['?', '&']).find_map(|it| it.strip_prefix("ring.dir=")).unwrap();
+    client.info("started");
+    for (round, argument) in ["--reset", "db=debug", "--reset"].into_iter().enumerate() {
+        assert!(logdrive(&["level", "shop", argument, "--dir", rings]).status.success());
+        log::debug!(target: "db::pool", "log {round}");
+        tracing::debug!(target: "db::pool", "tracing {round}");
+        log::info!(target: "web", "below the level given to install");
+        tracing::debug!(target: "web", "below the client's level");
+    }
+    assert_eq!(log::max_level(), log::LevelFilter::Warn);
+    assert_eq!(LevelFilter::current(), LevelFilter::INFO);
+}
+
 fn reload(client: &Client) {
     let (slot, handle) = tracing_subscriber::reload::Layer::new(None::<facade::tracing::Layer>);
     tracing_subscriber::registry().with(slot).with(Console.with_filter(LevelFilter::INFO)).init();
@@ -182,6 +231,8 @@ fn child_process() {
         "reload" => reload(&client),
         "panic" => panic(&client),
         "record" => record(&client),
+        "directives" => directives(&client),
+        "control" => control(&client),
         "hint" => hint(&client),
         "targets" => targets(&client),
         "guard" | "closed" => {

@@ -71,7 +71,7 @@ pub(crate) fn claim(mut next_handle: impl FnMut() -> usize) -> usize {
 
 /// Copies the levels of an open client. Its byte is never 0, because the default level enables
 /// FATAL.
-pub(crate) fn update(handle: usize, Thresholds { lowest, direct }: Thresholds) {
+pub(crate) fn update(handle: usize, Thresholds { lowest, direct, .. }: Thresholds) {
     let (at, set) = (index(handle), |old: u8| (old != 0).then_some(bits_of(lowest)));
     // SeqCst: the core repeats a notification that a concurrent change has outdated.
     if is_exact(handle) && LEVELS[at].fetch_update(Ordering::SeqCst, Ordering::SeqCst, set).is_ok()

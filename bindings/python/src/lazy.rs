@@ -18,11 +18,15 @@ use logdrive_core::Code;
 use logdrive_core::Config;
 use logdrive_core::Error;
 use logdrive_core::FlushReport;
+use logdrive_core::Logger;
 use logdrive_core::Severity;
 use logdrive_core::Snapshot;
 use logdrive_core::clock::Clock;
+use logdrive_core::config::Control;
+use logdrive_core::config::Directives;
 use logdrive_core::config::RingFull;
 use logdrive_core::config::Template;
+use logdrive_core::internals::record::directives::Threshold;
 use logdrive_core::internals::record::redact::Names;
 use logdrive_core::internals::sys::fork;
 use logdrive_core::internals::sys::set_once::SetOnce;
@@ -59,7 +63,14 @@ pub(crate) struct LazyClient {
     waits_for_room: bool,
     /// The byte budget of one array or map attribute.
     pub(crate) nested_bytes_max: usize,
+    /// The default level, which the client gets when it starts.
     level: AtomicU8,
+    /// Until it starts: the lowest levels that the other options and an override enable.
+    configured_floor: u8,
+    override_floor: AtomicU8,
+    /// Whether `logdrive level` can reach it.
+    pub(crate) follows_control: bool,
+    pub(crate) is_eager: bool,
     is_closed: AtomicBool,
     /// Whether closing left nothing.
     is_settled: AtomicBool,
@@ -82,7 +93,13 @@ impl LazyClient {
         let notices = Notices::subscribe(&mut config);
         let settings = config.settings()?;
         Client::probe(&config)?;
-        Ok(Arc::new(Self {
+        let rules = settings.client.directives.rules().map(|(_, threshold)| threshold);
+        let floor = rules.chain(settings.level_floor().map(Threshold::from)).min();
+        let client = Arc::new(Self {
+            configured_floor: floor.unwrap_or(Threshold::OFF).number(),
+            override_floor: AtomicU8::new(Threshold::OFF.number()),
+            follows_control: settings.follows_control(),
+            is_eager: settings.client.control == Control::Eager,
             config,
             close_deadline: settings.client.close_deadline,
             sends_templates: settings.batch.template != Template::None,
@@ -100,7 +117,12 @@ impl LazyClient {
             client: SetOnce::new(),
             notices,
             redacted: settings.batch.redact.as_deref().map(Names::new),
-        }))
+        });
+        client.level_override();
+        if client.is_eager {
+            client.start()?;
+        }
+        Ok(client)
     }
 
     /// The client, started if need be; none where it cannot be, or was closed before its start.
@@ -123,16 +145,42 @@ impl LazyClient {
         self.waits_for_room
     }
 
-    /// Whether records of this severity are logged.
+    /// Whether any directive enables this severity.
     #[inline]
     pub(crate) fn is_enabled(&self, severity: Severity) -> bool {
+        if let Some(client) = self.client.get() {
+            return client.is_enabled(severity);
+        }
         // Relaxed: a filter; threads may see a change a moment later.
-        severity as u8 >= self.level.load(Ordering::Relaxed)
+        let floor = self.configured_floor.min(self.override_floor.load(Ordering::Relaxed));
+        severity >= self.level() || severity as u8 >= floor
+    }
+
+    /// The application's default level.
+    pub(crate) fn level(&self) -> Severity {
+        // SeqCst: a concurrent `set_level` and `start` must not both miss the other.
+        Severity::from_number(self.level.load(Ordering::SeqCst)).unwrap_or(Severity::Trace)
     }
 
     pub(crate) fn set_level(&self, severity: Severity) {
-        // Relaxed: as in `is_enabled`.
-        self.level.store(severity as u8, Ordering::Relaxed);
+        // SeqCst: see `level`.
+        self.level.store(severity as u8, Ordering::SeqCst);
+        self.client.get().inspect(|client| client.set_level(severity));
+    }
+
+    /// The directives of `logdrive level`, or `None` if they cannot apply. Starts nothing.
+    pub(crate) fn level_override(&self) -> Option<Directives> {
+        if !self.follows_control || self.is_closed() {
+            return None;
+        }
+        let directives = match self.client.get() {
+            Some(client) => client.level_override(),
+            None => Logger::level_override_for(&self.config),
+        };
+        let floor = directives.lowest().unwrap_or(Threshold::OFF).number();
+        // Relaxed: see `is_enabled`.
+        self.override_floor.store(floor, Ordering::Relaxed);
+        Some(directives)
     }
 
     /// A client that has not started gets its identity at its first record.
@@ -199,9 +247,10 @@ impl LazyClient {
             let started = match self.client.get() {
                 Some(_) => Ok(()),
                 None => Client::start_probed(&self.config).map(|client| {
-                    // It is compared here, before anything is converted.
-                    client.set_level(Severity::Trace);
+                    client.set_level(self.level());
                     let _nobody_else_sets_it = self.client.set(Box::new(client));
+                    // Another thread may have changed it in between.
+                    self.client.get().inspect(|client| client.set_level(self.level()));
                 }),
             };
             // Release: partner is the exchange above.
@@ -295,10 +344,14 @@ impl LazyClient {
 
     /// Whether a log call's record was accepted; the first refusal of each reason is said.
     #[inline]
-    pub(crate) fn is_accepted(&self, py: Python<'_>, written: Result<(), Code>) -> PyResult<bool> {
-        written.or_else(|reason| self.notices.refused(py, reason))?;
+    pub(crate) fn is_accepted(
+        &self,
+        py: Python<'_>,
+        written: Result<bool, Code>,
+    ) -> PyResult<bool> {
+        written.map(drop).or_else(|reason| self.notices.refused(py, reason))?;
         self.poll_warnings(py)?;
-        Ok(written.is_ok())
+        Ok(written == Ok(true))
     }
 
     /// Reports pending warnings. Every log call does this.

@@ -15,6 +15,7 @@ mod errors;
 mod lazy;
 mod logger;
 mod notices;
+mod origin;
 mod records;
 mod shapes;
 mod stats;

@@ -22,7 +22,7 @@ use crate::attributes::Attributes;
 use crate::bound::BoundFields;
 use crate::lazy::LazyClient;
 use crate::text::{Defects, Text};
-use crate::{shapes, stats, trace};
+use crate::{origin, shapes, stats, trace};
 
 /// The longest wait that a caller may ask for: thirty years, as good as for ever.
 const TIMEOUT_MAX: f64 = 1e9;
@@ -59,15 +59,17 @@ impl Logger {
         &self.client
     }
 
-    /// Whether the record was accepted, or why not; what was refused is counted.
+    /// Returns `false` if the directives or the rate limit reject the record. A refusal is counted.
+    ///
+    /// `fields` are those of the `LogRecord`, if there is one.
     #[inline]
     pub(crate) fn write(
         &self,
         py: Python<'_>,
         severity: Severity,
         key: Option<&[u8]>,
-        record: Structured<'_>,
-    ) -> Result<(), Code> {
+        (record, fields): (Structured<'_>, Option<&Bound<'_, PyDict>>),
+    ) -> Result<bool, Code> {
         let Some(native) = self.native.get().or_else(|| self.resolve()) else {
             return Err(self.client.count_refused());
         };
@@ -77,13 +79,21 @@ impl Logger {
             merged = self.bound.merged(record.fields);
             record.fields = merged.fields();
         }
+        let route = match native.needs_origin(severity) {
+            true => match origin::route(native, severity, record.fields, fields) {
+                None => return Ok(false),
+                route => route,
+            },
+            false => None,
+        };
         let is_plain =
             key.is_none() && record.fields.is_empty() && record.time.is_none() && !self.truncates;
-        let call = || match is_plain {
-            true => native.log(severity, record.text),
-            false => native.log_fields(severity, key, record, self.truncates),
+        let call = || match route {
+            Some(route) => native.log_routed(route, key, record, self.truncates),
+            None if is_plain => native.log(severity, record.text),
+            None => native.log_fields(severity, key, record, self.truncates),
         };
-        if self.client.waits_for_room() { py.detach(call) } else { call() }
+        if self.client.waits_for_room() { py.detach(call) } else { call() }.map(|()| true)
     }
 
     /// Like `write`, with a cached descriptor. Returns `None` if the call cannot use one.
@@ -95,6 +105,9 @@ impl Logger {
         keywords: &Bound<'_, PyDict>,
     ) -> Option<Result<(), Code>> {
         let native = self.native.get().filter(|_| !self.truncates && self.bound.is_empty())?;
+        if native.needs_origin(severity) {
+            return None;
+        }
         shapes::with_values(text, keywords, self.client.sends_types(), |id, values| {
             let call = || native.log_registered(severity, id, values);
             if self.client.waits_for_room() { keywords.py().detach(call) } else { call() }
@@ -149,11 +162,11 @@ impl Logger {
         let span = span.or_else(|error| defects.keep(py, error).map(|()| None))?;
         let record = Structured { fields: Fields::default(), time: None, text: text.bytes() };
         let written = if keywords.is_none() && span.is_none() {
-            self.write(py, severity, key, record)
+            self.write(py, severity, key, (record, None))
         } else if let (Some(keywords), None, None) = (keywords, key, &span)
             && let Some(written) = self.write_registered(severity, record.text, keywords)
         {
-            written
+            written.map(|()| true)
         } else {
             let mut buffer = FieldsBuf::with_budget(self.client.nested_bytes_max);
             let mut attributes = Attributes::new(&mut buffer, &mut defects, sends_types, None);
@@ -163,7 +176,12 @@ impl Logger {
             if let Some(span) = &span {
                 attributes.put_span(span);
             }
-            self.write(py, severity, key, Structured { fields: attributes.fields(), ..record })
+            self.write(
+                py,
+                severity,
+                key,
+                (Structured { fields: attributes.fields(), ..record }, None),
+            )
         };
         if let Some(error) = defects.value {
             self.client.tolerate(py, *error)?;
@@ -475,6 +493,21 @@ impl Logger {
         visit.call(&self.owner)
     }
 
+    fn _level_override(&self) -> Option<String> {
+        self.client.level_override().map(|directives| directives.to_string())
+    }
+
+    #[getter]
+    fn _is_eager(&self) -> bool {
+        self.client.is_eager
+    }
+
+    /// The default level as an index, without rules and overrides.
+    #[getter]
+    fn _level(&self) -> u8 {
+        self.client.level() as u8
+    }
+
     #[getter]
     fn _sends_types(&self) -> bool {
         self.client.sends_types()
@@ -492,7 +525,7 @@ impl Logger {
             .is_some_and(|it| it.contains(name.to_string_lossy().as_bytes()))
     }
 
-    /// Returns whether this level is enabled.
+    /// Returns whether the client's level, or any rule in it, enables this level.
     fn is_enabled(&self, level: &Bound<'_, PyAny>) -> PyResult<bool> {
         Ok(self.client.is_enabled(severity(level)?))
     }

@@ -7,10 +7,11 @@
 
 use std::sync::PoisonError;
 use std::sync::RwLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::FieldsBuf;
+use logdrive_core::internals::sys::fork;
 use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyException;
 use pyo3::exceptions::PyTypeError;
@@ -39,6 +40,8 @@ pub(crate) struct RecordHandler {
     target: RwLock<Option<Target>>,
     /// Whether every record has to go through `Handler.emit`.
     needs_emit: AtomicBool,
+    /// The fork generation in which `_follow_levels` was called for this target, or 0.
+    followed_in: AtomicU64,
 }
 
 struct Target {
@@ -52,7 +55,11 @@ impl RecordHandler {
     #[new]
     #[pyo3(signature = (*_args, **_kwargs))]
     fn new(_args: &Bound<'_, PyTuple>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
-        Self { target: RwLock::new(None), needs_emit: AtomicBool::new(false) }
+        Self {
+            target: RwLock::new(None),
+            needs_emit: AtomicBool::new(false),
+            followed_in: AtomicU64::new(0),
+        }
     }
 
     /// Says where records go from now on.
@@ -65,6 +72,8 @@ impl RecordHandler {
         let logger = Py::new(logger.py(), logger.get()._truncating())?;
         // Relaxed: set before the handler is shared, and never to another value.
         self.needs_emit.store(needs_emit, Ordering::Relaxed);
+        // Relaxed: see `write`.
+        self.followed_in.store(0, Ordering::Relaxed);
         let mut target = self.target.write().unwrap_or_else(PoisonError::into_inner);
         let before = target.replace(Target { logger, sends_location });
         // Not under the lock: the last reference to a client closes it.
@@ -167,13 +176,23 @@ fn write<'py>(
     };
     let (text, time) = (Text::of(&message)?, created_nanos(&fields));
     let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
-    let written = logger.write(py, numbered(level), None, structured);
+    let written = logger.write(py, numbered(level), None, (structured, Some(&fields)));
+    let process = fork::generation();
+    // Relaxed: a repeated call is harmless.
+    if client.follows_control
+        && written != Ok(false)
+        && handler.get().followed_in.load(Ordering::Relaxed) != process
+    {
+        // Relaxed: as above.
+        handler.get().followed_in.store(process, Ordering::Relaxed);
+        handler.call_method0(intern!(py, "_follow_levels"))?;
+    }
     client.poll_warnings(py)?;
     let (kind, error) = match (written, defects.value, defects.name) {
         (Err(code), ..) => (code.name(), code.text().into_bound_py_any(py)?),
-        (Ok(()), Some(error), _) => ("text", (*error).into_bound_py_any(py)?),
-        (Ok(()), None, Some(error)) => ("name", (*error).into_bound_py_any(py)?),
-        (Ok(()), None, None) => return Ok(()),
+        (Ok(_), Some(error), _) => ("text", (*error).into_bound_py_any(py)?),
+        (Ok(_), None, Some(error)) => ("name", (*error).into_bound_py_any(py)?),
+        (Ok(_), None, None) => return Ok(()),
     };
     handler.call_method1(intern!(py, "_report"), (record, kind, error)).map(drop)
 }

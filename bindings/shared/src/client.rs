@@ -5,7 +5,6 @@ use std::time::Duration;
 use logdrive::Client;
 use logdrive::Config;
 use logdrive::Error;
-use logdrive::Severity;
 
 /// What stands behind a client's handle.
 #[derive(Clone)]
@@ -14,8 +13,6 @@ pub struct OpenClient {
     pub client: Client,
     /// `close.deadline` of its configuration.
     pub close_deadline: Duration,
-    /// `level` of its configuration.
-    pub level: Severity,
     /// `record.bytes_max` of its configuration.
     pub record_bytes_max: usize,
 }
@@ -30,7 +27,6 @@ impl OpenClient {
         Ok(Self {
             client: Client::start(config)?,
             close_deadline: settings.client.close_deadline,
-            level: settings.client.level,
             record_bytes_max: settings.ring.record_bytes_max as usize,
         })
     }

@@ -26,9 +26,11 @@ use crate::cli::processes::Process;
 use crate::cli::processes::Processes;
 use crate::cli::processes::State;
 use crate::cli::processes::{self, RootId};
+use crate::cli::sites;
 use crate::cli::totals::{self, Totals};
 use crate::common::service;
 use crate::common::stdio;
+use crate::record::line;
 use crate::slots;
 use crate::sys::file::create_private_directory;
 use crate::sys::mutex::Mutex;
@@ -37,6 +39,8 @@ use crate::sys::mutex::Mutex;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Ring directories whose totals are kept in memory, including those of deleted containers.
 const ROOTS_MAX: usize = 4_096;
+/// Call sites per name that are exported.
+const SITES_MAX: usize = 10;
 /// How often a file of figures is written anew.
 const TEXTFILE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -123,6 +127,34 @@ fn replace(path: &Path, text: &str) -> Result<(), String> {
         .map_err(|error| format!("cannot write --textfile {}: {error}", path.display()))
 }
 
+/// Gauges, because they fall when a process exits.
+fn add_sites(page: &mut Page, by_name: &BTreeMap<&str, Vec<&Process>>) {
+    let busiest = Vec::from_iter(by_name.iter().flat_map(|(name, processes)| {
+        let sites = sites::merge(processes.iter().copied()).into_iter().take(SITES_MAX);
+        sites.map(|site| {
+            // The metrics may be printed on a terminal.
+            let [place, format] =
+                [&site.place(), &site.format].map(|it| line::plain(it.as_bytes()));
+            (*name, place, format, site)
+        })
+    }));
+    let samples = |value: fn(&sites::Site) -> u64| {
+        busiest.iter().map(move |(name, place, format, site)| Sample {
+            labels: vec![("name", *name), ("site", place), ("format", format)],
+            value: value(site) as f64,
+        })
+    };
+    let help = "Records of the busiest call sites of the running processes.";
+    page.add("site_records", Gauge, help, samples(|site| site.records));
+    page.add("site_bytes", Gauge, "Their size before compression.", samples(|site| site.bytes));
+    let suppressed = by_name.iter().map(|(name, processes)| Sample {
+        labels: vec![("name", *name)],
+        value: sites::suppressed(processes.iter().copied()) as f64,
+    });
+    let help = "Log calls that site.rate_max has suppressed in the running processes.";
+    page.add("suppressed_records", Gauge, help, suppressed);
+}
+
 impl Exporter {
     fn has_waiting(&self) -> bool {
         let works = |id| self.totals.get(id).is_some_and(|(_, has_failed)| !has_failed);
@@ -198,6 +230,7 @@ impl Exporter {
         });
         let help = "Undelivered records in orphaned spools.";
         page.add("left_records", Gauge, help, left);
+        add_sites(&mut page, &by_name);
         page
     }
 

@@ -9,8 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::client::Client;
 use crate::client::facade::scratch::{Scratch, with_scratch};
 use crate::client::logger::Logger;
+use crate::client::logger::route::Route;
 use crate::common::error::{Code, Error};
 use crate::common::own_thread;
+use crate::record::directives::Origin;
 use crate::record::{Severity, Structured};
 
 pub(super) const FILE: &str = "code.file.path";
@@ -25,6 +27,29 @@ pub(super) struct Adapter {
     pub(super) sends_location: bool,
     pub(super) sends_thread: bool,
     has_warned_of_close: Arc<AtomicBool>,
+}
+
+/// The statement that logs a record.
+#[derive(Clone, Copy)]
+pub(super) struct Site<'a> {
+    pub(super) target: &'a str,
+    pub(super) module: Option<&'a str>,
+    pub(super) file: Option<&'a str>,
+    pub(super) line: Option<u32>,
+}
+
+impl<'a> Site<'a> {
+    pub(super) fn origin(self) -> Origin<'a> {
+        let [module, file] = [self.module, self.file].map(|it| it.unwrap_or_default().as_bytes());
+        Origin { logger: self.target.as_bytes(), module, file }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Admission {
+    Routed(Route),
+    /// The record's attributes name its origin, if it has one.
+    Pending(Severity),
 }
 
 /// The builder methods of a type with the field `adapter`.
@@ -72,16 +97,34 @@ impl Adapter {
         Ok(())
     }
 
-    #[inline]
+    /// Whether any directive enables this severity.
+    #[cfg(feature = "slog")]
     pub(super) fn is_enabled(&self, severity: Severity) -> bool {
         self.logger.is_enabled(severity)
     }
 
-    /// Logs the record that `fill` assembles.
-    pub(super) fn log(&self, severity: Severity, mut fill: impl FnMut(&mut Scratch)) {
-        if !self.is_enabled(severity) {
-            return;
+    #[cfg(any(feature = "log", feature = "tracing"))]
+    #[inline]
+    pub(super) fn is_enabled_for(&self, severity: Severity, site: Site<'_>) -> bool {
+        self.logger.is_enabled(severity) && self.logger.is_enabled_for(severity, site.origin())
+    }
+
+    /// Applies the directives and the rate limit. Without a site, the attributes decide later.
+    #[inline]
+    pub(super) fn admit(&self, severity: Severity, site: Option<Site<'_>>) -> Option<Admission> {
+        if !self.logger.is_enabled(severity) {
+            return None;
         }
+        let Some(site) = site.filter(|_| !own_thread::is_ours()) else {
+            return Some(Admission::Pending(severity));
+        };
+        let line = site.line.unwrap_or(0);
+        self.logger.route_from(severity, site.origin(), (line, b"")).map(Admission::Routed)
+    }
+
+    /// Logs the record that `fill` assembles, if it was admitted.
+    pub(super) fn log(&self, admission: Option<Admission>, mut fill: impl FnMut(&mut Scratch)) {
+        let Some(admission) = admission else { return };
         if own_thread::is_ours() {
             // Only a panic hook's record is the application's, and therefore a loss.
             if std::thread::panicking() {
@@ -98,7 +141,11 @@ impl Adapter {
             #[cfg(feature = "opentelemetry")]
             add_trace_context(scratch);
             let (fields, text) = (scratch.attributes.fields(), scratch.text.as_bytes());
-            self.logger.log_fields(severity, None, Structured { fields, time: None, text }, true)
+            let body = Structured { fields, time: None, text };
+            match admission {
+                Admission::Routed(route) => self.logger.log_routed(route, None, body, true),
+                Admission::Pending(severity) => self.logger.log_fields(severity, None, body, true),
+            }
         });
         match outcome {
             None => self.logger.refuse_as_reentrant(),
@@ -187,7 +234,7 @@ mod tests {
         config.set("ring.dir", dir.path().to_str().unwrap()).unwrap();
         let client = Client::start(&config).unwrap();
         let adapter = Adapter::new(&client);
-        let log = || adapter.log(Severity::Info, |scratch| scratch.add("a", "b"));
+        let log = || adapter.log(adapter.admit(Severity::Info, None), |it| it.add("a", "b"));
         own_thread::mark(true);
         log();
         assert_eq!(client.stats().refused, []);

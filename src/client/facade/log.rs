@@ -8,7 +8,7 @@
 //! ```
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ::log::Level;
@@ -22,10 +22,11 @@ use ::log::kv;
 use crate::client::Client;
 use crate::client::facade::Guard;
 use crate::client::facade::TARGET;
-use crate::client::facade::adapter::Adapter;
+use crate::client::facade::adapter::{Adapter, Site};
 use crate::client::facade::scratch::Scratch;
 use crate::common::own_thread;
 use crate::record::Severity;
+use crate::record::directives::Threshold;
 
 /// How long [`Log::flush`] waits, which has no deadline of its own.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
@@ -33,6 +34,10 @@ const FLUSH_STEP: Duration = Duration::from_millis(20);
 /// This long without an acknowledgement is a stall.
 const STALL: Duration = Duration::from_millis(500);
 const NEVER_STALLED: u64 = u64::MAX;
+
+/// While `logdrive level` has raised the maximum level of `log`: the application's, or else 0.
+/// Holds the level's number plus 1.
+static OWN_MAX_LEVEL: AtomicUsize = AtomicUsize::new(0);
 
 /// Makes `client` the process's logger, for records of `level` and above that the client's own
 /// level lets pass.
@@ -43,7 +48,40 @@ const NEVER_STALLED: u64 = u64::MAX;
 pub fn install(client: &Client, level: LevelFilter) -> Result<Guard, SetLoggerError> {
     ::log::set_boxed_logger(Box::new(Bridge::new(client)))?;
     ::log::set_max_level(level);
+    follow_overrides(client);
     Ok(Guard::new(client))
+}
+
+/// Raises the maximum level of `log` while `logdrive level` asks for more, and then restores it.
+fn follow_overrides(client: &Client) {
+    let raised_to = AtomicUsize::new(0);
+    client.watch_levels(Box::new(move |thresholds| {
+        let current = ::log::max_level();
+        // Relaxed, here and below: filters that guard no other data.
+        let is_ours = raised_to.load(Ordering::Relaxed) == current as usize;
+        let own = own_max_level().filter(|_| is_ours).unwrap_or(current);
+        let level = own.max(level_filter(thresholds.overridden));
+        // Relaxed: as above.
+        raised_to.store(level as usize, Ordering::Relaxed);
+        if level > own {
+            OWN_MAX_LEVEL.store(own as usize + 1, Ordering::Relaxed);
+        }
+        ::log::set_max_level(level);
+        if level == own {
+            // Relaxed: as above.
+            OWN_MAX_LEVEL.store(0, Ordering::Relaxed);
+        }
+    }));
+}
+
+fn own_max_level() -> Option<LevelFilter> {
+    // Relaxed: see `follow_overrides`.
+    LevelFilter::iter().nth(OWN_MAX_LEVEL.load(Ordering::Relaxed).checked_sub(1)?)
+}
+
+fn level_filter(threshold: Threshold) -> LevelFilter {
+    let enabled = Level::iter().filter(|level| threshold.allows(severity(*level)));
+    enabled.last().map_or(LevelFilter::Off, |level| level.to_level_filter())
 }
 
 /// A logger that writes to a client.
@@ -98,7 +136,21 @@ impl Bridge {
         let client = self.adapter.client.clone();
         ::log::set_boxed_logger(Box::new(self))?;
         ::log::set_max_level(level_max);
+        follow_overrides(&client);
         Ok(Guard::new(&client))
+    }
+
+    /// Applies the levels given to this bridge and to `log`, unless an override replaces them.
+    fn passes_own_levels(&self, level: Level, site: Site<'_>) -> bool {
+        let rule = self.targets.iter().find(|(it, _)| site.target.starts_with(it.as_str()));
+        let passes = rule.is_none_or(|(_, allowed)| level <= *allowed);
+        let Some((rules, default)) = self.adapter.client.override_parts() else { return passes };
+        let has_own_rule = rule.is_some_and(|(prefix, _)| !prefix.is_empty());
+        match rules.threshold(site.origin()).or(default.filter(|_| !has_own_rule).map(Into::into)) {
+            // The client rejects what the override disables.
+            Some(threshold) if threshold.allows(severity(level)) => true,
+            Some(_) | None => passes && own_max_level().is_none_or(|own| level <= own),
+        }
     }
 
     fn flush_unless_stalled(&self) -> Result<(), crate::Error> {
@@ -123,16 +175,18 @@ impl Bridge {
 
 impl Log for Bridge {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        let rule = self.targets.iter().find(|(it, _)| metadata.target().starts_with(it.as_str()));
-        self.adapter.is_enabled(severity(metadata.level()))
-            && rule.is_none_or(|(_, level)| metadata.level() <= *level)
+        let site = Site { target: metadata.target(), module: None, file: None, line: None };
+        self.adapter.is_enabled_for(severity(metadata.level()), site)
+            && self.passes_own_levels(metadata.level(), site)
     }
 
     fn log(&self, record: &Record<'_>) {
-        if !self.enabled(record.metadata()) {
+        let (module, file, line) = (record.module_path(), record.file(), record.line());
+        let site = Site { target: record.target(), module, file, line };
+        if !self.passes_own_levels(record.level(), site) {
             return;
         }
-        self.adapter.log(severity(record.level()), |scratch| {
+        self.adapter.log(self.adapter.admit(severity(record.level()), Some(site)), |scratch| {
             scratch.write_text(*record.args());
             // Visiting fails only where the visitor does, and this one does not.
             let _visited = record.key_values().visit(&mut Visitor(scratch));

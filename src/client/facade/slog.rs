@@ -23,7 +23,7 @@ use ::slog::Serializer;
 
 use crate::client::Client;
 use crate::client::facade::TARGET;
-use crate::client::facade::adapter::Adapter;
+use crate::client::facade::adapter::{Adapter, Site};
 use crate::client::facade::scratch::Scratch;
 use crate::client::to_value::Bytes;
 use crate::record::Severity;
@@ -49,14 +49,16 @@ impl ::slog::Drain for Drain {
     type Err = Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
-        self.adapter.log(severity(record.level()), |scratch| {
+        let (file, line) = (Some(record.file()), Some(record.line()));
+        let site = Site { target: record.module(), module: None, file, line };
+        self.adapter.log(self.adapter.admit(severity(record.level()), Some(site)), |scratch| {
             scratch.write_text(*record.msg());
             let mut attributes = Attributes(scratch);
             // A value that cannot be serialised is the application's; the others travel.
             let _own = record.kv().serialize(record, &mut attributes);
             let _inherited = values.serialize(record, &mut attributes);
             scratch.add_new(TARGET, record.module());
-            self.adapter.add_location(scratch, Some(record.file()), Some(record.line()));
+            self.adapter.add_location(scratch, file, line);
         });
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::client::Client;
-use crate::client::facade::adapter::Adapter;
+use crate::client::facade::adapter::{Adapter, Admission};
 use crate::common::error::Error;
 use crate::record::Severity;
 
@@ -69,12 +69,14 @@ impl Drop for Writer {
 #[derive(Debug)]
 pub(super) struct Line {
     pub(super) severity: Severity,
+    /// Set if the line belongs to a known statement: whether that was admitted.
+    pub(super) decision: Option<Option<Admission>>,
     pending: Vec<u8>,
 }
 
 impl Line {
     pub(super) fn new(severity: Severity) -> Self {
-        Self { severity, pending: Vec::new() }
+        Self { severity, decision: None, pending: Vec::new() }
     }
 
     pub(super) fn write(&mut self, adapter: &Adapter, bytes: &[u8]) {
@@ -98,6 +100,7 @@ impl Line {
 
     fn log(&self, adapter: &Adapter, line: &[u8]) {
         let text = line.strip_suffix(b"\n").unwrap_or(line);
-        adapter.log(self.severity, |it| it.text.push_str(&String::from_utf8_lossy(text)));
+        let admission = self.decision.unwrap_or_else(|| adapter.admit(self.severity, None));
+        adapter.log(admission, |it| it.text.push_str(&String::from_utf8_lossy(text)));
     }
 }

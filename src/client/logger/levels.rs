@@ -8,7 +8,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
 
 use crate::record::Severity;
-use crate::record::directives::{Directives, Origin, Threshold};
+use crate::record::directives::{self, Directives, Origin, Threshold};
 use crate::record::site::label::mix;
 use crate::sys::set_once::SetOnce;
 
@@ -19,6 +19,11 @@ const CACHE_ENTRIES: usize = 4096;
 /// A cache entry has a level in these bits, and the hash of an origin and a state in the others.
 const LEVEL_BITS: u64 = 7;
 
+/// Marks the half of `state` that holds an override.
+const HAS_OVERRIDE: u32 = 1 << 31;
+/// The level byte of an override without a default level.
+const NO_LEVEL: u32 = 0xff;
+
 static CLIENTS: AtomicU64 = AtomicU64::new(0);
 
 /// What a binding or framework can decide without asking the client.
@@ -28,6 +33,8 @@ pub struct Thresholds {
     pub lowest: Threshold,
     /// From this on, calls can take the fast path.
     pub direct: Threshold,
+    /// The most verbose level that `logdrive level` asks for, or `OFF`.
+    pub overridden: Threshold,
 }
 
 /// The fields that every call reads come first, and fill one cache line.
@@ -39,12 +46,15 @@ pub(crate) struct Levels {
     is_indirect: bool,
     /// The level of the most verbose destination that has its own, or `OFF`.
     pub(super) floor: Threshold,
-    /// The index of the current rule set, shifted left by 8, and the default level.
-    state: AtomicU32,
+    /// The lowest level that the application enables while there is an override, or else `OFF`.
+    overridden_from: AtomicU8,
     /// By severity: `key` if calls can take the fast path, otherwise 0, which no thread has bound.
     direct_keys: [AtomicU64; Severity::ALL.len()],
     /// Identifies the client in a thread's bindings. Never 0, and never reused.
     key: AtomicU64,
+    /// The index of the current rule set, shifted left by 8, and the default level. The upper half
+    /// has the same for the override of `logdrive level`, or is 0.
+    state: AtomicU64,
     /// The records per second of each call site, or 0 for no limit.
     rate_max: AtomicU32,
     /// Directives without a default level.
@@ -66,7 +76,8 @@ impl Levels {
             highest: AtomicU8::new(0),
             is_indirect,
             floor: floor.map_or(Threshold::OFF, Threshold::from),
-            state: AtomicU32::new(0),
+            overridden_from: AtomicU8::new(0),
+            state: AtomicU64::new(0),
             direct_keys: Default::default(),
             // Relaxed: only uniqueness matters.
             key: AtomicU64::new(CLIENTS.fetch_add(1, Ordering::Relaxed) + 1),
@@ -76,6 +87,7 @@ impl Levels {
             watchers: SetOnce::new(),
         };
         levels.set_directives(directives);
+        levels.publish();
         levels
     }
 
@@ -103,8 +115,8 @@ impl Levels {
     ) -> bool {
         // Acquire: pairs with `set_directives`, which stores the rule set first.
         let state = self.state.load(Ordering::Acquire);
-        let Some(cache) = self.cache.get() else { return severity as u8 >= state as u8 };
-        let tag = mix(hash, state.into()) & !LEVEL_BITS;
+        let Some(cache) = self.cache.get() else { return severity >= effective_default(state) };
+        let tag = mix(hash, state) & !LEVEL_BITS;
         let entry = &cache[(tag >> 32) as usize % CACHE_ENTRIES];
         // Relaxed: an entry is self-contained.
         let mut cached = entry.load(Ordering::Relaxed);
@@ -117,9 +129,16 @@ impl Levels {
     }
 
     #[cold]
-    fn level_of(&self, state: u32, origin: Origin<'_>) -> u8 {
-        let threshold = self.rules(state).and_then(|rules| rules.threshold(origin));
-        threshold.map_or(state as u8, Threshold::number)
+    fn level_of(&self, state: u64, origin: Origin<'_>) -> u8 {
+        let threshold = directives::most_specific(&mut self.all_rules(state), origin);
+        threshold.unwrap_or(effective_default(state).into()).number()
+    }
+
+    /// Whether an override may be why a call of this severity is disabled.
+    #[inline]
+    pub(super) fn may_be_overridden(&self, severity: Severity) -> bool {
+        // Relaxed: see `may_enable`.
+        severity as u8 >= self.overridden_from.load(Ordering::Relaxed)
     }
 
     #[inline(always)]
@@ -148,21 +167,62 @@ impl Levels {
 
     pub(super) fn set_rate_max(&self, rate_max: u32) {
         // SeqCst: see `publish`.
-        self.rate_max.store(rate_max, Ordering::SeqCst);
-        self.publish();
+        if self.rate_max.swap(rate_max, Ordering::SeqCst) != rate_max {
+            self.publish();
+        }
     }
 
+    /// The application's own directives.
     pub(super) fn directives(&self) -> Directives {
         // Acquire: see `enables`.
-        let state = self.state.load(Ordering::Acquire);
-        let mut directives = self.rules(state).cloned().unwrap_or_default();
-        directives.set_default_level(default_level(state));
+        self.decode(self.state.load(Ordering::Acquire) as u32)
+    }
+
+    /// The rules and the default level of the override, if there is one.
+    pub(super) fn override_parts(&self) -> Option<(&Directives, Option<Severity>)> {
+        // Acquire: see `enables`.
+        let half = override_half(self.state.load(Ordering::Acquire))?;
+        Some((self.rules(half)?, Severity::from_number(half as u8)))
+    }
+
+    /// Empty if there is no override.
+    pub(super) fn override_directives(&self) -> Directives {
+        // Acquire: see `enables`.
+        let half = override_half(self.state.load(Ordering::Acquire));
+        half.map(|half| self.decode(half)).unwrap_or_default()
+    }
+
+    fn decode(&self, half: u32) -> Directives {
+        let mut directives = self.rules(half).cloned().unwrap_or_default();
+        if let Some(level) = Severity::from_number(half as u8) {
+            directives.set_default_level(level);
+        }
         directives
     }
 
     /// Replaces the rules, and the default level if `directives` has one. Returns `false`, having
     /// changed nothing, beyond [`RULE_SETS_MAX`].
     pub(super) fn set_directives(&self, directives: &Directives) -> bool {
+        let Some(index) = self.intern(directives) else { return false };
+        let level = |state| directives.default_level().unwrap_or(default_level(state)) as u64;
+        self.change(&|state| state >> 32 << 32 | u64::from(index) << 8 | level(state));
+        true
+    }
+
+    /// Applies `directives` on top of the application's, in place of any previous override. Fails
+    /// like [`Levels::set_directives`].
+    pub(super) fn set_override(&self, directives: Option<&Directives>) -> bool {
+        let encode = |directives: &Directives| {
+            let level = directives.default_level().map_or(NO_LEVEL, |level| level as u32);
+            Some(HAS_OVERRIDE | self.intern(directives)? << 8 | level)
+        };
+        let Some(half) = directives.map_or(Some(0), encode) else { return false };
+        self.change(&|state| u64::from(half) << 32 | u64::from(state as u32));
+        true
+    }
+
+    /// Returns the index of the rule set with the rules of `directives`.
+    fn intern(&self, directives: &Directives) -> Option<u32> {
         let rules = directives.without_default();
         if rules.rules().len() > 0 && self.cache.get().is_none() {
             let entries = (0..CACHE_ENTRIES).map(|_| AtomicU64::new(0)).collect();
@@ -174,15 +234,12 @@ impl Levels {
             }
             slot.get() == Some(&rules)
         };
-        let Some(index) = self.rule_sets.iter().position(holds_rules) else { return false };
-        let level = directives.default_level();
-        self.change(&|state| (index as u32) << 8 | level.unwrap_or(default_level(state)) as u32);
-        true
+        self.rule_sets.iter().position(holds_rules).map(|index| index as u32)
     }
 
     /// Replaces the default level and keeps the rules.
     pub(super) fn set_default(&self, level: Severity) {
-        self.change(&|state| state & !0xff | level as u32);
+        self.change(&|state| state & !0xff | level as u64);
     }
 
     /// Calls `notify` now and after each change, on the thread that makes it.
@@ -196,14 +253,27 @@ impl Levels {
         self.publish();
     }
 
-    fn rules(&self, state: u32) -> Option<&Directives> {
-        self.rule_sets.get(state as usize >> 8)?.get()
+    fn rules(&self, half: u32) -> Option<&Directives> {
+        self.rule_sets.get((half & !HAS_OVERRIDE) as usize >> 8)?.get()
     }
 
-    fn change(&self, next: &dyn Fn(u32) -> u32) {
+    /// The application's rules, and then those of the override.
+    fn all_rules(&self, state: u64) -> impl Iterator<Item = (&str, Threshold)> {
+        let halves = [Some(state as u32), override_half(state)].into_iter().flatten();
+        halves.filter_map(|half| self.rules(half)).flat_map(Directives::rules)
+    }
+
+    fn lowest_of(&self, half: u32) -> Threshold {
+        let default = Severity::from_number(half as u8).map_or(Threshold::OFF, Threshold::from);
+        self.rules(half).and_then(Directives::lowest).map_or(default, |it| it.min(default))
+    }
+
+    fn change(&self, next: &dyn Fn(u64) -> u64) {
         // SeqCst: see `publish`.
-        let _old = self.state.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |it| Some(next(it)));
-        self.publish();
+        let old = self.state.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |it| Some(next(it)));
+        if old.is_ok_and(|old| old != next(old)) {
+            self.publish();
+        }
     }
 
     /// Derives the other fields from `state`, `key` and `rate_max`. Repeats if they change
@@ -217,26 +287,40 @@ impl Levels {
         let mut published = None;
         while let Some(now) = Some(read()).filter(|now| Some(*now) != published) {
             let (state, key, is_limited) = now;
-            let default = Threshold::from(default_level(state));
-            let levels = self.rules(state).into_iter().flat_map(Directives::rules);
-            let (lowest, highest) =
-                levels.fold((default, default), |(low, high), (_, it)| (low.min(it), high.max(it)));
-            let lowest = lowest.min(self.floor);
+            let default = Threshold::from(effective_default(state));
+            let highest = self.all_rules(state).fold(default, |highest, (_, it)| highest.max(it));
+            let own = self.lowest_of(state as u32);
+            let overridden = override_half(state).map(|half| self.lowest_of(half));
+            let overridden_from = overridden.map_or(Threshold::OFF, |_| own);
+            let overridden = overridden.unwrap_or(Threshold::OFF);
+            // An override never hides a call from the library; see `Logger::enables`.
+            let lowest = own.min(overridden).min(self.floor);
             let direct = if self.is_indirect || is_limited { Threshold::OFF } else { highest };
             // SeqCst: as above.
             self.lowest.store(lowest.number(), Ordering::SeqCst);
+            self.overridden_from.store(overridden_from.number(), Ordering::SeqCst);
             self.highest.store(highest.number(), Ordering::SeqCst);
             for (severity, slot) in Severity::ALL.into_iter().zip(&self.direct_keys) {
                 // SeqCst: as above.
                 slot.store(if direct.allows(severity) { key } else { 0 }, Ordering::SeqCst);
             }
             let watchers = std::iter::successors(self.watchers.get(), |it| it.next.get());
-            watchers.for_each(|watcher| (watcher.notify.0)(Thresholds { lowest, direct }));
+            let thresholds = Thresholds { lowest, direct, overridden };
+            watchers.for_each(|watcher| (watcher.notify.0)(thresholds));
             published = Some(now);
         }
     }
 }
 
-fn default_level(state: u32) -> Severity {
+fn override_half(state: u64) -> Option<u32> {
+    Some((state >> 32) as u32).filter(|half| *half != 0)
+}
+
+fn effective_default(state: u64) -> Severity {
+    let overridden = override_half(state).and_then(|half| Severity::from_number(half as u8));
+    overridden.unwrap_or(default_level(state))
+}
+
+fn default_level(state: u64) -> Severity {
     Severity::from_number(state as u8).unwrap_or(Severity::Trace)
 }

@@ -21,6 +21,18 @@ pub struct Route {
     pub(in crate::client) stream: StreamId,
 }
 
+impl Route {
+    /// For a binding that passes a route through its host.
+    pub fn from_parts(severity: Severity, stream: u16) -> Self {
+        Self { severity, stream: StreamId(stream) }
+    }
+
+    /// The second argument of [`Route::from_parts`].
+    pub fn stream_bits(self) -> u16 {
+        self.stream.0
+    }
+}
+
 impl Logger {
     /// Routes a call with a registered descriptor.
     #[inline(always)]
@@ -74,10 +86,15 @@ impl Logger {
     #[inline(never)]
     fn enables<'a>(&self, severity: Severity, hash: u64, origin: &dyn Fn() -> Origin<'a>) -> bool {
         let hash = label::mix(hash, self.bound.as_ref().map_or(0, |bound| bound.name_hash));
-        self.calls.levels.enables(severity, hash, &|| match origin() {
+        let is_enabled = self.calls.levels.enables(severity, hash, &|| match origin() {
             Origin { logger: [], module, file } => Origin { logger: self.name(), module, file },
             named => named,
-        })
+        });
+        if !is_enabled && self.calls.levels.may_be_overridden(severity) {
+            // Only the threads revert an override, and this call would have started them.
+            self.start_threads();
+        }
+        is_enabled
     }
 
     #[inline(always)]
@@ -131,7 +148,7 @@ impl Logger {
         self.push_routed(route, key, &[], body, truncates)
     }
 
-    /// Returns the directives in effect, with their default level.
+    /// Returns the application's directives, without the override of `logdrive level`.
     pub fn directives(&self) -> Directives {
         self.calls.levels.directives()
     }

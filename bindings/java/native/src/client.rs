@@ -8,7 +8,6 @@ use jni_sys::jlong;
 use logdrive::Code;
 use logdrive::Config;
 use logdrive::Error;
-use logdrive::Severity;
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::client::patience;
 use logdrive_bindings::guard;
@@ -70,20 +69,21 @@ fn open(options: &[u8]) -> Result<i64, Error> {
     config.load_environment(std::env::vars_os())?;
     // `io.logdrive.WarningPoller` polls on a timer.
     config.poll_warnings(|| ());
-    let open = OpenClient::start(&config)?;
-    // The Java half compares.
-    open.client.set_level(Severity::Trace);
-    Ok(handles::add_client(open))
+    Ok(handles::add_client(OpenClient::start(&config)?))
 }
 
-/// The option `level` as a severity's number.
+/// Sets the default level.
 #[unsafe(no_mangle)]
-pub extern "system" fn Java_io_logdrive_Native_level(
+pub extern "system" fn Java_io_logdrive_Native_setLevel(
     _environment: *mut JNIEnv,
     _class: jclass,
     client: jlong,
+    severity: jint,
 ) -> jint {
-    guard::value(0, || handles::client(client).map_or(0, |open| open.level as jint))
+    guard::code(|| {
+        handles::client(client)?.client.set_level(crate::log::severity(severity)?);
+        Ok(())
+    })
 }
 
 /// The bits `SENDS_TEMPLATES` and `SENDS_TYPES` of `io.logdrive.Native`.

@@ -7,12 +7,18 @@ use jni_sys::jint;
 use jni_sys::jlong;
 use logdrive::Code;
 use logdrive::Severity;
+use logdrive::internals::client::levels::Route;
 use logdrive::internals::record::Structured;
+use logdrive::internals::record::directives::Origin;
 use logdrive::internals::record::value::Fields;
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
 use crate::handles;
+
+/// Marks a severity that carries a result of `route`, whose stream is in the upper bits.
+const ROUTED: jint = 1 << 3;
+const STREAM_SHIFT: jint = 4;
 
 /// Logs the encoded fields, the message and the key that follow each other in `bytes` from
 /// `offset`. A negative `key_length` means no key, and `epoch_nanos` below 1 the current time.
@@ -33,7 +39,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
     key_length: jint,
 ) -> jint {
     guard::code(|| {
-        let severity = self::severity(severity)?;
+        let stream = (severity & ROUTED != 0).then_some((severity >> STREAM_SHIFT) as u16);
+        let severity = self::severity(severity & (ROUTED - 1))?;
         let length = fields_length
             .checked_add(text_length)
             .and_then(|length| length.checked_add(key_length.max(0)))
@@ -42,18 +49,50 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
         let time = (epoch_nanos > 0).then_some(epoch_nanos as u64);
         handles::with_logger(logger, |logger| {
             let log = |bytes: &[u8]| {
-                if fields_length == 0 && key_length < 0 && time.is_none() {
+                if fields_length == 0 && key_length < 0 && time.is_none() && stream.is_none() {
                     return logger.log(severity, bytes);
                 }
                 let (fields, rest) = bytes.split_at(fields_length as usize);
                 let (text, key) = rest.split_at(text_length as usize);
                 let Some(fields) = Fields::parse(fields) else { return logger.refuse_as_invalid() };
                 let key = (key_length >= 0).then_some(key);
-                logger.log_fields(severity, key, Structured { fields, time, text }, false)
+                let body = Structured { fields, time, text };
+                match stream.map(|stream| Route::from_parts(severity, stream)) {
+                    Some(route) => logger.log_routed(route, key, body, false),
+                    None => logger.log_fields(severity, key, body, false),
+                }
             };
             // SAFETY: promised by the caller.
             unsafe { Environment::new(environment).with_bytes(bytes, offset, length, log) }
         })
+    })
+}
+
+/// Applies the directives and the rate limit. Returns -1 if they reject the record, or else the
+/// bits to add to its severity.
+///
+/// # Safety
+/// Called by the JVM.
+#[unsafe(no_mangle)]
+pub unsafe extern "system" fn Java_io_logdrive_Native_route(
+    environment: *mut JNIEnv,
+    _class: jclass,
+    logger: jlong,
+    severity: jint,
+    name: jbyteArray,
+    template: jbyteArray,
+) -> jint {
+    guard::value(0, || {
+        let route = |logger: &logdrive::Logger| {
+            // SAFETY: promised by the caller.
+            let bytes = |array| unsafe { Environment::new(environment).bytes(array) };
+            let (name, template) = (bytes(name)?, bytes(template)?);
+            let origin = Origin { logger: &name, ..Origin::default() };
+            let route = logger.route_from(self::severity(severity)?, origin, (0, &template));
+            Ok(route.map_or(-1, |it| ROUTED | jint::from(it.stream_bits()) << STREAM_SHIFT))
+        };
+        // The log call reports the error.
+        handles::with_logger(logger, route).unwrap_or(0)
     })
 }
 
@@ -69,6 +108,6 @@ pub extern "system" fn Java_io_logdrive_Native_countInvalid(
 
 /// The severity with this number.
 #[inline(always)]
-fn severity(number: jint) -> Result<Severity, Code> {
+pub(crate) fn severity(number: jint) -> Result<Severity, Code> {
     u8::try_from(number).ok().and_then(Severity::from_number).ok_or(Code::InvalidArgument)
 }

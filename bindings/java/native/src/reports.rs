@@ -1,7 +1,7 @@
-//! Structured results: warnings, flush reports and captured records.
+//! Structured results: warnings, levels, flush reports and captured records.
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jlong};
-use logdrive::{Client, Code, Error};
+use logdrive::{Client, Code, Error, Severity};
 use logdrive_bindings::client::patience;
 use logdrive_bindings::guard;
 
@@ -53,6 +53,31 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_warnings(
             for warning in client.take_warnings() {
                 reply.string(warning.kind.name()).long(warning.count).string(&warning.message);
             }
+        })
+    })
+}
+
+/// Returns the lowest enabled severity, whether origins matter, and the level override.
+///
+/// # Safety
+/// Called by the JVM.
+#[unsafe(no_mangle)]
+pub unsafe extern "system" fn Java_io_logdrive_Native_levels(
+    environment: *mut JNIEnv,
+    _class: jclass,
+    client: jlong,
+) -> jbyteArray {
+    guard::value(std::ptr::null_mut(), || {
+        // SAFETY: promised by the caller.
+        reply(unsafe { Environment::new(environment) }, client, |client, reply| {
+            let directives = client.level_override().to_string();
+            if !directives.is_empty() {
+                // They log and confirm the change. A JVM does not fork.
+                client.start_threads();
+            }
+            let lowest = Severity::ALL.into_iter().find(|it| client.is_enabled(*it));
+            let lowest = lowest.unwrap_or(Severity::Fatal);
+            reply.long(lowest as u64).long(client.needs_origin(lowest).into()).string(&directives);
         })
     })
 }

@@ -99,7 +99,7 @@ class Client(_native.Client):
         return _reopen, (*self._opened_with, self._level_name())
 
     def _level_name(self) -> str:
-        return next(filter(self.is_enabled, _LEVELS))
+        return _LEVELS[self._level]
 
     def _opened_again(self) -> Client:
         """Returns a new client with the same configuration, level and callback."""

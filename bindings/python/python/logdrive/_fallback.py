@@ -50,7 +50,7 @@ class Logger:
 
     _client: Client
     _topic: str
-    _sends_types = False
+    _sends_types = _is_eager = False
     _bound: Mapping[str, str] = MappingProxyType({})
 
     def log(self, level: int | str, message: object, /, *arguments: object, **attributes: Any) -> bool:
@@ -122,6 +122,9 @@ class Logger:
         """Coarser than the core: hides everything after the first redacted name."""
         secrets = self._client._secrets
         return secrets.sub(rf"\1 {_formatting.REDACTED}", text) if secrets else text
+
+    def _level_override(self) -> str | None:
+        return None
 
     def _truncating(self) -> Logger:
         return self

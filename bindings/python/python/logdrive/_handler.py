@@ -7,7 +7,7 @@ import functools
 import logging
 from typing import Any
 
-from logdrive import _exit, _formatting, _native, _stall, _trace
+from logdrive import _exit, _formatting, _levels, _native, _stall, _trace
 from logdrive._client import Client
 from logdrive._errors import Error
 from logdrive._native import Logger
@@ -63,6 +63,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._needs_emit = extras is False or self._redacts or thread_name
         self._stalls = _stall.StallDetector()
         self._bind(target, location, self._needs_emit)
+        _levels.register(self)
         if target._sends_types:
             _trace.capture_at_creation()
 
@@ -139,8 +140,12 @@ class Handler(_native.RecordHandler, logging.Handler):
             if self._own is not None and self._own.closed:
                 self.target = self._own = self._own._opened_again()
                 self._bind(self.target, self._location, self._needs_emit)
+                _levels.register(self)
         finally:
             self.release()
+
+    def _follow_levels(self) -> None:
+        _levels.follow(self)
 
     def _report(self, record: logging.LogRecord, kind: str, error: Exception | str) -> None:
         """Of a record that was refused, or that did not travel as it was given."""

@@ -6,7 +6,10 @@ use serde_json::Value;
 
 use crate::cli::commands::top::row::Row;
 use crate::cli::processes::number;
-use crate::cli::units;
+use crate::cli::{sites, units};
+
+/// Call sites in the details of a process.
+const SITES_MAX: usize = 5;
 
 /// The row's program, its losses by reason, its receivers.
 pub(crate) fn lines(row: &Row) -> Vec<String> {
@@ -46,7 +49,12 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
     }
     lines.extend(files(&process.unread));
     lines.extend(receivers(figures["receivers"].as_array().map_or(&[], Vec::as_slice)));
-    lines.iter().map(|line| line::plain(line.as_bytes())).collect()
+    let mut lines = Vec::from_iter(lines.iter().map(|line| line::plain(line.as_bytes())));
+    if !process.sites.is_empty() {
+        lines.push(String::new());
+        lines.extend(sites::table(&process.sites, process.suppressed, SITES_MAX));
+    }
+    lines
 }
 
 /// Within which time half of the batches, and nearly all, were acknowledged.

@@ -33,7 +33,7 @@ const RATE_INTERVAL: Duration = Duration::from_millis(2_100);
 /// Show throughput, backlog and losses of all logdrive processes on this host.
 ///
 /// Lists your own processes; root sees those of all users and containers. On a terminal the table
-/// refreshes every second, and Enter shows a process's details.
+/// refreshes every second, and Enter shows a process's details and busiest call sites.
 ///
 /// STATE is "ok" or the most serious problem, such as "offline" (no server is reachable), "blocked"
 /// (a topic or partition cannot be delivered) or "exited" (the process left its spool behind). The
@@ -106,6 +106,8 @@ fn as_json(rows: &[&Row]) -> String {
             "oldest_ms": process.waiting.oldest_ms,
             "unread": process.unread,
             "figures": process.figures,
+            "sites": process.sites,
+            "suppressed": process.suppressed,
         })
     });
     let time = UtcMillis((Clock::start().wall_nanos() / 1_000_000) as i64).to_string();

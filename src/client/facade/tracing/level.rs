@@ -1,5 +1,7 @@
 //! The per-layer filter that follows the client's level.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use tracing_core::{Interest, LevelFilter, Metadata, callsite};
 use tracing_subscriber::layer::{Context, Filter};
 
@@ -14,7 +16,17 @@ pub struct ClientLevel {
 
 impl ClientLevel {
     pub(super) fn new(client: &Client) -> Self {
-        client.on_level_change(refresh_caches);
+        // Relaxed, here and below: the flags guard no other data.
+        if !client.shared.is_watched.swap(true, Ordering::Relaxed) {
+            // The first call is not a change, and the caller may hold a lock of the subscriber.
+            let is_change = AtomicBool::new(false);
+            client.watch_levels(Box::new(move |_| {
+                // Relaxed: as above.
+                if is_change.swap(true, Ordering::Relaxed) {
+                    refresh_caches();
+                }
+            }));
+        }
         Self { client: client.clone() }
     }
 }

@@ -6,7 +6,7 @@ use tracing_core::Metadata;
 use tracing_subscriber::fmt::MakeWriter;
 
 use crate::client::facade::adapter::Adapter;
-use crate::client::facade::tracing::severity;
+use crate::client::facade::tracing::{severity, site};
 use crate::client::facade::writer::{Line, Writer};
 
 /// Writes one formatted event. Created by [`Writer`] as a `MakeWriter`.
@@ -25,7 +25,9 @@ impl<'a> MakeWriter<'a> for Writer {
     }
 
     fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> EventWriter<'a> {
-        EventWriter { adapter: &self.adapter, line: Line::new(severity(*metadata.level())) }
+        let mut line = Line::new(severity(*metadata.level()));
+        line.decision = Some(self.adapter.admit(line.severity, Some(site(metadata))));
+        EventWriter { adapter: &self.adapter, line }
     }
 }
 

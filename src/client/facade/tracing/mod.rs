@@ -31,7 +31,7 @@ use tracing_subscriber::registry::{LookupSpan, SpanRef};
 
 use crate::client::Client;
 use crate::client::facade::TARGET;
-use crate::client::facade::adapter::Adapter;
+use crate::client::facade::adapter::{Adapter, Site};
 use crate::client::facade::scratch::Scratch;
 use crate::client::facade::tracing::fields::{Fields, Origin};
 use crate::record::{Severity, value};
@@ -102,7 +102,7 @@ impl Layer {
     }
 
     fn is_visible<S: for<'a> LookupSpan<'a>>(&self, span: &SpanRef<'_, S>) -> bool {
-        self.adapter.is_enabled(severity(*span.metadata().level()))
+        self.adapter.is_enabled_for(severity(*span.metadata().level()), site(span.metadata()))
     }
 
     /// Stores a span's values. They replace earlier ones of the same name.
@@ -172,7 +172,9 @@ where
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
         let metadata = event.metadata();
-        self.adapter.log(severity(*metadata.level()), |scratch| {
+        // The real target of a bridged event is among its fields.
+        let site = (metadata.name() != BRIDGED).then(|| site(metadata));
+        self.adapter.log(self.adapter.admit(severity(*metadata.level()), site), |scratch| {
             let origin = match metadata.name() {
                 BRIDGED => Origin::Bridged { sends_location: self.adapter.sends_location },
                 _ => Origin::Event,
@@ -192,6 +194,11 @@ where
             }
         });
     }
+}
+
+fn site<'a>(metadata: &Metadata<'a>) -> Site<'a> {
+    let (module, file, line) = (metadata.module_path(), metadata.file(), metadata.line());
+    Site { target: metadata.target(), module, file, line }
 }
 
 fn severity(level: Level) -> Severity {

@@ -6,6 +6,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -23,6 +24,9 @@ public final class Client implements AutoCloseable {
    * a plain one.
    */
   volatile int level;
+
+  /** Whether rules or a rate limit apply. */
+  volatile boolean needsOrigin;
 
   /**
    * What a log call gives for a record below the level, and every call where there is no library.
@@ -46,20 +50,22 @@ public final class Client implements AutoCloseable {
   private final String failure;
   private final Logger logger;
   private final Map<String, Logger> streams = new ConcurrentHashMap<>();
+  private final Object levelLock = new Object();
   private volatile Stats statsAtClose;
+  private volatile Consumer<String> overrideListener = directives -> {};
 
   Client(long handle) {
     this.handle = handle;
     failure = null;
     whenDisabled = Code.OK;
-    level = Native.level(handle);
+    fetchLevels();
     int flags = Native.flags(handle);
     sendsTemplates = (flags & Native.SENDS_TEMPLATES) != 0;
     sendsTypes = (flags & Native.SENDS_TYPES) != 0;
     nestedBytesMax = Native.nestedBytesMax(handle);
     logger = new Logger(this, opened(Native.stream(handle, null), ""), null);
     fallback = null;
-    warnings = new WarningPoller(handle);
+    warnings = new WarningPoller(handle, () -> overrideListener.accept(fetchLevels()));
     warnings.start();
   }
 
@@ -118,10 +124,38 @@ public final class Client implements AutoCloseable {
     return new Logger(this, hasLibrary() ? opened(Native.stream(handle, bytes), "stream '" + name + "': ") : 0, name);
   }
 
-  /** Sets the minimum severity for all loggers of this client. */
+  /** Sets the minimum severity for all loggers that no rule of the option {@code level} matches. */
   public void setLevel(Severity severity) {
-    if (severity != null) {
+    if (severity == null) {
+      return;
+    }
+    if (hasLibrary() && Code.of(Native.setLevel(handle, severity.ordinal())) == Code.OK) {
+      fetchLevels();
+    } else {
       level = severity.ordinal();
+    }
+  }
+
+  /**
+   * For adapters: sets the listener that a background thread calls twice a second with the
+   * directives of {@code logdrive level}. They are empty while there are none.
+   */
+  public void onLevelOverride(Consumer<String> listener) {
+    overrideListener = Objects.requireNonNull(listener);
+  }
+
+  /** Copies what log calls need of the core's levels, and returns the override. */
+  private String fetchLevels() {
+    synchronized (levelLock) {
+      ByteBuffer reply = Native.reply(Native.levels(handle));
+      if (!reply.hasRemaining()) {
+        return "";
+      }
+      int lowest = (int) reply.getLong();
+      // First, so that a lower level never applies without its rules.
+      needsOrigin = reply.getLong() != 0;
+      level = lowest;
+      return Native.string(reply);
     }
   }
 

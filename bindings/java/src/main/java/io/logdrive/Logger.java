@@ -17,12 +17,15 @@ public final class Logger {
   private final String topic;
 
   private final BoundFields bound;
+  /** A result of {@link Native#route}, or 0. */
+  private final int flags;
 
   Logger(Client client, long handle, String topic) {
-    this(client, handle, topic, BoundFields.NONE);
+    this(client, handle, topic, BoundFields.NONE, 0);
   }
 
-  private Logger(Client client, long handle, String topic, BoundFields bound) {
+  private Logger(Client client, long handle, String topic, BoundFields bound, int flags) {
+    this.flags = flags;
     this.bound = bound;
     this.topic = topic;
     this.client = client;
@@ -42,7 +45,7 @@ public final class Logger {
    * attribute, or a later {@code with}, replaces one of the same name. It needs no closing.
    */
   public Logger with(Attributes attributes) {
-    return attributes == null ? this : new Logger(client, handle, topic, attributes.addTo(bound, this));
+    return attributes == null ? this : new Logger(client, handle, topic, attributes.addTo(bound, this), flags);
   }
 
   /**
@@ -65,7 +68,7 @@ public final class Logger {
     return client.sendsTypes;
   }
 
-  /** Returns whether this severity is enabled. */
+  /** Returns whether the level, or any rule in it, enables this severity. */
   public boolean isEnabled(Severity severity) {
     return severity != null && severity.ordinal() >= client.level;
   }
@@ -179,6 +182,28 @@ public final class Logger {
     return log(Severity.FATAL, text);
   }
 
+  /** For adapters: whether a rule or a rate limit makes {@link #admit} look at its strings. */
+  public boolean needsOrigin() {
+    return client.needsOrigin;
+  }
+
+  /**
+   * For adapters: applies the directives and the rate limit to one record. The strings may be null.
+   *
+   * @return the logger for that record, or null if it is rejected
+   */
+  public Logger admit(Severity severity, String loggerName, String template) {
+    if (!isEnabled(severity)) {
+      return null;
+    }
+    int route = client.needsOrigin ? Native.route(handle, severity.ordinal(), utf8(loggerName), utf8(template)) : 0;
+    return route < 0 ? null : route == 0 ? this : new Logger(client, handle, topic, bound, route);
+  }
+
+  private static byte[] utf8(String text) {
+    return text == null ? new byte[0] : Texts.clip(text).getBytes(StandardCharsets.UTF_8);
+  }
+
   /** For adapters: counts an event that could not be encoded as a refused record. */
   public void countInvalid() {
     if (handle != 0) {
@@ -215,6 +240,6 @@ public final class Logger {
       return client.whenDisabled;
     }
     return Code.of(
-        Native.log(handle, severity.ordinal(), epochNanos, bytes, offset, fieldsLength, textLength, keyLength));
+        Native.log(handle, severity.ordinal() | flags, epochNanos, bytes, offset, fieldsLength, textLength, keyLength));
   }
 }

@@ -23,8 +23,13 @@ final class Native {
   /** A client's handle, or a negated code; then {@code error} begins with the reason in UTF-8. */
   static native long open(byte[] options, byte[] error);
 
-  /** The option {@code level}, as the ordinal of a severity. */
-  static native int level(long client);
+  /** A reply with the lowest enabled severity, whether origins matter, and the level override. */
+  static native byte[] levels(long client);
+
+  static native int setLevel(long client, int severity);
+
+  /** -1 if the directives or the rate limit reject the record, or bits to add to its severity. */
+  static native int route(long logger, int severity, byte[] loggerName, byte[] template);
 
   /** A bit mask of the {@code SENDS} constants. */
   static native int flags(long client);

@@ -6,7 +6,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
-/** Fetches a client's warnings on a Java thread, so native threads never attach to the JVM. */
+/** Fetches a client's warnings and levels on a Java thread, so native threads never attach to the JVM. */
 final class WarningPoller {
   static final Consumer<Warning> STANDARD_ERROR = warning -> System.err.println("logdrive: " + warning);
 
@@ -15,10 +15,13 @@ final class WarningPoller {
   volatile Consumer<Warning> listener = STANDARD_ERROR;
 
   private final long client;
+  private final Runnable levelUpdate;
+  private boolean hasUpdateFailed;
   private final CountDownLatch stopped = new CountDownLatch(1);
   private final Thread thread = Threads.daemon("logdrive-warnings", this::run);
 
-  WarningPoller(long client) {
+  WarningPoller(long client, Runnable levelUpdate) {
+    this.levelUpdate = levelUpdate;
     this.client = client;
   }
 
@@ -46,10 +49,22 @@ final class WarningPoller {
   private void run() {
     try {
       while (!stopped.await(INTERVAL_MILLIS, TimeUnit.MILLISECONDS)) {
+        updateLevels();
         poll();
       }
     } catch (InterruptedException shuttingDown) {
       Thread.currentThread().interrupt();
+    }
+  }
+
+  private void updateLevels() {
+    try {
+      levelUpdate.run();
+    } catch (RuntimeException | LinkageError thrown) {
+      if (!hasUpdateFailed) {
+        System.err.println("logdrive: cannot change the levels of the logging framework: " + thrown);
+      }
+      hasUpdateFailed = true;
     }
   }
 

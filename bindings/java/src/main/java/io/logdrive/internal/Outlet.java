@@ -22,13 +22,22 @@ public final class Outlet {
   private final Logger logger;
   private final EventBuffer.Pool buffers;
   /** Later refusals are left to the client's warnings, which count them. */
-  private final Set<Code> reported = ConcurrentHashMap.newKeySet();
+  private final Set<Code> reported;
 
   private Outlet(SharedClient.Lease lease) {
     this.lease = lease;
     client = lease.shared.client;
     logger = lease.logger;
     buffers = new EventBuffer.Pool(logger);
+    reported = ConcurrentHashMap.newKeySet();
+  }
+
+  private Outlet(Outlet original, Logger logger) {
+    this.logger = logger;
+    lease = original.lease;
+    client = original.client;
+    buffers = original.buffers;
+    reported = original.reported;
   }
 
   /**
@@ -49,9 +58,20 @@ public final class Outlet {
     return client;
   }
 
-  /** Whether a record of this severity would be logged. */
-  public boolean isEnabled(Severity severity) {
-    return logger.isEnabled(severity);
+  /** Whether {@link #admit} uses the template. */
+  public boolean needsOrigin() {
+    return logger.needsOrigin();
+  }
+
+  /** Applies the directives and the rate limit. Returns the outlet for this one event, or null. */
+  public Outlet admit(Severity severity, String loggerName, String template) {
+    Logger admitted = logger.admit(severity, loggerName, template);
+    return admitted == null ? null : admitted == logger ? this : new Outlet(this, admitted);
+  }
+
+  /** Makes {@code logdrive level} change these levels, until the outlet is closed or released. */
+  public void control(FrameworkLevels levels) {
+    lease.control(levels);
   }
 
   /** Returns an empty buffer for an event of this time. Close it after logging. */

@@ -13,6 +13,8 @@ import java.util.Deque;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 
 /**
@@ -29,6 +31,7 @@ final class SharedClient {
   private final String url;
   private final Map<String, String> options;
   private final Deque<Lease> leases = new ArrayDeque<>();
+  private final List<FrameworkLevels> controlled = new CopyOnWriteArrayList<>();
   /** The newest lease's channel, so that each warning is reported once. */
   private volatile Consumer<String> warnings;
   /** Null while there are leases. */
@@ -42,6 +45,7 @@ final class SharedClient {
     this.warnings = warnings;
     client = url == null ? Logdrive.fromEnvironment(options) : Logdrive.open(url, options);
     client.onWarning(this::warn);
+    client.onLevelOverride(directives -> controlled.forEach(levels -> levels.apply(directives)));
     backlog = new Backlog(client);
   }
 
@@ -124,14 +128,28 @@ final class SharedClient {
     final SharedClient shared = SharedClient.this;
     final Logger logger;
     private final Consumer<String> channel;
+    private final AtomicReference<FrameworkLevels> levels = new AtomicReference<>();
 
     private Lease(Logger logger, Consumer<String> channel) {
       this.logger = logger;
       this.channel = channel;
     }
 
+    /** Replaces the levels that this lease controls. Null stands for none. */
+    void control(FrameworkLevels next) {
+      FrameworkLevels previous = levels.getAndSet(next);
+      if (previous != null) {
+        controlled.remove(previous);
+        previous.close();
+      }
+      if (next != null) {
+        controlled.add(next);
+      }
+    }
+
     /** Ends the lease, and closes the client after the last one. */
     void release(boolean isFlushed) {
+      control(null);
       Closer last;
       synchronized (OPEN) {
         if (!leases.remove(this)) {

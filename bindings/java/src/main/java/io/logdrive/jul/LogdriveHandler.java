@@ -160,6 +160,7 @@ public final class LogdriveHandler extends Handler {
 
   private void open() {
     outlet = Outlet.open(url, options, stream, this::warn);
+    outlet.control(new JulLevels());
     outlet.client().failure().ifPresent(reason -> reportError(reason, null, ErrorManager.OPEN_FAILURE));
   }
 
@@ -185,7 +186,8 @@ public final class LogdriveHandler extends Handler {
       return;
     }
     Severity severity = severity(record.getLevel());
-    if (!open.isEnabled(severity)) {
+    open = open.admit(severity, record.getLoggerName(), record.getMessage());
+    if (open == null) {
       return;
     }
     long time = Outlet.nanos(RecordTime.of(record));

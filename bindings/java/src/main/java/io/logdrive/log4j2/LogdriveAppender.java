@@ -19,6 +19,7 @@ import org.apache.logging.log4j.core.Layout;
 import org.apache.logging.log4j.core.LogEvent;
 import org.apache.logging.log4j.core.appender.AbstractAppender;
 import org.apache.logging.log4j.core.appender.AppenderLoggingException;
+import org.apache.logging.log4j.core.config.Configuration;
 import org.apache.logging.log4j.core.config.Property;
 import org.apache.logging.log4j.core.config.plugins.Plugin;
 import org.apache.logging.log4j.core.config.plugins.PluginBuilderFactory;
@@ -29,6 +30,7 @@ import org.apache.logging.log4j.message.Message;
 import org.apache.logging.log4j.message.ObjectMessage;
 import org.apache.logging.log4j.message.ParameterizedMessage;
 import org.apache.logging.log4j.message.ReusableMessage;
+import org.apache.logging.log4j.message.SimpleMessage;
 
 /**
  * A Log4j 2 appender. It copies each event on the calling thread, so reusable events are safe.
@@ -43,6 +45,7 @@ import org.apache.logging.log4j.message.ReusableMessage;
 @Plugin(name = "Logdrive", category = Core.CATEGORY_NAME, elementType = Appender.ELEMENT_TYPE, printObject = true)
 public final class LogdriveAppender extends AbstractAppender {
   private final LogdriveManager manager;
+  private final Configuration configuration;
   private final String mdcKey;
   private final boolean location;
 
@@ -54,6 +57,7 @@ public final class LogdriveAppender extends AbstractAppender {
         builder.isIgnoreExceptions(),
         builder.getPropertyArray());
     this.manager = manager;
+    configuration = builder.getConfiguration();
     mdcKey = builder.mdcKey;
     location = builder.location;
   }
@@ -76,9 +80,10 @@ public final class LogdriveAppender extends AbstractAppender {
 
   @Override
   public void append(LogEvent event) {
-    Outlet outlet = manager.outlet;
     Severity severity = severity(event.getLevel());
-    if (!outlet.isEnabled(severity)) {
+    String template = manager.outlet.needsOrigin() ? template(event.getMessage()) : null;
+    Outlet outlet = manager.outlet.admit(severity, event.getLoggerName(), template);
+    if (outlet == null) {
       return;
     }
     Layout<? extends Serializable> layout = getLayout();
@@ -109,12 +114,24 @@ public final class LogdriveAppender extends AbstractAppender {
   }
 
   @Override
+  public void start() {
+    manager.outlet.control(new Log4jLevels(configuration));
+    super.start();
+  }
+
+  @Override
   public boolean stop(long timeout, TimeUnit unit) {
     setStopping();
     boolean isStopped = super.stop(timeout, unit, false);
     isStopped &= manager.stop(timeout, unit);
     setStopped();
     return isStopped;
+  }
+
+  /** The format of most other messages is their text, which names no call site. */
+  private static String template(Message message) {
+    boolean isText = message instanceof SimpleMessage || message instanceof ParameterizedMessage;
+    return isText || message instanceof ReusableMessage ? message.getFormat() : null;
   }
 
   private static CharSequence text(Message message, StringBuilder buffer) {

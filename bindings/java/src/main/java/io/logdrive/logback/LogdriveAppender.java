@@ -1,6 +1,7 @@
 package io.logdrive.logback;
 
 import ch.qos.logback.classic.Level;
+import ch.qos.logback.classic.LoggerContext;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.classic.spi.IThrowableProxy;
 import ch.qos.logback.classic.spi.ThrowableProxyUtil;
@@ -8,6 +9,7 @@ import io.logdrive.Attributes;
 import io.logdrive.Code;
 import io.logdrive.Severity;
 import io.logdrive.internal.EventBuffer;
+import io.logdrive.internal.FrameworkLevels;
 import io.logdrive.internal.Outlet;
 import io.logdrive.internal.Texts;
 import java.time.Instant;
@@ -52,9 +54,15 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
   }
 
   @Override
-  Code log(Outlet open, ILoggingEvent event) {
+  FrameworkLevels levels() {
+    return getContext() instanceof LoggerContext ? new LogbackLevels((LoggerContext) getContext()) : null;
+  }
+
+  @Override
+  Code log(Outlet outlet, ILoggingEvent event) {
     Severity severity = severity(event.getLevel());
-    if (!open.isEnabled(severity)) {
+    Outlet open = outlet.admit(severity, event.getLoggerName(), event.getMessage());
+    if (open == null) {
       return Code.OK;
     }
     Instant instant = IS_BEFORE_1_3 ? null : event.getInstant();

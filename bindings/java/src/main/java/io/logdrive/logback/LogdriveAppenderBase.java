@@ -6,6 +6,7 @@ import ch.qos.logback.core.UnsynchronizedAppenderBase;
 import ch.qos.logback.core.encoder.Encoder;
 import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
 import io.logdrive.Code;
+import io.logdrive.internal.FrameworkLevels;
 import io.logdrive.internal.Outlet;
 import io.logdrive.internal.Texts;
 import java.nio.charset.StandardCharsets;
@@ -96,7 +97,13 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     outlet.client().failure()
         .map(reason -> "appender '" + getName() + "' writes to standard error: " + reason)
         .ifPresent(failFast ? this::addError : this::addWarn);
+    outlet.control(levels());
     super.start();
+  }
+
+  /** The levels that {@code logdrive level} changes, or null. */
+  FrameworkLevels levels() {
+    return null;
   }
 
   void refuse(String reason, Throwable cause) {

@@ -1,0 +1,129 @@
+package io.logdrive;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import ch.qos.logback.classic.Level;
+import ch.qos.logback.classic.LoggerContext;
+import ch.qos.logback.classic.util.LogbackMDCAdapter;
+import io.logdrive.jul.LogdriveHandler;
+import io.logdrive.logback.LogdriveAppender;
+import io.logdrive.support.Program;
+import io.logdrive.support.Receiver;
+import java.io.ByteArrayInputStream;
+import java.io.IOException;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Collectors;
+import org.apache.logging.log4j.core.config.ConfigurationSource;
+import org.apache.logging.log4j.core.config.xml.XmlConfiguration;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+
+/** Level directives, and {@code logdrive level} against each framework. */
+class ControlTest {
+  private Receiver receiver;
+
+  @BeforeEach
+  void open() throws IOException {
+    receiver = new Receiver();
+  }
+
+  @AfterEach
+  void close() throws Exception {
+    receiver.close();
+  }
+
+  private String url() {
+    return receiver.url() + "&name=shop&level=info";
+  }
+
+  private void level(String argument) throws IOException {
+    String tool = System.getProperty("logdrive.binary");
+    // Its exit code depends on whether a client that has not logged answers in time.
+    Program.run(List.of(tool, "level", "shop", argument, "--dir", receiver.dir() + "/ring"));
+  }
+
+  private List<String> texts() throws IOException {
+    Receiver.awaitClosers();
+    return receiver.texts().stream().filter(text -> !text.startsWith("logdrive:")).collect(Collectors.toList());
+  }
+
+  @Test
+  void logbackFollowsBeforeItsFirstRecordAndIsRestored() throws Exception {
+    LoggerContext context = new LoggerContext();
+    context.setMDCAdapter(new LogbackMDCAdapter());
+    ch.qos.logback.classic.Logger root = context.getLogger("ROOT");
+    ch.qos.logback.classic.Logger db = context.getLogger("shop.db");
+    root.setLevel(Level.INFO);
+    for (String stream : List.of("", "unattached")) {
+      LogdriveAppender appender = new LogdriveAppender();
+      appender.setContext(context);
+      appender.setUrl(url());
+      appender.setStream(stream);
+      appender.start();
+      (stream.isEmpty() ? root : context.getLogger("other")).addAppender(appender);
+    }
+    level("warn,shop.db=debug");
+    Program.await("the levels are set", () -> db.getLevel() == Level.DEBUG && root.getLevel() == Level.WARN);
+    db.debug("query");
+    root.setLevel(Level.ERROR);
+    Program.await("the change outlasts a reconfiguration", () -> root.getLevel() == Level.WARN);
+    level("shop.db=trace");
+    Program.await("root is restored", () -> db.getLevel() == Level.TRACE && root.getLevel() == Level.ERROR);
+    level("--reset");
+    Program.await("the logger inherits again", () -> db.getLevel() == null);
+    context.stop();
+    assertEquals(List.of("query"), texts());
+  }
+
+  @Test
+  void log4jFollowsWithALayoutAndIsRestored() throws Exception {
+    String file =
+        "<Configuration status='OFF'><Appenders><Logdrive name='drive' url='" + url().replace("&", "&amp;")
+            + "'><PatternLayout pattern='%m'/></Logdrive></Appenders><Loggers><Logger name='shop.web' level='ERROR'/>"
+            + "<Root level='INFO'><AppenderRef ref='drive'/></Root></Loggers></Configuration>";
+    try (org.apache.logging.log4j.core.LoggerContext context = new org.apache.logging.log4j.core.LoggerContext("control")) {
+      context.start(new XmlConfiguration(context, new ConfigurationSource(new ByteArrayInputStream(file.getBytes()))));
+      org.apache.logging.log4j.Logger db = context.getLogger("shop.db.Pool");
+      org.apache.logging.log4j.Logger web = context.getLogger("shop.web");
+      level("shop.db=debug,shop.web=info");
+      Program.await("the levels are set", () -> db.isDebugEnabled() && web.isInfoEnabled());
+      db.debug("query {}", 1);
+      level("--reset");
+      Program.await("they are restored", () -> !db.isDebugEnabled() && !web.isWarnEnabled());
+      assertTrue(db.isInfoEnabled() && web.isErrorEnabled());
+      assertFalse(context.getConfiguration().getLoggers().containsKey("shop.db"));
+    }
+    assertEquals(List.of("query 1"), texts());
+  }
+
+  @Test
+  void closingAHandlerRestoresTheLevels() throws Exception {
+    java.util.logging.Logger db = java.util.logging.Logger.getLogger("control.db");
+    LogdriveHandler handler = new LogdriveHandler(url(), Map.of(), null);
+    level("control.db=debug");
+    Program.await("the level is set", () -> db.getLevel() == java.util.logging.Level.FINE);
+    handler.close();
+    assertNull(db.getLevel());
+    Receiver.awaitClosers();
+  }
+
+  @Test
+  void directivesApplyByLoggerAndTheRateLimitByTemplate() {
+    LogdriveHandler handler = new LogdriveHandler("memory://?level=error,db=info&site.rate_max=2/s", Map.of(), null);
+    for (String call : List.of("db.Pool a", "dbus a", "db.Pool a", "db.Pool a", "db.Pool b")) {
+      java.util.logging.LogRecord record = new java.util.logging.LogRecord(java.util.logging.Level.INFO, call.split(" ")[1]);
+      record.setLoggerName(call.split(" ")[0]);
+      handler.publish(record);
+    }
+    handler.client().logger().with("logger", "db").info("bound");
+    handler.client().logger().info("hidden");
+    List<String> texts = handler.client().takeRecords().stream().map(LoggedRecord::text).collect(Collectors.toList());
+    assertEquals(List.of("a", "a", "b", "bound"), texts);
+    handler.close();
+  }
+}

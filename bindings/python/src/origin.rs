@@ -1,0 +1,28 @@
+//! Tells the core where a record comes from, for level directives and the rate limit.
+
+use logdrive_core::internals::client::levels::Route;
+use logdrive_core::internals::record::directives::Origin;
+use logdrive_core::internals::record::value::{Fields, Value};
+use logdrive_core::{Logger, Severity};
+use pyo3::prelude::*;
+use pyo3::types::{PyDict, PyString};
+
+/// Routes by the fields of a `LogRecord`, or else by the attribute `logger`.
+#[inline(never)]
+pub(crate) fn route(
+    logger: &Logger,
+    severity: Severity,
+    attributes: Fields<'_>,
+    fields: Option<&Bound<'_, PyDict>>,
+) -> Option<Route> {
+    let field = |name: &str| fields?.get_item(name).ok()?;
+    let [name, file] = ["name", "pathname"].map(|it| field(it)?.cast_into::<PyString>().ok());
+    let [name, file] = [&name, &file].map(|it| it.as_ref()?.to_str().ok().map(str::as_bytes));
+    let name = name.or_else(|| match attributes.get("logger") {
+        Some(Value::String(name)) => Some(name),
+        _ => None,
+    });
+    let line = field("lineno").and_then(|line| line.extract().ok()).unwrap_or(0);
+    let [name, file] = [name, file].map(Option::unwrap_or_default);
+    logger.route_from(severity, Origin { logger: name, module: b"", file }, (line, b""))
+}

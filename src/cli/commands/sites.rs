@@ -1,0 +1,55 @@
+//! `logdrive sites`: which log statements produce the most data.
+
+use std::error::Error;
+use std::path::PathBuf;
+
+use serde_json::json;
+
+use crate::cli::control::Application;
+use crate::cli::{Outcome, sites};
+use crate::common::stdio;
+
+/// List the log statements of running processes by volume.
+///
+/// Sums the 50 busiest call sites of each process with this name, since its start. BYTES is the
+/// size before compression. For a framework adapter, a site is the logger name and, with the option
+/// template=text, the message template.
+///
+/// Exits with 1 if no process has this name.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:
+  logdrive sites shop
+  logdrive sites shop --json")]
+pub(crate) struct Arguments {
+    /// The `name` option of the processes.
+    name: String,
+    /// Print one JSON object.
+    #[arg(long)]
+    json: bool,
+    /// Search this ring.dir or spool.dir instead of the default locations. May be repeated.
+    #[arg(long = "dir", value_name = "DIR")]
+    dirs: Vec<PathBuf>,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
+    let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
+    let name = &arguments.name;
+    let processes = Application::new(name, &arguments.dirs)?.running();
+    let (sites, suppressed) = (sites::merge(&processes), sites::suppressed(&processes));
+    if arguments.json {
+        let object = json!({
+            "name": name,
+            "processes": processes.len(),
+            "suppressed": suppressed,
+            "sites": sites,
+        });
+        stdio::print(&format!("{object}\n"))?;
+    } else if !processes.is_empty() {
+        stdio::print(&(sites::table(&sites, suppressed, usize::MAX).join("\n") + "\n"))?;
+    }
+    if processes.is_empty() {
+        stdio::remark(format_args!("logdrive: no running process is named {name}"));
+        return Ok(Outcome::Bad);
+    }
+    Ok(Outcome::Good)
+}

@@ -1,0 +1,75 @@
+//! Merges the call site counts that processes publish.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cli::processes::{Process, State};
+use crate::cli::units;
+use crate::record::line;
+
+/// The volume of one call site. Unknown parts are empty or 0.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct Site {
+    pub logger: String,
+    pub file: String,
+    pub line: u32,
+    pub format: String,
+    pub records: u64,
+    /// Before compression.
+    pub bytes: u64,
+}
+
+impl Site {
+    /// The location, or else the logger.
+    pub(crate) fn place(&self) -> String {
+        match (self.file.is_empty(), self.logger.is_empty()) {
+            (false, _) => format!("{}:{}", self.file, self.line),
+            (true, false) => self.logger.clone(),
+            (true, true) if self.format.is_empty() => "(other)".to_owned(),
+            (true, true) => "-".to_owned(),
+        }
+    }
+}
+
+/// The sites of the running ones among `processes`, by descending bytes.
+pub(crate) fn merge<'a>(processes: impl IntoIterator<Item = &'a Process>) -> Vec<Site> {
+    let mut merged = BTreeMap::<(String, &str), Site>::new();
+    let running = processes.into_iter().filter(|process| process.state == State::Running);
+    for site in running.flat_map(|process| &process.sites) {
+        let empty = || Site { records: 0, bytes: 0, ..site.clone() };
+        let sum = merged.entry((site.place(), &site.format)).or_insert_with(empty);
+        sum.records = sum.records.saturating_add(site.records);
+        sum.bytes = sum.bytes.saturating_add(site.bytes);
+    }
+    let mut sites = Vec::from_iter(merged.into_values());
+    sites.sort_by_key(|site| Reverse(site.bytes));
+    sites
+}
+
+/// The calls that `site.rate_max` has suppressed in the running ones among `processes`.
+pub(crate) fn suppressed<'a>(processes: impl IntoIterator<Item = &'a Process>) -> u64 {
+    let running = processes.into_iter().filter(|process| process.state == State::Running);
+    running.fold(0, |sum, process| sum.saturating_add(process.suppressed))
+}
+
+/// A header and a line for each of the first `limit` sites, with control characters escaped.
+pub(crate) fn table(sites: &[Site], suppressed: u64, limit: usize) -> Vec<String> {
+    let total: f64 = sites.iter().map(|site| site.bytes as f64).sum();
+    let rows = sites.iter().take(limit).map(|site| {
+        let [records, bytes] = [site.records, site.bytes].map(|it| units::count(it as f64));
+        let share = format!("{:.0} %", site.bytes as f64 * 100.0 / total.max(1.0));
+        let [place, format] = [&site.place(), &site.format].map(|it| line::plain(it.as_bytes()));
+        [records, bytes, share, place, format]
+    });
+    let header = ["RECORDS", "BYTES", "SHARE", "SITE", "FORMAT"].map(str::to_owned);
+    let rows = Vec::from_iter([header].into_iter().chain(rows));
+    let width = rows.iter().map(|row| row[3].chars().count()).max().unwrap_or(0);
+    let lines = rows.iter().map(|[records, bytes, share, place, format]| {
+        format!("{records:>7} {bytes:>7} {share:>5}  {place:width$}  {format}")
+    });
+    let note = (suppressed > 0).then(|| format!("suppressed by site.rate_max: {suppressed}"));
+    lines.map(|line| line.trim_end().to_owned()).chain(note).collect()
+}

@@ -1,0 +1,78 @@
+//! The client's side of `logdrive level`: temporary overrides of its levels and its rate limit.
+
+use crate::client::logger::{Calls, Logger};
+use crate::common::ids::StreamId;
+use crate::config::Config;
+use crate::pipeline::control::{Controlled, Overrides};
+use crate::record::directives::Directives;
+use crate::record::volume::parse_rate;
+use crate::record::{Record, Severity};
+
+impl Controlled for Calls {
+    fn apply(&self, overrides: &Overrides) -> bool {
+        let configured = || parse_rate(&self.lineage.settings().client.site_rate_max);
+        self.levels.set_rate_max(overrides.rate_max.or_else(configured).unwrap_or(0));
+        self.levels.set_override(overrides.level.as_ref())
+    }
+
+    fn effective(&self) -> [String; 2] {
+        let level = self.levels.directives().overridden_by(&self.levels.override_directives());
+        let rate_max = self.levels.rate_max();
+        [level.to_string(), if rate_max == 0 { "off".to_owned() } else { format!("{rate_max}/s") }]
+    }
+
+    fn log_change(&self, text: &str) -> bool {
+        let Some(registry) = self.lineage.node().map(|node| node.registry()) else { return false };
+        let (severity, stream, ticks) = (Severity::Warn, StreamId(0), self.lineage.clock().ticks());
+        let body = text.as_bytes();
+        let record = Record { severity, stream, ticks, key: None, attributes: &[], body };
+        // It is retried, so a failure must not count as a refusal.
+        let mut is_logged = false;
+        let _same = (!registry.arena().is_closed()).then(|| {
+            registry.with(|producer| {
+                is_logged = producer.push(&record).is_ok();
+                Ok(())
+            })
+        });
+        is_logged
+    }
+}
+
+#[cfg(feature = "log")]
+impl Logger {
+    /// The rules and the default level of `logdrive level`, without allocating.
+    pub(in crate::client) fn override_parts(&self) -> Option<(&Directives, Option<Severity>)> {
+        self.calls.levels.override_parts()
+    }
+}
+
+/// For bindings.
+#[doc(hidden)]
+impl Logger {
+    /// Returns the directives of `logdrive level`, which are empty while there are none. A process
+    /// without background threads reads the control file first.
+    pub fn level_override(&self) -> Directives {
+        if !self.has_threads() {
+            self.calls.apply(&Overrides::current(self.calls.lineage.settings()));
+        }
+        self.calls.levels.override_directives()
+    }
+
+    /// Like [`Logger::level_override`], for a client that has not been started.
+    pub fn level_override_for(config: &Config) -> Directives {
+        config.settings().ok().and_then(|it| Overrides::current(&it).level).unwrap_or_default()
+    }
+
+    /// Starts the background threads as a first record would, so that they follow the control file.
+    pub fn start_threads(&self) {
+        let arena = self.calls.lineage.node().map(|node| node.registry().arena());
+        if arena.is_none_or(|arena| !arena.has_rings() && !arena.is_closed()) {
+            let _retried_by_the_next_record = self.offer(|_| Ok(()));
+        }
+    }
+
+    fn has_threads(&self) -> bool {
+        let pipeline = self.calls.lineage.node().and_then(|node| node.pipeline());
+        pipeline.is_some_and(|pipeline| pipeline.has_threads())
+    }
+}

@@ -1,0 +1,162 @@
+//! Applies the requests of the control file to a client. The main batcher polls once a second.
+
+use std::fmt::Write as _;
+use std::panic::RefUnwindSafe;
+use std::path::{Path, PathBuf};
+
+use crate::config::{Control, Settings};
+use crate::record::directives::Directives;
+use crate::record::json;
+use crate::record::volume::parse_rate;
+use crate::slots::Roots;
+use crate::slots::control::{self, Request};
+use crate::sys::{file, uptime};
+
+/// The keys of the requests, which are also the options that they override.
+pub(crate) const LEVEL: &str = "level";
+pub(crate) const RATE_MAX: &str = "site.rate_max";
+/// Change records that wait for room in the rings. Beyond this, the oldest is discarded.
+const UNLOGGED_MAX: usize = 16;
+
+/// The settings that replace the application's own for a while.
+#[derive(Debug, Default)]
+pub(crate) struct Overrides {
+    pub level: Option<Directives>,
+    pub rate_max: Option<u32>,
+}
+
+/// The client whose log calls the requests affect.
+pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
+    /// Replaces the previous overrides. Returns `false` if there is no room for further rules.
+    fn apply(&self, overrides: &Overrides) -> bool;
+
+    /// The values of [`LEVEL`] and [`RATE_MAX`] that are in effect.
+    fn effective(&self) -> [String; 2];
+
+    /// Logs a WARN record regardless of the level, and without waiting. Returns whether it fit.
+    fn log_change(&self, text: &str) -> bool;
+}
+
+/// One process's view of the control file.
+pub(super) struct Follower {
+    path: PathBuf,
+    /// From the latest valid file, so that they still expire while it is damaged.
+    requests: Vec<Request>,
+    /// `None` before the first poll: a forked child may have inherited any overrides.
+    applied: Option<Vec<Request>>,
+    error: Option<String>,
+    unlogged: Vec<String>,
+}
+
+impl Overrides {
+    /// Reads the control file, for a process without threads. A bad file has no overrides.
+    pub(crate) fn current(settings: &Settings) -> Self {
+        if !settings.follows_control() {
+            return Self::default();
+        }
+        let requests = read(&Roots::of(settings).control_file()).unwrap_or_default();
+        Self::of(&active(&requests)).unwrap_or_default()
+    }
+
+    fn of(requests: &[Request]) -> Result<Self, String> {
+        let mut overrides = Self::default();
+        for Request { key, value, .. } in requests {
+            if key == LEVEL {
+                overrides.level = Some(value.parse().map_err(|it| format!("{LEVEL}: {it}"))?);
+            } else if key == RATE_MAX {
+                overrides.rate_max = Some(parse_rate(value).ok_or("site.rate_max is invalid")?);
+            }
+        }
+        Ok(overrides)
+    }
+}
+
+impl Settings {
+    /// Whether `logdrive level` can reach a client with these settings.
+    #[doc(hidden)]
+    pub fn follows_control(&self) -> bool {
+        self.client.control != Control::Off && !self.client.is_in_memory
+    }
+}
+
+impl Follower {
+    pub(super) fn new(roots: &Roots) -> Self {
+        let path = roots.control_file();
+        Self { path, requests: Vec::new(), applied: None, error: None, unlogged: Vec::new() }
+    }
+
+    pub(super) fn move_to(&mut self, roots: &Roots) {
+        self.path = roots.control_file();
+    }
+
+    /// Reads the file and applies any change. Returns a warning once for each new error.
+    pub(super) fn poll(&mut self, client: &dyn Controlled) -> Option<String> {
+        let read = read(&self.path).map(|requests| self.requests = requests);
+        let error = self.apply(client).and(read).err();
+        self.unlogged.drain(..self.unlogged.len().saturating_sub(UNLOGGED_MAX));
+        let logged = self.unlogged.iter().take_while(|text| client.log_change(text)).count();
+        self.unlogged.drain(..logged);
+        let is_new = error != self.error;
+        self.error = error;
+        let (error, path) = (self.error.as_ref().filter(|_| is_new)?, self.path.display());
+        Some(format!("ignoring {path}: {error}; run `logdrive level` to replace it"))
+    }
+
+    fn apply(&mut self, client: &dyn Controlled) -> Result<(), String> {
+        let mut wanted = active(&self.requests);
+        if self.applied.as_ref() == Some(&wanted) {
+            return Ok(());
+        }
+        let mut outcome = Ok(());
+        if !client.apply(&Overrides::of(&wanted)?) {
+            // The previous rules must not outlive their request.
+            wanted.retain(|request| request.key != LEVEL);
+            client.apply(&Overrides::of(&wanted)?);
+            outcome = Err("this process has used too many different rules".to_owned());
+        }
+        let before = self.applied.take().unwrap_or_default();
+        let [level, rate_max] = client.effective();
+        let mut log = |change: String| {
+            let text = format!("logdrive: {change}; now {LEVEL}={level} {RATE_MAX}={rate_max}");
+            self.unlogged.push(text);
+        };
+        for Request { key, .. } in before.iter().filter(|a| wanted.iter().all(|b| a.key != b.key)) {
+            log(format!("reverted {key}"));
+        }
+        for Request { key, value, from, until } in wanted.iter().filter(|it| !before.contains(it)) {
+            log(format!("set {key}={value} for {} s", (*until - *from).as_secs()));
+        }
+        self.applied = Some(wanted);
+        outcome
+    }
+
+    /// What `logdrive level` reads, as JSON.
+    pub(super) fn status(&self, client: &dyn Controlled) -> String {
+        let mut out = String::from("{\"applied\":[");
+        for (at, request) in self.applied.iter().flatten().enumerate() {
+            let _infallible = write!(out, "{}\"{}\"", if at == 0 { "" } else { "," }, request.id());
+        }
+        let mut out = (out + "]").into_bytes();
+        let [level, rate_max] = client.effective().map(Some);
+        for (name, value) in [(LEVEL, &level), (RATE_MAX, &rate_max), ("error", &self.error)] {
+            if let Some(value) = value {
+                out.extend_from_slice(format!(",\"{name}\":").as_bytes());
+                json::write_string(&mut out, value.as_bytes());
+            }
+        }
+        String::from_utf8_lossy(&out).into_owned() + "}"
+    }
+}
+
+/// One invalid value rejects the whole file.
+fn read(path: &Path) -> Result<Vec<Request>, String> {
+    let requests = control::read(path, file::effective_user()).map_err(|it| it.to_string())?;
+    Overrides::of(&requests).map(|_| requests)
+}
+
+/// The requests that this version knows and that have not expired.
+fn active(requests: &[Request]) -> Vec<Request> {
+    let now = uptime::now();
+    let is_active = |it: &&Request| [LEVEL, RATE_MAX].contains(&&*it.key) && it.is_active(now);
+    requests.iter().filter(is_active).cloned().collect()
+}
