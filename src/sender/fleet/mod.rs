@@ -21,7 +21,7 @@
 //!   [`Fleet::poll_timeout`] returns; extra calls are harmless.
 //! * Commands: [`Fleet::set_endpoints`], [`Fleet::assign`] and [`Fleet::shutdown`].
 //! * After an event or command, call `poll_action` until it returns `None`, then `poll_timeout`.
-//! * Getters for statistics: [`Fleet::lanes`] and [`Fleet::servers`].
+//! * Getters for statistics: [`Fleet::lanes`] and [`Fleet::candidates`].
 //!
 //! The driver must eventually answer each [`Action`]:
 //!
