@@ -3,7 +3,8 @@
 //     load CASE TARGET LANGUAGE SITES RECORDS
 //
 // CASE is `loop` (no pauses, then a flush), `warm` or `cold`. TARGET is a URL, or with -DQUILL or
-// -DSPDLOG a file. LANGUAGE is `c` or `c++`. The first SITES call sites take turns.
+// -DSPDLOG a file. LANGUAGE is `c`, `c++`, or `scoped` for C++ within a scope of three fields. The
+// first SITES call sites take turns.
 #include <ctime>
 #include <string>
 
@@ -78,6 +79,10 @@ static const call_site *start(const char *url, const std::string &language) {
   require(static_cast<bool>(client), std::string(client.error()));
   logger = client.logger();
   c_logger = logger.handle();
+  if (language == "scoped") {
+    using logdrive::kv;
+    static const logdrive::scope request(kv("user", "ada"), kv("order", 4711), kv("shard", 3));
+  }
   return language == "c" ? c_sites : cpp_sites;
 }
 

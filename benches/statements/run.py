@@ -8,6 +8,7 @@ Contenders take turns, and each figure is the median of the rounds. The cases:
     file       the same into a file on tmpfs, also beside spdlog's asynchronous logger
     burst      a loop of 1,000,000 statements with default options
     warm       100,000 calls per second, each timed
+    features   the warm case with context, three destinations, the recorder or a rate limit
     cold       2,000 calls per second, with 4 MiB of other memory read before each
 """
 
@@ -38,7 +39,7 @@ class Case:
     mode: str
     records: int
     columns: tuple[str, ...]
-    # Pairs of language and format.
+    # Pairs of language and format. Further options may follow the format.
     variants: tuple[tuple[str, str], ...]
     options: str = ""
     peers: tuple[str, ...] = ("Quill",)
@@ -47,12 +48,20 @@ class Case:
 
 FORMATS = (("c++", "text"), ("c++", "ecs"))
 LANGUAGES = (("c", "text"), ("c++", "text"))
+FEATURES = (
+    ("c++", "text"),
+    ("scoped", "text"),
+    ("c++", "text&destination.a=receivers://ADDRESS/a&destination.b=receivers://ADDRESS/b"),
+    ("c++", "text&level=warn&recorder=info"),
+    ("c++", "text&site.rate_max=1/s"),
+)
 CASES = {
     "sustained": Case("loop", 3_000_000, ("rate", "cpu", "bytes"), FORMATS, BLOCK),
     "file": Case("loop", 3_000_000, ("rate", "cpu"), FORMATS[:1], BLOCK, ("Quill", "spdlog"), True),
     # Quill's queue grows instead of refusing.
     "burst": Case("loop", 1_000_000, ("refused",), FORMATS, peers=()),
     "warm": Case("warm", 50_000, ("typical", "p99.9", "slow"), LANGUAGES),
+    "features": Case("warm", 50_000, ("typical",), FEATURES, peers=()),
     "cold": Case("cold", 1_000, ("typical",), LANGUAGES),
 }
 
@@ -112,7 +121,7 @@ class Contender:
                     assert receiver.stdout
                     address = receiver.stdout.readline().split()[-1]
                     url = f"receivers://{address}/bench?{places}&format={self.format}"
-                    figures = run(url + case.options)
+                    figures = run(url.replace("ADDRESS", address) + case.options)
                 finally:
                     receiver.terminate()
         if case.options == BLOCK and figures["refused"]:

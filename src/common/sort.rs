@@ -30,6 +30,17 @@ impl<T> Sort<T> for [T] {
     }
 }
 
+/// Builds a `BTreeMap` or `BTreeSet` without the sort that `collect` instantiates.
+pub(crate) trait CollectTree: Iterator + Sized {
+    fn collect_tree<C: Default + Extend<Self::Item>>(self) -> C {
+        let mut tree = C::default();
+        tree.extend(self);
+        tree
+    }
+}
+
+impl<I: Iterator> CollectTree for I {}
+
 /// Returns, for each position in turn, the position to swap it with.
 #[inline(never)]
 fn sorting_swaps(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::common::ids::{InstanceId, Moment};
 use crate::common::loss::{Cause, Loss};
+use crate::common::sort::CollectTree;
 use crate::common::sort::Sort;
 use crate::config::{Settings, SpoolOrder};
 use crate::links::handover::{Handover, Source};
@@ -329,7 +330,7 @@ impl Backlog {
         };
         if let State::Open(source) = &mut spool.state {
             compact(&mut source.reader);
-            let queues = source.reader.queues().map(|(key, it)| (key.clone(), it)).collect();
+            let queues = source.reader.queues().map(|(key, it)| (key.clone(), it)).collect_tree();
             let totals = Box::new(source.reader.totals());
             self.handover.parking().parked.insert(spool.instance);
             spool.state = State::Parked { queues, totals, is_recalled: false };
@@ -438,7 +439,7 @@ impl Backlog {
 
     /// The queues that have unresolved records in any spool.
     pub(super) fn keys(&self) -> BTreeSet<QueueKey> {
-        self.queues().map(|(key, _)| key.clone()).collect()
+        self.queues().map(|(key, _)| key.clone()).collect_tree()
     }
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use crate::common::ids::EndpointId;
 use crate::common::ids::LaneId;
 use crate::common::ids::Moment;
+use crate::common::sort::CollectTree;
 use crate::config::SaslMechanism;
 use crate::config::Settings;
 use crate::outputs::session::ClusterSession;
@@ -673,7 +674,8 @@ impl ConnectionPool {
 
     /// Returns the statistics of endpoints whose names did not resolve.
     fn unresolved_endpoints(&self) -> impl Iterator<Item = ReceiverStats> {
-        let found: BTreeSet<_> = self.balancer.candidates().map(|it| it.target.endpoint).collect();
+        let found: BTreeSet<_> =
+            self.balancer.candidates().map(|it| it.target.endpoint).collect_tree();
         let names = self.endpoints.iter().filter(move |endpoint| !found.contains(&endpoint.id));
         names.filter_map(|endpoint| {
             let address = authority(&endpoint.host, endpoint.port);

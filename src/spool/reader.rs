@@ -12,6 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::common::loss::{Cause, Loss};
+use crate::common::sort::Sort;
 use crate::spool::compact::{self, CompactedFile, ThinnedFrame};
 use crate::spool::contents::Scan;
 use crate::spool::disk::{is_transient_error, retry_read};
@@ -802,7 +803,7 @@ impl Reader {
             return None;
         }
         // A crash during a split can leave both the batch and its parts. The larger one wins.
-        self.saved.sort_by_key(|(_, batch)| (batch.outcome.is_none(), !batch.record_count()));
+        self.saved.order_by_key(|(_, batch)| (batch.outcome.is_none(), !batch.record_count()));
         let saved = self.saved.iter().map(|(id, batch)| (Some(*id), batch.clone()));
         let converted = SavedBatch::from_send_states(&self.legacy_send_states).into_iter();
         let all: Vec<_> = saved.chain(converted.map(|batch| (None, batch))).collect();
@@ -930,7 +931,7 @@ impl Reader {
                 next = entry.records().end;
             }
         }
-        entries.sort_unstable_by_key(|(_, entry)| entry.first_record);
+        entries.order_by_key(|(_, entry)| entry.first_record);
         let file = self.log.directory.disk.create(path)?;
         let mut file = CompactedFile::new(file, self.log.address(segments.start), records.start);
         for (key, entry) in entries {

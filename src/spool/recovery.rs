@@ -22,6 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::common::ids::InstanceId;
+use crate::common::sort::Sort;
 use crate::spool::compact::Summary;
 use crate::spool::disk::Directory;
 use crate::spool::disk::Disk;
@@ -112,7 +113,7 @@ impl OrphanedFiles {
                 Err(_) => unreadable.push(path),
             }
         }
-        files.sort_by(|left, right| left.0.cmp(&right.0));
+        files.order_by(|left, right| left.0.cmp(&right.0));
         crash_point(Point::RecoveryRead);
         Ok(OrphanedFiles { directory: directory.clone(), files, unreadable })
     }

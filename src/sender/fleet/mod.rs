@@ -53,6 +53,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::common::sort::CollectTree;
 use crate::common::sort::Sort;
 use crate::sender::backoff::Limits;
 use crate::sender::fleet::endpoint::EndpointState;
@@ -511,7 +512,8 @@ impl Fleet {
     ) -> Result<(), EndpointsError> {
         endpoint::check(endpoints)?;
         self.observe(now);
-        let kept: BTreeSet<EndpointId> = endpoints.iter().map(|endpoint| endpoint.id).collect();
+        let kept: BTreeSet<EndpointId> =
+            endpoints.iter().map(|endpoint| endpoint.id).collect_tree();
         let gone: Vec<EndpointId> =
             self.endpoints_by_id.keys().copied().filter(|id| !kept.contains(id)).collect();
         for id in gone {
@@ -550,7 +552,7 @@ impl Fleet {
             let endpoint = asked.id;
             name.succeeded(self.now);
             let addresses: BTreeSet<SocketAddr> =
-                addresses.iter().copied().take(SERVERS_MAX).collect();
+                addresses.iter().copied().take(SERVERS_MAX).collect_tree();
             self.keep_addresses(endpoint, &addresses);
             self.add_addresses(endpoint, &addresses);
             self.adjust_lane_count();

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use crate::batch::{HEADER_BYTES, Header, Times};
 use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::common::sort::CollectTree;
 use crate::common::sort::Sort;
 use crate::config::Settings;
 use crate::outputs::session::{
@@ -124,7 +125,7 @@ impl PartitionedRouter {
     /// Requests metadata and a producer ID if they are needed.
     pub(super) fn maintain(&mut self, cx: &mut Context) {
         let names: BTreeSet<Arc<str>> =
-            cx.backlog.keys().into_iter().map(|key| key.topic).collect();
+            cx.backlog.keys().into_iter().map(|key| key.topic).collect_tree();
         self.topics.values_mut().for_each(|topic| topic.has_records = false);
         for name in names {
             let topic = self.topic(&name);
@@ -216,7 +217,7 @@ impl PartitionedRouter {
     fn connect(&self, cx: &mut Context) {
         let wanted = self.topics.values().filter(|topic| is_wanted(topic, cx.now));
         let leaders = wanted.flat_map(|topic| topic.partitions.values()).filter_map(|it| it.leader);
-        self.cluster.connect(cx, &leaders.collect());
+        self.cluster.connect(cx, &leaders.collect_tree());
     }
 
     /// The topics and partitions that have records and cannot be written.

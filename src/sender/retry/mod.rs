@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::batch::{Codec, Times};
+use crate::common::sort::CollectTree;
 use crate::outputs::session::{
     Answer, Fault, Rejected, Retriable, RetryHint, Scope, SequenceError,
 };
@@ -133,7 +134,8 @@ fn after_rejection(batch: &mut Batch, rejected: Rejected, inputs: &RetryInputs) 
     }
     let records: Vec<u64> = batch.selection.records().collect();
     let numbered = |(index, reason): (u32, String)| Some((*records.get(index as usize)?, reason));
-    let named: BTreeMap<u64, String> = rejected.records.into_iter().filter_map(numbered).collect();
+    let named: BTreeMap<u64, String> =
+        rejected.records.into_iter().filter_map(numbered).collect_tree();
     match named.keys().next().filter(|_| inputs.is_divisible) {
         // The response to the valid records before it shows whether the whole batch is stored.
         Some(first) if inputs.is_in_doubt && *first != records[0] => {
@@ -150,7 +152,7 @@ fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, message: &str) 
         || {
             Verdict::Reject(
                 reason,
-                batch.selection.records().map(|it| (it, message.into())).collect(),
+                batch.selection.records().map(|it| (it, message.into())).collect_tree(),
             )
         },
         Verdict::Split,
