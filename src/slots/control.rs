@@ -68,9 +68,12 @@ impl Roots {
 ///
 /// The file is damaged, or someone other than `user` and root could have written it.
 pub(crate) fn read(path: &Path, user: u32) -> io::Result<Vec<Request>> {
-    use io::ErrorKind::{NotADirectory, NotFound};
+    // Without a file, a lack of descriptors or of permissions is not worth a warning.
+    if path.symlink_metadata().is_err() {
+        return Ok(Vec::new());
+    }
     let file = match file::open_private(path, OpenOptions::new().read(true)) {
-        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => return Ok(Vec::new()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         opened => opened?,
     };
     let metadata = file.metadata()?;

@@ -179,6 +179,7 @@ impl Levels {
     }
 
     /// The rules and the default level of the override, if there is one.
+    #[cfg(feature = "log")]
     pub(super) fn override_parts(&self) -> Option<(&Directives, Option<Severity>)> {
         // Acquire: see `enables`.
         let half = override_half(self.state.load(Ordering::Acquire))?;
