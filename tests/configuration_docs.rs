@@ -34,6 +34,8 @@ Options have the same names in every language. Later sources in this table overr
 A file is read only on request: by `Config::load_file` in Rust, `logdrive_config_load_file` in C and
 `load_file` in C++. Python, Java and the commands do not read such a file.
 
+`destination.NAME` and `destination.NAME.OPTION` add destinations; see docs/destinations.md.
+
 Values are validated when set, and conflicts between options when the client opens. Variables that
 Kubernetes creates for a Service named `logdrive*` are ignored.
 

@@ -584,3 +584,37 @@ fn close_recovers_the_records_of_children_with_several_threads() {
         assert_eq!(messages_in(&path)[usize::from(parent_logs)..], ["child", "child"]);
     }
 }
+
+/// One child exits without closing, and one dies. Only that one ships its flight recorder.
+#[test]
+fn children_have_all_destinations_and_a_flight_recorder_of_their_own() {
+    let dir = tempfile::tempdir().unwrap();
+    let [main, copy, rings] = ["main", "copy", "ring"].map(|name| dir.path().join(name));
+    let url = format!(
+        "file://{}?ring.dir={}&level=info&recorder=debug&destination.copy=file://{}",
+        main.display(),
+        rings.display(),
+        copy.display()
+    );
+    wait_for(fork(|| {
+        let client = Client::open(&url).unwrap();
+        client.debug("parent");
+        for name in ["exits", "dies"] {
+            wait_for(fork(|| {
+                client.debug(format!("recorded-{name}"));
+                client.info(name);
+                name == "dies" || std::process::exit(0)
+            }));
+        }
+        client.close(DEADLINE).is_ok()
+    }));
+    for path in [main, copy] {
+        let text = std::fs::read_to_string(path).unwrap();
+        let lines = Vec::from_iter(text.lines().map(|line| line.split_once(' ').unwrap().1));
+        let expected = ["INFO exits", "DEBUG recorded-dies flight_recorder=crash", "INFO dies"];
+        assert_eq!(lines.len(), 4, "{text}");
+        assert!(expected.iter().all(|line| lines.contains(line)), "{text}");
+        assert!(lines[3].starts_with("FATAL logdrive: process "), "{text}");
+    }
+    assert_eq!(slots_below(&rings), [] as [std::path::PathBuf; 0]);
+}

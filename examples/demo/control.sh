@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# `make demo-control`: finds a noisy statement, limits it, and raises one logger's level.
+# `make demo-control`: finds a noisy statement, limits it, raises one logger's level, kills the
+# process and reads its last DEBUG records.
 # Usage: control.sh DIRECTORY_WITH_BINARIES
 set -euo pipefail
 PATH=$(cd "$1" && pwd):$PATH
 work=$(mktemp -d)
 cd "$work"
 
-export LOGDRIVE_URL="file://$work/shop.log?name=shop&level=info&ring.dir=$work/rings"
+export LOGDRIVE_URL="file://$work/shop.log?name=shop&level=info&recorder=debug&ring.dir=$work/rings"
 shop &
 service=$!
+disown
 trap 'kill -9 $service 2>/dev/null || true; rm -rf "$work"' EXIT
 
 # Prints a title and a command, and runs the command.
@@ -24,5 +26,11 @@ step "See DEBUG records of one logger, for a minute." "logdrive level shop db=de
 sleep 1.5
 step "The log has the changes, the suppressed counts and the queries." \
     "grep -E 'logdrive: set|suppressed|DEBUG' shop.log | sed -n '1,8p'"
+step "Kill the process." "kill -9 $service"
+while kill -0 $service 2>/dev/null; do sleep 0.1; done
+step "The next process, or drain, recovers the flight recorder." \
+    "logdrive drain rings --to file://$work/shop.log --set ring.dir=$work/drain"
+step "These were its last DEBUG records." "grep -E 'flight_recorder|FATAL' shop.log | tail -n 4"
+grep -q 'DEBUG parsing order .*flight_recorder=crash' shop.log
 grep -q 'DEBUG commit of order' shop.log
 grep -q 'site.rate_max suppressed' shop.log

@@ -139,12 +139,15 @@ impl Node {
         self.registry.arena().add_stream(name)
     }
 
+    /// The client is closing, or a binding has given up its own exit flush.
     pub(super) fn skip_exit_flush(&self) {
+        self.registry.arena().recorder().note_end();
         self.pipeline.iter().for_each(exit::unregister);
     }
 
     /// A binding has completed the exit flush, so only closing is left.
     pub(super) fn note_exit_flushed(&self) {
+        self.registry.arena().recorder().note_end();
         self.pipeline.iter().for_each(exit::note_flushed);
     }
 

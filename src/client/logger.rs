@@ -206,14 +206,14 @@ impl Logger {
         if may_fit {
             self.in_context(|context| {
                 let head = empty_record(route, self.calls.lineage.clock().ticks(), &[], context);
-                self.offer(|producer| {
+                self.offer_to(route.stream, false, |producer| {
                     is_written = format_in_place(producer, &head, text)?;
                     Ok(())
                 })
             })?;
         }
         if is_written {
-            self.bind_for_fast_path(severity);
+            self.bind_for_fast_path(route);
             return Ok(());
         }
         let mut formatted = String::new();
@@ -308,7 +308,7 @@ impl Logger {
         let mut room = Err(Code::RecordTooLarge);
         self.in_context(|context| {
             let head = empty_record(route, self.calls.lineage.clock().ticks(), attributes, context);
-            self.offer(|producer| {
+            self.offer_to(route.stream, false, |producer| {
                 match producer.begin(&head, bytes_max) {
                     Ok(body) => room = Ok(body),
                     // Nothing was offered yet; the caller logs it in another way.
@@ -330,6 +330,9 @@ impl Logger {
     /// since) or has less room; `Closed`.
     #[doc(hidden)]
     pub fn commit(&self, room: *const u8, bytes: usize) -> Result<(), Code> {
+        if self.finish_recorded(room, Some(bytes)) {
+            return Ok(());
+        }
         self.offer(|producer| producer.finish(room, Some(bytes)))
             .inspect_err(|code| self.forget_if_closed(*code, room))
     }
@@ -337,8 +340,21 @@ impl Logger {
     /// Forgets a claim. Errors as [`Logger::commit`].
     #[doc(hidden)]
     pub fn discard(&self, room: *const u8) -> Result<(), Code> {
+        if self.finish_recorded(room, None) {
+            return Ok(());
+        }
         self.offer(|producer| producer.finish(room, None))
             .inspect_err(|code| self.forget_if_closed(*code, room))
+    }
+
+    #[inline]
+    fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
+        self.calls.levels.has_recorder()
+            && self
+                .calls
+                .lineage
+                .node()
+                .is_some_and(|it| it.registry().finish_recorded(room, bytes))
     }
 
     /// A closed client does not look at claims any more; this one is done with.
@@ -378,16 +394,16 @@ impl Logger {
     }
 
     /// Lets later calls find the ring of this thread, which has just logged, by the client's key.
-    pub(super) fn bind(&self) {
+    pub(super) fn bind(&self, stream: StreamId) {
         if let Some(node) = self.calls.lineage.node() {
-            node.registry().bind(self.shortcut_key(), self.stream, *self.calls.lineage.clock());
+            node.registry().bind(self.shortcut_key(), stream, *self.calls.lineage.clock());
         }
     }
 
     /// Binds the thread, unless such calls cannot take the fast path anyway.
-    fn bind_for_fast_path(&self, severity: Severity) {
+    fn bind_for_fast_path(&self, Route { severity, stream }: Route) {
         if self.shortcut(severity).is_some_and(|shortcut| shortcut.client != 0) {
-            self.bind();
+            self.bind(stream);
         }
     }
 
@@ -497,9 +513,9 @@ impl Logger {
         &self,
         record: &Record<'_, InContext<'_, B>>,
     ) -> Result<(), Code> {
-        self.offer(|producer| producer.push(record))?;
+        self.offer_to(record.stream, true, |producer| producer.push(record))?;
         if record.body.context.is_empty() {
-            self.bind_for_fast_path(record.severity);
+            self.bind_for_fast_path(Route { severity: record.severity, stream: record.stream });
         }
         Ok(())
     }
@@ -597,6 +613,29 @@ impl Logger {
         }
     }
 
+    /// Like [`Logger::offer`], but a recorded call goes to the flight recorder. If that cannot
+    /// take it, it counts as skipped, unless the caller will try another way.
+    #[inline(always)]
+    pub(super) fn offer_to(
+        &self,
+        stream: StreamId,
+        is_last_try: bool,
+        mut write: impl FnMut(&mut Producer) -> Result<(), Refusal>,
+    ) -> Result<(), Code> {
+        if !stream.is_recorded() {
+            return self.offer(write);
+        }
+        // The call is below the level, so it is neither accepted nor refused.
+        if let Some(registry) = self.calls.lineage.node_for_record().map(|node| node.registry())
+            && !registry.record(&mut write)
+            && is_last_try
+            && !registry.arena().is_closed()
+        {
+            registry.arena().recorder().count_skipped();
+        }
+        Ok(())
+    }
+
     /// Calls `write` with this thread's producer, again where the policy says to wait for room.
     #[inline(always)]
     pub(super) fn offer(
@@ -659,7 +698,11 @@ impl Calls {
         let sends_templates = settings.batch.template != Template::None;
         let (sends_types, sends_thread) = (settings.sends_types(), ring.record_thread);
         let redacted = settings.batch.redact.as_deref().map(Names::new);
-        let levels = Levels::new(&settings.client.directives, settings.level_floor(), sends_thread);
+        let levels = Levels::new(
+            &settings.client.directives,
+            [settings.level_floor(), ring.recorder],
+            sends_thread,
+        );
         levels.set_rate_max(parse_rate(&settings.client.site_rate_max).unwrap_or(0));
         Self { levels, sends_thread, sends_templates, sends_types, lineage, block, redacted }
     }

@@ -221,7 +221,8 @@ impl Logger {
         values: impl Values,
         decimal_point: &[u8],
     ) -> Result<(), Code> {
-        let (client, head) = (self.shortcut_key(), (route.stream, route.severity));
+        let (client, head) =
+            (route.stream.key(self.shortcut_key()), (route.stream, route.severity));
         if decimal_point == POINT
             && let Some(is_open) = self.with_context(
                 #[inline(always)]
@@ -267,13 +268,13 @@ impl Logger {
             let mut is_pushed = true;
             self.in_context(|context| {
                 let record = self.record(route, None, &[], InContext { context, body });
-                self.offer(|producer| {
+                self.offer_to(route.stream, true, |producer| {
                     is_pushed = producer.push_site(&record, id)?;
                     Ok(())
                 })
             })?;
             if is_pushed {
-                self.bind();
+                self.bind(route.stream);
                 return Ok(());
             }
         }

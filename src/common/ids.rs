@@ -62,6 +62,19 @@ pub struct StreamId(pub u16);
 impl StreamId {
     /// Set in a ring record's stream if only a more verbose destination has enabled the call.
     pub(crate) const BELOW_LEVEL: u16 = 1 << 15;
+    /// Set in the stream of a call that goes to the flight recorder.
+    pub(crate) const RECORDED: u16 = 1 << 14;
+
+    #[inline(always)]
+    pub(crate) fn is_recorded(self) -> bool {
+        self.0 & Self::RECORDED != 0
+    }
+
+    /// Given the key under which a thread finds its ring, returns the key for this stream's calls.
+    #[inline(always)]
+    pub(crate) fn key(self, of_ring: u64) -> u64 {
+        if self.is_recorded() { !of_ring } else { of_ring }
+    }
 }
 
 /// Destinations of one client, including the main one.
@@ -87,6 +100,10 @@ impl SourceId {
     pub const INBOX: Self = Self(3);
     /// The systemd journal. A position is an entry number.
     pub const JOURNAL: Self = Self(4);
+    /// The buffers of the flight recorder.
+    pub(crate) const RECORDER: Self = Self(5);
+    /// The record that reports a crash. Its only place is 1.
+    pub(crate) const CRASH: Self = Self(6);
 }
 
 /// A part of a source that has its own read position, such as one ring or one file.

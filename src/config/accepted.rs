@@ -123,6 +123,8 @@ pub(super) fn attributes(text: &str) -> impl Iterator<Item = (&str, &str)> + Clo
     pairs.map(|(name, value)| (name.trim(), value.trim()))
 }
 
+pub(super) const RECORDED: Kind = Kind::Choice(&["trace", "debug", "info", "warn"]);
+
 pub(super) const REDACT: Kind =
     Kind::Text("comma-separated names without wildcards, at most 2048 bytes", |text| {
         text.len() <= redact::LIST_BYTES_MAX && !text.contains(|c: char| c.is_control() || c == '*')

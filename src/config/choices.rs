@@ -211,6 +211,17 @@ impl Value for Compression {
     }
 }
 
+impl Value for Severity {
+    fn parse(text: &str, _: &Kind) -> Option<Self> {
+        // An error triggers the flight recorder, so it cannot be recorded.
+        text.trim().parse().ok().filter(|severity| *severity < Severity::Error)
+    }
+
+    fn is_unset(text: &str) -> bool {
+        text.is_empty() || is_word(text, "off")
+    }
+}
+
 impl Value for Directives {
     fn parse(text: &str, _: &Kind) -> Option<Self> {
         Some(Self::from(Severity::Trace).overridden_by(&text.parse().ok()?))

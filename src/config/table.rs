@@ -15,6 +15,7 @@ use crate::config::accepted::DIRECTIVES;
 use crate::config::accepted::NAME;
 use crate::config::accepted::PLACES;
 use crate::config::accepted::RATE;
+use crate::config::accepted::RECORDED;
 use crate::config::accepted::REDACT;
 use crate::config::accepted::SERVER_NAME;
 use crate::config::accepted::TOPIC;
@@ -133,6 +134,12 @@ options! {
         /// Adds `thread.id` and `thread.name`: the system's ID and name of the calling thread, as
         /// of its first record.
         record_thread: bool = ("record.thread", "false", Accepts::of(Kind::Flag));
+        /// Keeps records from this severity up to `level` in the flight recorder, which ships them
+        /// only after an error, a crash or `logdrive dump`. It holds their values unredacted.
+        recorder: Option<Severity> = ("recorder", "", Accepts::or_unset(RECORDED, "off"));
+        /// Size of each thread's buffer in the flight recorder. The default keeps at least 1,000
+        /// records with four numbers.
+        recorder_bytes: u64 = ("recorder.bytes", "80KiB", bytes(64 * KIB, 16 * MIB));
     }
 
     /// How records are drained from the rings, encoded and compressed.

@@ -93,7 +93,11 @@ impl Account {
 
     /// Returns the current statistics and problems.
     pub(crate) fn health(&self) -> Health {
-        self.shared.counters.assess(self.read(), self.shared.clock.moment())
+        let mut health = self.shared.counters.assess(self.read(), self.shared.clock.moment());
+        if self.shared.destination == 0 {
+            health.unrecorded = self.arena.current().recorder().skipped();
+        }
+        health
     }
 
     /// Replaces the list of a sidecar's sources that cannot work.

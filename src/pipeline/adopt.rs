@@ -19,6 +19,7 @@ use crate::common::ids::InstanceId;
 use crate::common::ids::SourcePosition;
 use crate::config::Settings;
 use crate::links::handover::Source;
+use crate::pipeline::crash::Crash;
 use crate::pipeline::encode::EncodeError;
 use crate::pipeline::encode::Encoder;
 use crate::pipeline::encode::SLICE_BYTES_MAX;
@@ -137,7 +138,7 @@ impl Adopting {
         match next.filter(|(_, record)| may_stay && *record >= rings.numbered) {
             Some(next) => (rings.next_group, rings.next_record) = next,
             // Nothing to number anew: no slot for it.
-            None if rings.consumer.is_drained() && rings.unreported.count == 0 => {}
+            None if rings.is_empty() => {}
             None => {
                 // No spool tells the arena any more how far it was read.
                 rings.consumer.release_read();
@@ -335,6 +336,7 @@ struct LeftRings {
     /// Records that were refused, by the arena.
     refused: u64,
     unreported: Unreported,
+    crash: Option<Crash>,
     /// Records below this had their numbers, by the arena.
     numbered: u64,
     /// What had ended, by the arena.
@@ -380,6 +382,7 @@ impl LeftRings {
             topics,
             refused: refused.fold(0, u64::saturating_add),
             unreported: Unreported::of(&arena, destination),
+            crash: Crash::of(&arena, destination, positions),
             numbered,
             ended,
             is_copy,
@@ -393,6 +396,11 @@ impl LeftRings {
         }))
     }
 
+    /// Whether there is nothing to commit.
+    fn is_empty(&mut self) -> bool {
+        self.consumer.is_drained() && self.unreported.count == 0 && self.crash.is_none()
+    }
+
     /// Seals and commits the next slice; false where the rings are empty.
     fn commit_next(&mut self, writer: &mut spool::Writer) -> Result<bool, AdoptError> {
         let mut slice = Slice::default();
@@ -401,6 +409,9 @@ impl LeftRings {
         while self.consumer.drain(&mut slice, limits) && slice.is_empty() {}
         self.consumer.seal(&mut slice);
         self.is_damaged |= slice.damaged_bytes() > 0;
+        if let Some(crash) = &mut self.crash {
+            crash.report(&mut slice, self.consumer.is_drained(), &self.calibration);
+        }
         self.unreported.report(&mut slice, self.instance, self.calibration.ticks);
         if slice.records() == 0 {
             return Ok(false);
@@ -415,6 +426,7 @@ impl LeftRings {
         let group = self.encoder.encode(&slice, ticket)?;
         group.commit(writer, &self.topics)?;
         self.consumer.release(group.positions());
+        self.crash = self.crash.take().and_then(|crash| crash.unless_in(group.positions()));
         self.unreported.note_committed();
         self.next_group += 1;
         self.next_record += group.records;

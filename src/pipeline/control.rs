@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::panic::RefUnwindSafe;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::config::{Control, Settings};
 use crate::record::directives::Directives;
@@ -15,6 +16,8 @@ use crate::sys::{file, uptime};
 /// The keys of the requests, which are also the options that they override.
 pub(crate) const LEVEL: &str = "level";
 pub(crate) const RATE_MAX: &str = "site.rate_max";
+/// The key of the request to ship the flight recorder.
+pub(crate) const DUMP: &str = "dump";
 /// Change records that wait for room in the rings. Beyond this, the oldest is discarded.
 const UNLOGGED_MAX: usize = 16;
 
@@ -33,6 +36,9 @@ pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
     /// The values of [`LEVEL`] and [`RATE_MAX`] that are in effect.
     fn effective(&self) -> [String; 2];
 
+    /// Has the flight recorder's records shipped. Returns `false` if there is no recorder.
+    fn dump(&self) -> bool;
+
     /// Logs a WARN record regardless of the level, and without waiting. Returns whether it fit.
     fn log_change(&self, text: &str) -> bool;
 }
@@ -46,6 +52,10 @@ pub(super) struct Follower {
     applied: Option<Vec<Request>>,
     error: Option<String>,
     unlogged: Vec<String>,
+    /// Dumps that were requested before this uptime are not for this process, or are done.
+    dumped_until: Duration,
+    /// The ID of the last dump, and whether there was a recorder.
+    dump: Option<(String, bool)>,
 }
 
 impl Overrides {
@@ -82,7 +92,15 @@ impl Settings {
 impl Follower {
     pub(super) fn new(roots: &Roots) -> Self {
         let path = roots.control_file();
-        Self { path, requests: Vec::new(), applied: None, error: None, unlogged: Vec::new() }
+        Self {
+            path,
+            requests: Vec::new(),
+            applied: None,
+            error: None,
+            unlogged: Vec::new(),
+            dumped_until: uptime::now(),
+            dump: None,
+        }
     }
 
     pub(super) fn move_to(&mut self, roots: &Roots) {
@@ -93,6 +111,12 @@ impl Follower {
     pub(super) fn poll(&mut self, client: &dyn Controlled) -> Option<String> {
         let read = read(&self.path).map(|requests| self.requests = requests);
         let error = self.apply(client).and(read).err();
+        let is_due = |it: &&Request| it.key == DUMP && it.from > self.dumped_until;
+        if let Some(dump) =
+            self.requests.iter().find(is_due).filter(|it| it.is_active(uptime::now()))
+        {
+            (self.dumped_until, self.dump) = (dump.from, Some((dump.id(), client.dump())));
+        }
         self.unlogged.drain(..self.unlogged.len().saturating_sub(UNLOGGED_MAX));
         let logged = self.unlogged.iter().take_while(|text| client.log_change(text)).count();
         self.unlogged.drain(..logged);
@@ -133,10 +157,12 @@ impl Follower {
     /// What `logdrive level` reads, as JSON.
     pub(super) fn status(&self, client: &dyn Controlled) -> String {
         let mut out = String::from("{\"applied\":[");
-        for (at, request) in self.applied.iter().flatten().enumerate() {
-            let _infallible = write!(out, "{}\"{}\"", if at == 0 { "" } else { "," }, request.id());
+        let dump = self.dump.iter().map(|(id, _)| id.clone());
+        for (at, id) in self.applied.iter().flatten().map(Request::id).chain(dump).enumerate() {
+            let _infallible = write!(out, "{}\"{}\"", if at == 0 { "" } else { "," }, id);
         }
-        let mut out = (out + "]").into_bytes();
+        let has_dumped = self.dump.as_ref().is_some_and(|(_, has_recorder)| *has_recorder);
+        let mut out = format!("{out}],\"dumped\":{has_dumped}").into_bytes();
         let [level, rate_max] = client.effective().map(Some);
         for (name, value) in [(LEVEL, &level), (RATE_MAX, &rate_max), ("error", &self.error)] {
             if let Some(value) = value {

@@ -85,6 +85,7 @@ fn flush_all() {
         let timeouts = [settings.client.close_deadline.min(timeout), timeout];
         let ends = timeouts.map(|timeout| clock.moment().after(timeout));
         pipeline.account().warnings.use_stderr();
+        pipeline.registry().arena().recorder().note_end();
         let requests = (pipeline.request_recovery(), pipeline.request_flush());
         flushes.push((weak, requests, pipeline.accounts(), clock, ends));
     }

@@ -55,6 +55,7 @@ mod bottleneck;
 mod branch;
 mod console;
 pub(crate) mod control;
+mod crash;
 pub(crate) mod encode;
 pub(crate) mod exit;
 mod headroom;
@@ -141,7 +142,9 @@ pub(crate) fn private_arena(settings: &Settings) -> Result<Arena, StartError> {
         settings,
         settings.ring.bytes_max.unwrap_or(prepare::ARENA_BYTES_MAX),
     );
-    let arena = Arena::create(InstanceId([0; 16]), &options, Mapping::anonymous);
+    let (routes, bytes) =
+        ([ring::Route::plain(InstanceId([0; 16]))], prepare::recorder_bytes(settings));
+    let arena = Arena::create_for(&routes, bytes, &options, Mapping::anonymous);
     arena.map_err(StartError::io("map the rings"))
 }
 
@@ -208,7 +211,11 @@ impl Pipeline {
                 prepared.connect((&arena, registry.clone()), rings, others, warnings.clone())
             }));
             let threads = Vec::from_iter(branches.iter().map(|branch| branch.threads.clone()));
-            let starter = Box::new(move || threads.iter().all(|threads| threads.start().is_ok()));
+            let first = arena.clone();
+            let starter = Box::new(move || {
+                first.current().recorder().note_running();
+                threads.iter().all(|threads| threads.start().is_ok())
+            });
             Registry::with_starter(arena, starter)
         });
         Ok(Self { registry, branches })

@@ -70,6 +70,11 @@ pub(crate) fn route(slot: &Slot, settings: &Settings) -> Route {
     }
 }
 
+/// The size of a thread's buffer in the flight recorder, or 0 if that is off.
+pub(crate) fn recorder_bytes(settings: &Settings) -> usize {
+    settings.ring.recorder.map_or(0, |_| settings.ring.recorder_bytes as usize)
+}
+
 /// Creates the arena in the main destination's slot. `additional` are the other destinations.
 pub(crate) fn make_arena(
     slot: &Slot,
@@ -83,7 +88,10 @@ pub(crate) fn make_arena(
     let automatic = share.map_or(Some(ARENA_BYTES_MAX), |share| share.arena_bytes());
     let create = |bytes: u64, is_sparse| {
         let options = ring_options(settings, bytes.max(least));
-        let arena = create_arena(&path, &routes, &options, is_sparse, |_| Ok(()));
+        let arena =
+            create_arena(&path, (&routes, recorder_bytes(settings)), &options, is_sparse, |_| {
+                Ok(())
+            });
         Some((arena.ok()?, options))
     };
     // Only tmpfs allocates through a mapping reliably, and only there does a file cost memory.
@@ -94,14 +102,14 @@ pub(crate) fn make_arena(
     }
     // Where there is no room for a file it is private memory, which shows in the statistics.
     let options = ring_options(settings, whole.unwrap_or(0).max(least));
-    let arena = Arena::create_for(&routes, &options, Mapping::anonymous);
+    let arena = Arena::create_for(&routes, recorder_bytes(settings), &options, Mapping::anonymous);
     Ok((arena.map_err(StartError::io("map the rings"))?, options))
 }
 
 /// Creates an arena in a new file and passes it to `prepare`. A failure leaves no file.
 pub(crate) fn create_arena(
     path: &Path,
-    routes: &[Route],
+    (routes, recorder_bytes): (&[Route], usize),
     options: &ring::Options,
     is_sparse: bool,
     prepare: impl FnOnce(&Arena) -> io::Result<()>,
@@ -109,7 +117,8 @@ pub(crate) fn create_arena(
     let create = if is_sparse { Mapping::create_sparse } else { Mapping::create };
     let mut is_created = false;
     let map = |bytes| create(path, bytes).inspect(|_| is_created = true);
-    let arena = Arena::create_for(routes, options, map).and_then(|it| prepare(&it).map(|()| it));
+    let arena = Arena::create_for(routes, recorder_bytes, options, map)
+        .and_then(|it| prepare(&it).map(|()| it));
     if arena.is_err() && is_created {
         // Recovery removes a file that stays, since it has no records.
         let _removed = fs::remove_file(path);

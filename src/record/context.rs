@@ -5,6 +5,7 @@
 
 use crate::record::Body;
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind};
+use crate::record::{FLAG_CONTEXT, FLAG_KEY, HEAD_BYTES};
 
 /// The most encoded bytes of a logger's bound fields, and of a thread's scope.
 const BYTES_MAX: usize = 4096;
@@ -65,6 +66,32 @@ pub(super) fn split(bytes: &[u8]) -> Option<(Fields<'_>, &[u8])> {
     let length = usize::from(u16::from_le_bytes(*length));
     let (section, rest) = rest.split_at_checked(length).filter(|_| length <= SECTION_BYTES_MAX)?;
     Some((Fields::parse(section)?, rest))
+}
+
+/// Appends the record that consists of `head` and `rest` to `out`, with `fields` at the start of
+/// its context. A malformed record is appended unchanged.
+pub(crate) fn write_extended(
+    mut head: [u8; HEAD_BYTES],
+    rest: &[u8],
+    fields: Fields<'_>,
+    out: &mut Vec<u8>,
+) {
+    let parts = || {
+        let key_bytes = match head[1] & FLAG_KEY {
+            0 => 0,
+            _ => 4 + u32::from_le_bytes(*rest.first_chunk()?) as usize,
+        };
+        let (key, rest) = rest.split_at_checked(key_bytes)?;
+        let has_context = head[1] & FLAG_CONTEXT != 0;
+        let (context, rest) = if has_context { split(rest)? } else { (Fields::default(), rest) };
+        Some((key, Section([fields.0, context.0, &[]]), rest))
+    };
+    let (key, context, rest) = parts().unwrap_or((&[], Section::EMPTY, rest));
+    head[1] |= if context.is_empty() { 0 } else { FLAG_CONTEXT };
+    out.extend_from_slice(&head);
+    out.extend_from_slice(key);
+    context.encode(|piece| out.extend_from_slice(piece));
+    out.extend_from_slice(rest);
 }
 
 /// A record body with a context section.

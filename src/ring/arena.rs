@@ -33,6 +33,7 @@ use crate::ring::pool::ChunkPool;
 use crate::ring::position::Word;
 use crate::ring::producer::Refusal;
 use crate::ring::raw::Memory;
+use crate::ring::recorder::{Buffers, Recorder};
 use crate::sys::file_id::FileId;
 use crate::sys::mapping::Mapping;
 use crate::sys::set_once::SetOnce;
@@ -115,6 +116,7 @@ pub struct Arena {
     released: SetOnce<Released>,
     /// A private copy, for the successor of an arena whose file is lost.
     routes: Vec<Route>,
+    buffers: Buffers,
 }
 
 /// The metrics that the mapping held when it was released.
@@ -151,12 +153,14 @@ impl Arena {
         options: &Options,
         map: impl FnOnce(u64) -> io::Result<Mapping>,
     ) -> io::Result<Self> {
-        Self::create_for(&[Route::plain(instance)], options, map)
+        Self::create_for(&[Route::plain(instance)], 0, options, map)
     }
 
-    /// Like [`Arena::create`], for one or more destinations.
+    /// Like [`Arena::create`], for one or more destinations. Unless `recorder_bytes` is 0, it has
+    /// a flight recorder with buffers of that size.
     pub(crate) fn create_for(
         routes: &[Route],
+        recorder_bytes: usize,
         options: &Options,
         map: impl FnOnce(u64) -> io::Result<Mapping>,
     ) -> io::Result<Self> {
@@ -168,12 +172,15 @@ impl Arena {
         let ring_count = options.threads_max.min(chunk_count);
         let file = FileId::default();
         let description = Description { instance, ring_count, chunk_count, file, sections };
-        let mapping = map(description.arena_bytes() as u64)?;
+        let buffers = Buffers::new(&description, recorder_bytes);
+        let mapping = map(buffers.end() as u64)?;
         let description = Description { file: mapping.file_id(), ..description };
         let arena = Self::over(Memory::new(mapping), description, options, routes.to_vec());
+        let arena = Self { buffers, ..arena };
         if arena.is_sparse() {
             arena.allocate_start()?;
         }
+        arena.buffers.write(&arena.memory);
         for (index, route) in routes.iter().enumerate() {
             route.write(&arena.memory, &description, index);
         }
@@ -209,7 +216,9 @@ impl Arena {
         let routes = (0..description.sections.max(1).into())
             .map(|index| Route::read(&memory, &description, index).ok_or(OpenError::Header))
             .collect::<Result<_, _>>()?;
-        let mut arena = Self { streams, ..Self::over(memory, description, options, routes) };
+        let buffers = Buffers::read(&memory, expected).ok_or(OpenError::Header)?;
+        let mut arena =
+            Self { streams, buffers, ..Self::over(memory, description, options, routes) };
         arena.is_copy = description.file != file;
         *arena.rings_used.get_mut() = (arena.allocated(Prefix::Rings) / layout::RING_BYTES) as u32;
         Ok(arena)
@@ -244,6 +253,7 @@ impl Arena {
             refused_as_closed: AtomicU64::new(0),
             released: SetOnce::new(),
             routes,
+            buffers: Buffers::default(),
         };
         let count = description.chunk_count;
         let floor_max = arena.floor(Severity::Info, count);
@@ -265,6 +275,10 @@ impl Arena {
     /// Whether it is in private memory, which does not survive a crash.
     pub fn is_private(&self) -> bool {
         self.description.file == FileId::default()
+    }
+
+    pub(crate) fn recorder(&self) -> Recorder<'_> {
+        Recorder { arena: self, buffers: &self.buffers }
     }
 
     /// Whether `path` is a name of its file.
@@ -538,6 +552,11 @@ impl Arena {
     pub(super) fn note_freed_ring(&self) {
         // Relaxed: a count.
         self.rings_held.fetch_sub(1, Ordering::Relaxed);
+        self.note_freed_buffer();
+    }
+
+    /// Makes threads without a ring or buffer look for one again.
+    pub(super) fn note_freed_buffer(&self) {
         // Release: partner is `rings_freed`.
         self.rings_freed.fetch_add(1, Ordering::Release);
     }

@@ -20,6 +20,7 @@ use crate::ring::layout;
 use crate::ring::layout::kind;
 use crate::ring::layout::state;
 use crate::ring::position::Word;
+use crate::ring::recorder::Dumps;
 use crate::ring::slice::Damaged;
 pub use crate::ring::slice::Limits;
 use crate::ring::slice::Slice;
@@ -69,6 +70,7 @@ struct Reader {
     turn: u32,
     /// How far each ring was published at the last mark.
     mark: Vec<u64>,
+    dumps: Dumps,
 }
 
 /// Reads all rings of an arena, for the destination that was selected last.
@@ -84,13 +86,23 @@ pub struct Consumer {
     is_live: bool,
     /// Replaced arenas that calls in progress may still write to.
     former: Vec<Former>,
+    /// The highest position that a spool may have stored for the recorders of those.
+    recorder_start: u64,
 }
 
 impl Consumer {
     /// The consumer of a living arena. There must be only one.
     pub fn new(arena: Arc<Arena>) -> Self {
         let (reader, others) = (Reader::default(), vec![Reader::default(); arena.routes().len()]);
-        Self { arena, destination: 0, reader, others, is_live: true, former: Vec::new() }
+        Self {
+            arena,
+            destination: 0,
+            reader,
+            others,
+            is_live: true,
+            former: Vec::new(),
+            recorder_start: 0,
+        }
     }
 
     /// The consumer of an orphan's arena, whose spool has the positions `committed`.
@@ -108,6 +120,7 @@ impl Consumer {
     ) -> Self {
         let mut consumer = Self { destination, is_live: false, ..Self::new(arena.clone()) };
         consumer.grow();
+        consumer.reader.dumps = Dumps::adopt(arena.recorder(), destination, committed);
         for (ring, read) in (0..).map(RingId).zip(&mut consumer.reader.reads) {
             read.position = arena.ring_word(ring, layout::RING_RELEASED_AT).load_acquire();
             if arena.is_shared() {
@@ -148,13 +161,12 @@ impl Consumer {
 
     /// Appends published records to `slice` until it is full; true where more is waiting.
     pub fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
-        if self.former.is_empty() {
-            return self.drain_below(slice, limits, None);
-        }
-        // What is in arenas that were left comes first: their threads may log to this one already.
-        let tails = self.tails();
+        // Replaced arenas come first, because their threads may log to this one already.
+        let tails = (!self.former.is_empty()).then(|| self.tails());
+        // Dumps come before the rings, so that a backlog does not keep their buffers from threads.
         self.former.iter_mut().any(|former| former.drain(slice, limits))
-            || self.drain_below(slice, limits, Some(&tails))
+            || self.reader.dumps.drain(self.arena.recorder(), self.destination, slice, limits)
+            || self.drain_below(slice, limits, tails.as_deref())
     }
 
     /// As [`Consumer::drain`], of each ring what lies below its one of `tails`.
@@ -215,6 +227,7 @@ impl Consumer {
     /// Notes in `slice` how far each ring was read since the last seal: the group that holds the
     /// slice's records names these positions in its commit.
     pub fn seal(&mut self, slice: &mut Slice) {
+        self.reader.dumps.seal(slice);
         for (index, read) in self.reader.reads.iter_mut().enumerate() {
             if read.position > read.sealed {
                 read.sealed = read.position;
@@ -233,6 +246,7 @@ impl Consumer {
 
     /// Notes that `positions` are committed, and frees what no destination needs any more.
     pub fn release(&mut self, positions: &[SourcePosition]) {
+        self.arena.recorder().release(self.destination, positions);
         for (ring, mut position) in SourcePosition::of_source(positions, SourceId::RINGS) {
             let ring = RingId(ring);
             if self.arena.is_shared() {
@@ -259,6 +273,7 @@ impl Consumer {
     /// To be called also where nothing was committed since. A thread may end behind the last
     /// commit, and without its ring there may never be another one.
     pub fn reclaim_closed(&mut self) {
+        self.arena.recorder().reclaim();
         for index in 0..self.reader.reads.len() {
             let ring = RingId(index as u32);
             let entry = self.arena.ring_word(ring, layout::RING_STATE_AT);
@@ -277,6 +292,7 @@ impl Consumer {
     /// Remembers how far each ring is published now.
     pub fn mark(&mut self) {
         self.reader.mark = self.tails();
+        self.reader.dumps.mark(self.arena.recorder());
         self.former.iter_mut().for_each(Former::mark);
     }
 
@@ -284,6 +300,7 @@ impl Consumer {
     pub fn has_reached_mark(&self) -> bool {
         let mut marked = self.reader.reads.iter().zip(&self.reader.mark);
         (self.arena.is_lost() || marked.all(|(read, tail)| read.position >= *tail))
+            && self.reader.dumps.has_reached_mark()
             && self.former.iter().all(Former::has_reached_mark)
     }
 
@@ -321,6 +338,9 @@ impl Consumer {
                 *start = ReadState { position, chunk: None, sealed: position };
             }
         }
+        let dumped = self.readers().map(|reader| reader.dumps.position_max()).max();
+        self.recorder_start = self.recorder_start.max(dumped.unwrap_or(0));
+        next.recorder().succeed(self.arena.recorder(), self.recorder_start);
         for reader in self.readers() {
             *reader = Reader { reads: starts.clone(), ..Reader::default() };
         }

@@ -4,6 +4,7 @@
 //! ```text
 //! header (4096) | streams (64 x 256) | rings (count x 256) | chunks (count x 16384), page-aligned
 //! | call-site descriptors | a section per destination, if there are several
+//! | the flight recorder's buffers, if it is on
 //! ```
 
 use crate::common::ids::DESTINATIONS_MAX;
@@ -45,6 +46,8 @@ pub(crate) const REPORTED_REFUSALS_AT: usize = 320;
 pub(crate) const STREAM_COUNT_AT: usize = 384;
 /// Number of the record that the next group starts with; the consumer's. 0 before the first.
 pub(crate) const NUMBERED_AT: usize = 448;
+/// 1 once recovery has committed the record that reports the owner's crash.
+pub(crate) const CRASH_REPORTED_AT: usize = 456;
 /// Records below this have ended; the sender's, on a cache line of its own. 0 where none has.
 pub(crate) const ENDED_AT: usize = 512;
 /// First record, and the one behind the last, of what the disk did not give back to the sender;
@@ -61,7 +64,7 @@ pub(crate) const REDACT_AT: usize = 2048;
 const _: () = assert!(REDACT_AT + crate::record::redact::LIST_BYTES_MAX <= HEADER_BYTES);
 
 /// A destination's section starts with a page like the header, of which it uses
-/// [`REPORTED_REFUSALS_AT`], [`NUMBERED_AT`], [`ENDED_AT`], [`DOUBTFUL_AT`] and [`REDACT_AT`].
+/// [`REPORTED_REFUSALS_AT`], [`NUMBERED_AT`] to [`DOUBTFUL_AT`], and [`REDACT_AT`].
 /// This is the offset of its instance ID.
 pub(crate) const SECTION_INSTANCE_AT: usize = 0;
 /// One byte: the destination's level plus 1, or 0 if it follows the client's.
@@ -109,6 +112,33 @@ pub(crate) mod state {
     pub(crate) const LIVE: u64 = 1;
     /// Its thread is gone; the consumer drains it and frees it.
     pub(crate) const CLOSED: u64 = 2;
+}
+
+/// The flight recorder. A buffer is an entry like a ring's, then blocks of [`CHUNK_PAYLOAD_BYTES`],
+/// padded to the size of as many chunks.
+pub(crate) mod recorder {
+    /// In the header: the number of buffers, or 0 without a recorder.
+    pub(crate) const BUFFERS_AT: usize = 640;
+    /// In the header: the blocks of each buffer.
+    pub(crate) const BLOCKS_AT: usize = 648;
+    /// In the header: the number of buffers that have memory.
+    pub(crate) const USED_AT: usize = 656;
+    /// In the header: the lowest position of any buffer, which is not 0 in a replacement.
+    pub(crate) const START_AT: usize = 664;
+    /// In the header: the owner's process ID, from its first record until it ends normally.
+    pub(crate) const PID_AT: usize = 672;
+    /// In the header: when a batcher last ran, in ticks.
+    pub(crate) const ALIVE_AT: usize = 680;
+
+    /// In an entry: the position below which frames may be overwritten.
+    pub(crate) const FLOOR_AT: usize = 8;
+    /// In an entry: for each destination, the position below which it has committed the frames.
+    pub(crate) const COMMITTED_AT: usize = 128;
+    /// The state of a buffer that its thread has left for shipping, besides free and live.
+    pub(crate) const HANDED_OVER: u64 = 2;
+
+    /// With fewer blocks, the entry would not fit.
+    pub(crate) const BLOCKS_MIN: usize = super::RING_BYTES / super::CHUNK_HEADER_BYTES;
 }
 
 /// Bytes of a chunk.
@@ -255,7 +285,7 @@ impl Description {
         self.sites_at() + self.sites_bytes() + count * bytes
     }
 
-    /// Bytes of the whole arena.
+    /// Bytes of the arena without the flight recorder.
     pub(crate) fn arena_bytes(&self) -> usize {
         self.end_of_sections(self.sections.into())
     }

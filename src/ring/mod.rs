@@ -26,6 +26,7 @@ pub(crate) mod pool;
 pub(crate) mod position;
 pub(crate) mod producer;
 mod raw;
+mod recorder;
 pub(crate) mod registry;
 pub(crate) mod slice;
 

@@ -27,11 +27,13 @@ use crate::sys::faults::Canary;
 use crate::sys::fork;
 
 mod claim;
+mod recording;
 mod switch;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
 use crate::ring::producer::claim::OpenClaim;
+use crate::ring::producer::recording::Recording;
 use crate::ring::producer::switch::NEAR_END_BYTES;
 
 /// Why a record was not accepted; each has its counter in the mapping.
@@ -105,6 +107,8 @@ pub struct Producer {
     /// Whether a thread keeps it between calls: only then may the application fill a claim.
     is_kept: bool,
     pub(super) binding: Option<Binding>,
+    /// Set if it writes to a buffer of the flight recorder instead of a ring.
+    recording: Option<Recording>,
 }
 
 impl Producer {
@@ -121,10 +125,15 @@ impl Producer {
     }
 
     fn over(arena: Arc<Arena>, ring: RingId, is_kept: bool) -> Self {
-        let position = arena.ring_word(ring, layout::RING_TAIL_AT).load_own();
+        let entry = arena.memory().words(arena.description().ring_at(ring), layout::RING_BYTES);
+        Self::with_entry(arena, ring, entry, is_kept)
+    }
+
+    fn with_entry(arena: Arc<Arena>, ring: RingId, entry: Words, is_kept: bool) -> Self {
+        let position = entry.as_slice()[layout::RING_TAIL_AT / 8].load_own();
         let generation = fork::generation();
         Self {
-            entry: arena.memory().words(arena.description().ring_at(ring), layout::RING_BYTES),
+            entry,
             sites: arena.site_words(),
             arena,
             ring,
@@ -136,6 +145,7 @@ impl Producer {
             reserve: Reserve::default(),
             is_kept,
             binding: None,
+            recording: None,
         }
     }
 
@@ -336,10 +346,10 @@ impl Producer {
         if self.open.is_some() {
             return Err(Refusal::Reentrant);
         }
-        if !self.arena.admits(record.stream, record.severity) {
+        if !self.admits(record.stream, record.severity) {
             return Err(Refusal::SpoolFull);
         }
-        if bytes > self.arena.record_bytes_max() {
+        if bytes > self.record_bytes_max() {
             return Err(Refusal::TooLarge);
         }
         if !record.fits_its_fields() {
@@ -486,6 +496,9 @@ impl Producer {
     /// Fills the rest of the chunk with padding and goes to the next one.
     #[cold]
     fn pad_and_advance(&mut self, severity: Severity) -> Result<(), Refusal> {
+        if self.enter_next_block() {
+            return Ok(());
+        }
         let next = self.next_chunk_of(self.chunk, severity)?;
         self.pad_and_enter(next);
         Ok(())
@@ -493,13 +506,18 @@ impl Producer {
 
     #[inline(always)]
     fn pad_and_enter(&mut self, next: u32) {
+        self.pad();
+        self.enter(next);
+    }
+
+    #[inline(always)]
+    fn pad(&mut self) {
         let rest = self.cursor.remaining();
         if rest >= layout::FRAME_HEAD_BYTES {
             let head = layout::frame_head(kind::PAD, rest - layout::FRAME_HEAD_BYTES);
             self.cursor.put(&head.to_le_bytes());
         }
         self.position += rest as u64;
-        self.enter(next);
     }
 
     /// Goes on in the chunk that was linked behind the current one. Where the link is gone, because
@@ -584,6 +602,9 @@ impl Drop for Producer {
         if self.generation != fork::generation() {
             // A forked child's copy: the ring is its parent's, who goes on with it.
             return;
+        }
+        if let Some(recording) = self.recording {
+            return recording.end(&self.arena);
         }
         // Release: the consumer that sees CLOSED sees the last tail too.
         self.word(layout::RING_STATE_AT).store_release(state::CLOSED);

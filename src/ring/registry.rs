@@ -35,6 +35,7 @@ use crate::sys::set_once::SetOnce;
 use crate::sys::thread_end;
 
 mod rate_limit;
+mod recording;
 pub(crate) mod scope;
 #[cfg(all(test, not(loom)))]
 mod tests;
@@ -317,11 +318,13 @@ impl Registry {
 
     /// Lets [`with_bound`] find the calling thread's ring, if it has one of its own.
     pub(crate) fn bind(&self, client: u64, stream: StreamId, clock: Clock) {
+        let (id, client) = (stream.key(self.id), stream.key(client));
         SEATS.with(|seats| {
             if let Ok(mut seats) = seats.try_borrow_mut()
-                && let Some((_, Seat::Own(producer))) = seats.iter_mut().find(|it| it.0 == self.id)
+                && let Some((_, Seat::Own(producer))) = seats.iter_mut().find(|it| it.0 == id)
             {
-                let streams = producer.binding.as_ref().map_or(0, |it| it.streams) | 1 << stream.0;
+                let streams = producer.binding.as_ref().map_or(0, |it| it.streams)
+                    | 1_u64.wrapping_shl(stream.0.into());
                 let direct_streams = if scope::is_active() { 0 } else { streams };
                 producer.binding = Some(Binding { client, streams, direct_streams, clock });
             }
@@ -415,9 +418,14 @@ impl Registry {
     fn take_seat(&self, seats: &mut Vec<(u64, Seat)>) -> Result<usize, Refusal> {
         let _held = cancel::hold_off();
         self.start()?;
-        thread_end::call_at_end(leave_all);
         let guest = Guest::of(self.arena());
         let own = Producer::claim(self.arena().clone());
+        Ok(Self::add_seat(seats, (self.id, own.map_or(Seat::Guest(guest), Seat::Own))))
+    }
+
+    /// Returns the index of the new entry.
+    fn add_seat(seats: &mut Vec<(u64, Seat)>, seat: (u64, Seat)) -> usize {
+        thread_end::call_at_end(leave_all);
         // A closed client's arena is kept in memory by nothing but producers like these; it must
         // stay there while somebody holds a pointer into it.
         seats.retain(|(_, seat)| !seat.is_closed() || seat.has_open_claim());
@@ -426,8 +434,12 @@ impl Registry {
             let oldest = seats.iter().position(|(_, seat)| !seat.has_open_claim());
             seats.remove(oldest.unwrap_or(0));
         }
-        seats.push((self.id, own.map_or(Seat::Guest(guest), Seat::Own)));
-        Ok(seats.len() - 1)
+        // The fast path tries the first entry first, so rings go before buffers.
+        let is_buffer = |(id, _): &(u64, Seat)| id.cast_signed() < 0;
+        let index = seats.iter().position(is_buffer).filter(|_| !is_buffer(&seat));
+        let index = index.unwrap_or(seats.len());
+        seats.insert(index, seat);
+        index
     }
 
     #[cold]

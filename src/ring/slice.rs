@@ -14,9 +14,14 @@ use crate::common::ids::SourcePosition;
 use crate::common::ids::StreamId;
 use crate::record;
 use crate::record::Record;
+use crate::record::context;
+use crate::record::value::{FieldsBuf, Value};
 use crate::ring::arena::Route;
 use crate::ring::layout;
 use crate::ring::layout::kind;
+
+/// The attribute that says why a record of the flight recorder was shipped.
+const RECORDER_NAME: &str = "flight_recorder";
 
 /// What was read from a ring does not add up.
 pub(super) struct Damaged;
@@ -145,6 +150,42 @@ impl Slice {
                 }
             }
         }
+    }
+
+    /// Appends the records in `frames`, which are from a buffer of the flight recorder, and marks
+    /// them with `cause`. Stops at `limits`, and returns the bytes of `frames` that it has taken.
+    pub(super) fn push_recorded(
+        &mut self,
+        buffer: usize,
+        frames: &[u8],
+        cause: &str,
+        limits: Limits,
+    ) -> Result<usize, Damaged> {
+        let mut marker = FieldsBuf::default();
+        marker.push(RECORDER_NAME, Value::String(cause.as_bytes()));
+        self.begin_run(Some(RingId(u32::MAX - buffer as u32)));
+        let mut rest = frames;
+        while !rest.is_empty() && self.bytes.len() < limits.bytes && self.records < limits.records {
+            let (head, payload) = rest.split_first_chunk().ok_or(Damaged)?;
+            let (kind, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
+            rest = payload.get(layout::aligned(bytes)..).ok_or(Damaged)?;
+            if kind == kind::PAD {
+                continue;
+            }
+            let record = payload[..bytes].split_first_chunk().filter(|_| kind == kind::WHOLE);
+            let (record_head, body) = record.ok_or(Damaged)?;
+            let mut record_head: [u8; record::HEAD_BYTES] = *record_head;
+            record_head[3] &= !((StreamId::RECORDED >> 8) as u8);
+            let start = self.bytes.len();
+            self.bytes.extend_from_slice(head);
+            context::write_extended(record_head, body, marker.fields(), &mut self.bytes);
+            let bytes = self.bytes.len() - start - head.len();
+            let head = layout::frame_head(kind::WHOLE, bytes).to_le_bytes();
+            self.bytes[start..start + head.len()].copy_from_slice(&head);
+            self.bytes.resize(start + head.len() + layout::aligned(bytes), 0);
+            self.note_record(start);
+        }
+        Ok(frames.len() - rest.len())
     }
 
     /// Counts the record of the whole frame at `at`, and remembers the first one's time.

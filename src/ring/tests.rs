@@ -605,7 +605,7 @@ fn each_destination_of_a_shared_arena_gets_its_records_once() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("arena");
     let arena =
-        Arc::new(Arena::create_for(&routes, &options, |it| Mapping::create(&path, it)).unwrap());
+        Arc::new(Arena::create_for(&routes, 0, &options, |it| Mapping::create(&path, it)).unwrap());
     let (mut consumer, mut producer) = (Consumer::new(arena.clone()), None);
     let (mut expected, mut found) = ([const { Vec::new() }; 3], [const { Vec::new() }; 3]);
     let take = |consumer: &mut Consumer, records, found: &mut Vec<u64>| {

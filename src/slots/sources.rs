@@ -82,8 +82,8 @@ impl SourcesDir {
 ///
 /// What the system says; then the slot's spool must stay.
 pub(crate) fn keep_positions(slot: &Slot, positions: &[SourcePosition]) -> io::Result<()> {
-    // Messages that were sent are counted anew by each run.
-    let is_lasting = |source| source != SourceId::RINGS && source != SourceId::INBOX;
+    let of_one_run = [SourceId::RINGS, SourceId::INBOX, SourceId::RECORDER, SourceId::CRASH];
+    let is_lasting = |source| !of_one_run.contains(&source);
     let others = positions.iter().filter(|position| is_lasting(position.part.source));
     let text: String = others.map(line).collect();
     let dir = SourcesDir::of(slot).path();

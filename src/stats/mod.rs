@@ -290,7 +290,15 @@ impl Counters {
         let cluster_change = self.cluster_change.lock().clone();
         let adopted_unreported = self.batch.adopted_unreported.value();
         let recovery_failures = self.batch.recovery_failures.value();
-        Health { stats, blocked, problems, cluster_change, adopted_unreported, recovery_failures }
+        Health {
+            stats,
+            blocked,
+            problems,
+            cluster_change,
+            adopted_unreported,
+            recovery_failures,
+            unrecorded: 0,
+        }
     }
 }
 
@@ -306,6 +314,8 @@ pub(crate) struct Health {
     pub adopted_unreported: u64,
     /// Failed attempts to recover an orphan.
     pub recovery_failures: u64,
+    /// Calls that the flight recorder could not keep.
+    pub unrecorded: u64,
     /// Most serious first. Empty if the client is healthy.
     pub problems: Vec<Problem>,
 }

@@ -84,6 +84,15 @@ impl Monitor {
             );
             warn(WarningKind::Refused, count, message);
         }
+        let count = self.take_unreported("unrecorded", health.unrecorded, now, check);
+        if count > 0 {
+            let message = format!(
+                "the flight recorder skipped {}: they exceed 16 KB, or their threads have no \
+                 buffer; for more buffers, raise ring.bytes_max or lower recorder.bytes",
+                records(count)
+            );
+            warn(WarningKind::Configuration, count, message);
+        }
         if self.take_unreported("recovery", health.recovery_failures, now, check) > 0 {
             warn(WarningKind::Undelivered, 0, UNRECOVERED.to_owned());
         }

@@ -204,3 +204,26 @@ fn sites_are_merged_over_clients_and_escaped() {
     drop(clients);
     assert_eq!(shop.run("sites", &[]).0, 1);
 }
+
+#[test]
+fn dump_ships_the_flight_recorder_once_to_the_destinations_that_follow_the_level() {
+    let shop = Shop(Site::new());
+    assert_eq!(shop.open("").close(wait::PATIENCE).map(|_| shop.run("dump", &[]).0), Ok(1));
+    let warnings = shop.0.file("warnings.log");
+    let other = format!("destination.w=file://{}?level=warn", warnings.display());
+    let client = shop.open(&format!("level=info&recorder=debug&{other}"));
+    for text in ["first", "second"] {
+        client.debug(text);
+        assert_eq!(shop.run("dump", &[]), (0, "- shipping its records\n".to_owned()));
+    }
+    client.debug("never shipped");
+    client.close(wait::PATIENCE).unwrap();
+    let log = shop.log();
+    let lines = Vec::from_iter(log.lines().map(|line| line.split_once(' ').unwrap().1));
+    assert_eq!(lines, ["DEBUG first flight_recorder=dump", "DEBUG second flight_recorder=dump"]);
+    assert!(!warnings.exists() && !shop.control_file().exists());
+    let client = shop.open("");
+    client.info("started");
+    let advice = "- it has no flight recorder; set recorder=debug\n";
+    assert_eq!(shop.run("dump", &[]), (1, advice.to_owned()));
+}

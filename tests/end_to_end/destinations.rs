@@ -133,3 +133,23 @@ fn a_removed_or_truncated_arena_is_replaced_for_all() {
     assert_eq!(lines(&site, "main"), ["INFO before", "INFO after"].repeat(3));
     assert_eq!(lines(&site, "copy"), lines(&site, "main"));
 }
+
+#[test]
+fn one_may_be_more_verbose_while_the_others_follow_the_level() {
+    let site = Site::new();
+    let options = format!("level=warn,db=debug&destination.all={}?level=info", file(&site, "all"));
+    let client = Client::open(&url(&site, &options)).unwrap();
+    let log = |round: u32| {
+        logdrive::info!(client, "info {}", round);
+        client.named("db").debug(format!("debug {round}"));
+    };
+    log(1);
+    client.set_level(Severity::Info);
+    log(2);
+    client.set_level(Severity::Error);
+    log(3);
+    client.close(PATIENCE).unwrap();
+    let debug = |round| format!("DEBUG debug {round} logger=db");
+    assert_eq!(lines(&site, "main"), [debug(1), "INFO info 2".to_owned(), debug(2), debug(3)]);
+    assert_eq!(lines(&site, "all"), ["INFO info 1", "INFO info 2", "INFO info 3"]);
+}

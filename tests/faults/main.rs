@@ -44,6 +44,7 @@ mod pause;
 mod power_cut;
 mod rebuilt;
 mod receiver_kill;
+mod recorder;
 mod refusals;
 mod row;
 mod shared_memory;

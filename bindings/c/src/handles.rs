@@ -285,7 +285,13 @@ pub(crate) fn log(
 #[inline(always)]
 pub(crate) fn shortcut(handle: *const LoggerHandle, severity: i32) -> Option<(Shortcut, Severity)> {
     let severity = codes::severity(severity).ok()?;
-    levels::is_direct(handle.addr(), severity).then(|| (shortcut_of(handle), severity))
+    let mut shortcut = shortcut_of(handle);
+    if !levels::is_direct(handle.addr(), severity) {
+        std::hint::cold_path();
+        shortcut.client =
+            levels::is_recorded(handle.addr(), severity).then_some(!shortcut.client)?;
+    }
+    Some((shortcut, severity))
 }
 
 /// The key of a child logger matches no client, so its calls take the second path.

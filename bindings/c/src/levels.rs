@@ -1,14 +1,13 @@
 //! The table that `logdrive_is_enabled` reads inline: a byte per client, with a bit per severity.
 //!
-//! Some bits of a handle select the byte. It is 0 while no client owns it. A second table has the
-//! severities that can take the fast path.
+//! Some bits of a handle select the byte. It is 0 while no client owns it. Further tables have the
+//! severities that can take the fast path, to the rings or to the flight recorder.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use logdrive_bindings::guard;
 use logdrive_core::Severity;
 use logdrive_core::internals::client::levels::Thresholds;
-use logdrive_core::internals::record::directives::Threshold;
 
 /// The size of the table that logdrive_levels returns.
 pub const LOGDRIVE_LEVELS_COUNT: usize = 1024;
@@ -22,6 +21,7 @@ const SHARED: usize = LOGDRIVE_LEVELS_COUNT - 1;
 
 static LEVELS: [AtomicU8; LOGDRIVE_LEVELS_COUNT] = [const { AtomicU8::new(0) }; _];
 static DIRECT: [AtomicU8; LOGDRIVE_LEVELS_COUNT] = [const { AtomicU8::new(0) }; _];
+static RECORDED: [AtomicU8; LOGDRIVE_LEVELS_COUNT] = [const { AtomicU8::new(0) }; _];
 
 /// Returns the static table behind logdrive_is_enabled. Async-signal-safe.
 #[unsafe(no_mangle)]
@@ -34,8 +34,8 @@ fn index(handle: usize) -> usize {
     (handle >> LOGDRIVE_LEVELS_SHIFT) % LOGDRIVE_LEVELS_COUNT
 }
 
-fn bits_of(threshold: Threshold) -> u8 {
-    Severity::ALL.into_iter().map(|it| u8::from(threshold.allows(it)) << it as u8).sum()
+fn bits_of(is_set: &dyn Fn(Severity) -> bool) -> u8 {
+    Severity::ALL.into_iter().map(|it| u8::from(is_set(it)) << it as u8).sum()
 }
 
 /// Returns whether the tables have the client's actual levels.
@@ -48,6 +48,13 @@ fn is_exact(handle: usize) -> bool {
 pub(crate) fn is_direct(handle: usize, severity: Severity) -> bool {
     // Relaxed: a filter that publishes nothing.
     u32::from(DIRECT[index(handle)].load(Ordering::Relaxed)) >> severity as u32 & 1 != 0
+}
+
+/// Returns whether a call goes to the flight recorder for every origin.
+#[inline(always)]
+pub(crate) fn is_recorded(handle: usize, severity: Severity) -> bool {
+    // Relaxed: see `is_direct`.
+    u32::from(RECORDED[index(handle)].load(Ordering::Relaxed)) >> severity as u32 & 1 != 0
 }
 
 /// Draws handles until one selects a free byte, or the shared byte for the second time. The byte
@@ -71,12 +78,15 @@ pub(crate) fn claim(mut next_handle: impl FnMut() -> usize) -> usize {
 
 /// Copies the levels of an open client. Its byte is never 0, because the default level enables
 /// FATAL.
-pub(crate) fn update(handle: usize, Thresholds { lowest, direct, .. }: Thresholds) {
-    let (at, set) = (index(handle), |old: u8| (old != 0).then_some(bits_of(lowest)));
+pub(crate) fn update(handle: usize, thresholds: Thresholds) {
+    let enabled = bits_of(&|it| thresholds.lowest.allows(it));
+    let (at, set) = (index(handle), |old: u8| (old != 0).then_some(enabled));
     // SeqCst: the core repeats a notification that a concurrent change has outdated.
     if is_exact(handle) && LEVELS[at].fetch_update(Ordering::SeqCst, Ordering::SeqCst, set).is_ok()
     {
-        DIRECT[at].store(bits_of(direct), Ordering::SeqCst);
+        // SeqCst: as above.
+        DIRECT[at].store(bits_of(&|it| thresholds.is_direct(it)), Ordering::SeqCst);
+        RECORDED[at].store(bits_of(&|it| thresholds.is_recorded(it)), Ordering::SeqCst);
     }
 }
 
@@ -85,6 +95,7 @@ pub(crate) fn release(handle: usize) {
     if is_exact(handle) {
         // Relaxed: see `is_direct`.
         DIRECT[index(handle)].store(0, Ordering::Relaxed);
+        RECORDED[index(handle)].store(0, Ordering::Relaxed);
         LEVELS[index(handle)].store(0, Ordering::Relaxed);
     }
 }

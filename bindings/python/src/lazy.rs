@@ -94,7 +94,8 @@ impl LazyClient {
         let settings = config.settings()?;
         Client::probe(&config)?;
         let rules = settings.client.directives.rules().map(|(_, threshold)| threshold);
-        let floor = rules.chain(settings.level_floor().map(Threshold::from)).min();
+        let others = [settings.level_floor(), settings.ring.recorder].into_iter().flatten();
+        let floor = rules.chain(others.map(Threshold::from)).min();
         let client = Arc::new(Self {
             configured_floor: floor.unwrap_or(Threshold::OFF).number(),
             override_floor: AtomicU8::new(Threshold::OFF.number()),

@@ -3,6 +3,7 @@
 pub(crate) mod cat;
 pub(crate) mod doctor;
 pub(crate) mod drain;
+pub(crate) mod dump;
 pub(crate) mod exporter;
 pub(crate) mod level;
 pub(crate) mod manual;

@@ -21,6 +21,11 @@ impl Controlled for Calls {
         [level.to_string(), if rate_max == 0 { "off".to_owned() } else { format!("{rate_max}/s") }]
     }
 
+    fn dump(&self) -> bool {
+        self.lineage.node().iter().for_each(|it| it.registry().arena().recorder().request_dump());
+        self.levels.has_recorder()
+    }
+
     fn log_change(&self, text: &str) -> bool {
         let Some(registry) = self.lineage.node().map(|node| node.registry()) else { return false };
         let (severity, stream, ticks) = (Severity::Warn, StreamId(0), self.lineage.clock().ticks());

@@ -31,10 +31,26 @@ static CLIENTS: AtomicU64 = AtomicU64::new(0);
 pub struct Thresholds {
     /// Nothing below this is logged.
     pub lowest: Threshold,
-    /// From this on, calls can take the fast path.
+    /// From this on, calls can take the fast path, but see [`Thresholds::is_direct`].
     pub direct: Threshold,
     /// The most verbose level that `logdrive level` asks for, or `OFF`.
     pub overridden: Threshold,
+    /// Nothing below this reaches a destination unless the flight recorder ships it.
+    shipped: Threshold,
+    has_recorder: bool,
+    is_indirect: bool,
+}
+
+impl Thresholds {
+    /// Whether calls can take the fast path. Errors cannot if they trigger the flight recorder.
+    pub fn is_direct(&self, severity: Severity) -> bool {
+        self.direct.allows(severity) && !(self.has_recorder && severity >= Severity::Error)
+    }
+
+    /// Whether calls can take the fast path to the flight recorder, by the complement of the key.
+    pub fn is_recorded(&self, severity: Severity) -> bool {
+        self.lowest.allows(severity) && !self.shipped.allows(severity) && !self.is_indirect
+    }
 }
 
 /// The fields that every call reads come first, and fill one cache line.
@@ -46,9 +62,12 @@ pub(crate) struct Levels {
     is_indirect: bool,
     /// The level of the most verbose destination that has its own, or `OFF`.
     pub(super) floor: Threshold,
+    /// The level of the flight recorder, or `OFF`.
+    pub(super) recorder: Threshold,
     /// The lowest level that the application enables while there is an override, or else `OFF`.
     overridden_from: AtomicU8,
-    /// By severity: `key` if calls can take the fast path, otherwise 0, which no thread has bound.
+    /// By severity: `key` if calls can take the fast path, its complement if they can take that to
+    /// the flight recorder, and otherwise 0, which no thread has bound.
     direct_keys: [AtomicU64; Severity::ALL.len()],
     /// Identifies the client in a thread's bindings. Never 0, and never reused.
     key: AtomicU64,
@@ -70,12 +89,17 @@ struct Watcher {
 }
 
 impl Levels {
-    pub(super) fn new(directives: &Directives, floor: Option<Severity>, is_indirect: bool) -> Self {
+    pub(super) fn new(
+        directives: &Directives,
+        [floor, recorder]: [Option<Severity>; 2],
+        is_indirect: bool,
+    ) -> Self {
         let levels = Self {
             lowest: AtomicU8::new(0),
             highest: AtomicU8::new(0),
             is_indirect,
             floor: floor.map_or(Threshold::OFF, Threshold::from),
+            recorder: recorder.map_or(Threshold::OFF, Threshold::from),
             overridden_from: AtomicU8::new(0),
             state: AtomicU64::new(0),
             direct_keys: Default::default(),
@@ -96,6 +120,11 @@ impl Levels {
     pub(super) fn may_enable(&self, severity: Severity) -> bool {
         // Relaxed: a filter; threads may see a change a moment later.
         severity as u8 >= self.lowest.load(Ordering::Relaxed)
+    }
+
+    #[inline(always)]
+    pub(super) fn has_recorder(&self) -> bool {
+        self.recorder != Threshold::OFF
     }
 
     /// Whether every directive enables this severity.
@@ -295,18 +324,25 @@ impl Levels {
             let overridden_from = overridden.map_or(Threshold::OFF, |_| own);
             let overridden = overridden.unwrap_or(Threshold::OFF);
             // An override never hides a call from the library; see `Logger::enables`.
-            let lowest = own.min(overridden).min(self.floor);
+            let shipped = own.min(overridden).min(self.floor);
+            let (lowest, has_recorder) = (shipped.min(self.recorder), self.has_recorder());
             let direct = if self.is_indirect || is_limited { Threshold::OFF } else { highest };
+            let is_indirect = self.is_indirect;
+            let thresholds =
+                Thresholds { lowest, direct, overridden, shipped, has_recorder, is_indirect };
             // SeqCst: as above.
             self.lowest.store(lowest.number(), Ordering::SeqCst);
             self.overridden_from.store(overridden_from.number(), Ordering::SeqCst);
             self.highest.store(highest.number(), Ordering::SeqCst);
             for (severity, slot) in Severity::ALL.into_iter().zip(&self.direct_keys) {
+                let recorded = if thresholds.is_recorded(severity) { !key } else { 0 };
                 // SeqCst: as above.
-                slot.store(if direct.allows(severity) { key } else { 0 }, Ordering::SeqCst);
+                slot.store(
+                    if thresholds.is_direct(severity) { key } else { recorded },
+                    Ordering::SeqCst,
+                );
             }
             let watchers = std::iter::successors(self.watchers.get(), |it| it.next.get());
-            let thresholds = Thresholds { lowest, direct, overridden };
             watchers.for_each(|watcher| (watcher.notify.0)(thresholds));
             published = Some(now);
         }

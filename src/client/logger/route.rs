@@ -1,8 +1,8 @@
 //! Decides whether a call that is not on the fast path is logged, and to which stream.
 //!
 //! Each call is routed once, before it is formatted: by the level of its origin, and then by the
-//! rate limit of its site. A call that only a more verbose destination wants is marked in its
-//! stream ID.
+//! rate limit of its site. A call that only a more verbose destination or the flight recorder
+//! wants is marked in its stream ID.
 
 use crate::client::logger::Logger;
 use crate::client::logger::levels::Thresholds;
@@ -41,7 +41,8 @@ impl Logger {
         let is_enabled = self.calls.levels.always_enables(severity)
             || self.enables(severity, hash, &|| Label::of_id(id).origin);
         self.route_by_level(severity, is_enabled)
-            .filter(|_| self.is_within_rate(hash, &|| Label::of_id(id)))
+            .filter(|it| it.stream.is_recorded() || self.is_within_rate(hash, &|| Label::of_id(id)))
+            .inspect(|route| self.dump_if_error(*route))
     }
 
     /// Routes any other call. `label` runs only if directives or a rate limit need it.
@@ -55,12 +56,18 @@ impl Logger {
             true => self.route_labelled(severity, label()),
             false => Some(Route { severity, stream: self.stream }),
         }
+        .inspect(|route| self.dump_if_error(*route))
     }
 
     #[inline(never)]
     fn route_labelled(&self, severity: Severity, label: Label<'_>) -> Option<Route> {
-        self.route_by_level(severity, self.directives_enable(severity, label.origin))
-            .filter(|_| !label.is_site() || self.is_within_rate(label.site_hash(), &|| label))
+        self.route_by_level(severity, self.directives_enable(severity, label.origin)).filter(
+            |route| {
+                route.stream.is_recorded()
+                    || !label.is_site()
+                    || self.is_within_rate(label.site_hash(), &|| label)
+            },
+        )
     }
 
     /// `is_enabled` is the answer of the directives.
@@ -71,9 +78,24 @@ impl Logger {
             false if self.calls.levels.floor.allows(severity) => {
                 StreamId(self.stream.0 | StreamId::BELOW_LEVEL)
             }
+            false if self.calls.levels.recorder.allows(severity) => {
+                StreamId(self.stream.0 | StreamId::RECORDED)
+            }
             false => return None,
         };
         Some(Route { severity, stream })
+    }
+
+    /// An error ships what the flight recorder has of its thread.
+    #[inline(always)]
+    fn dump_if_error(&self, Route { severity, stream }: Route) {
+        if severity >= Severity::Error
+            && !stream.is_recorded()
+            && self.calls.levels.has_recorder()
+            && let Some(node) = self.calls.lineage.node()
+        {
+            node.registry().dump_thread();
+        }
     }
 
     fn directives_enable(&self, severity: Severity, origin: Origin<'_>) -> bool {
@@ -112,9 +134,12 @@ impl Logger {
 /// For bindings and framework adapters.
 #[doc(hidden)]
 impl Logger {
-    /// Returns whether the directives for `origin`, or a destination, enable this severity.
+    /// Returns whether the directives for `origin`, a destination or the flight recorder enable
+    /// this severity.
     pub fn is_enabled_for(&self, severity: Severity, origin: Origin<'_>) -> bool {
-        self.calls.levels.floor.allows(severity) || self.directives_enable(severity, origin)
+        let levels = &self.calls.levels;
+        levels.floor.min(levels.recorder).allows(severity)
+            || self.directives_enable(severity, origin)
     }
 
     /// Returns whether the origin of a call decides if it is logged.
@@ -186,6 +211,21 @@ mod tests {
 
     fn end_window(client: &Client) {
         client.calls.lineage.node().unwrap().registry().summarize_suppressed(false);
+    }
+
+    #[test]
+    fn recorded_calls_take_the_fast_path_until_the_level_includes_them() {
+        let client = open("level=info&recorder=debug");
+        let fast = |severity| client.shortcut(severity)?.log(severity, severity.name().as_bytes());
+        client.debug("binds the buffer");
+        client.info("binds the ring");
+        assert_eq!(
+            Severity::ALL.map(|it| fast(it).is_some()),
+            [false, true, true, true, false, false]
+        );
+        assert_eq!(texts(&client), ["binds the ring", "INFO", "WARN"]);
+        client.set_level(Severity::Debug);
+        assert!(fast(Severity::Debug).is_some() && texts(&client) == ["DEBUG"]);
     }
 
     #[test]

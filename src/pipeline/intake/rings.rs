@@ -157,8 +157,8 @@ impl State {
             // If the name stays, the next arena is in private memory.
             let _gone = fs::remove_file(path);
         }
-        let private =
-            |_| Arena::create_for(self.arena().routes(), &self.options, Mapping::anonymous);
+        let (routes, bytes) = (self.arena().routes(), self.arena().recorder().buffer_bytes());
+        let private = |_| Arena::create_for(routes, bytes, &self.options, Mapping::anonymous);
         match self.create_successor(&self.destinations[0].path).or_else(private) {
             Ok(next) => {
                 self.begin_arena(&next);
@@ -193,8 +193,8 @@ impl State {
     }
 
     fn create_successor(&self, path: &Path) -> io::Result<Arena> {
-        let (routes, prepare) = (self.arena().routes(), Arena::allocate_directory);
-        prepare::create_arena(path, routes, &self.options, self.is_sparse, prepare)
+        let parts = (self.arena().routes(), self.arena().recorder().buffer_bytes());
+        prepare::create_arena(path, parts, &self.options, self.is_sparse, Arena::allocate_directory)
     }
 
     /// Keeps memory ready, so that calls neither allocate nor take page faults.
@@ -248,11 +248,13 @@ impl State {
         self.consumer.reclaim_closed();
         self.apply_limits();
         self.resize(now);
+        self.arena().recorder().note_alive(self.clock.ticks());
         if self.looked_at.is_none_or(|at| now.since(at) >= LOOK_INTERVAL) {
             if self.looked_at.replace(now).is_none() {
                 self.tell_private_memory();
             }
             self.store_time_anchor();
+            self.arena().recorder().allow_dumps();
             self.replace_nameless_arena();
             let path = &self.destinations[0].path;
             let is_limited = self.arena().is_sparse() && prepare::is_left_to_others(path);

@@ -31,7 +31,7 @@ pub(crate) struct Route {
 
 impl Route {
     /// A single destination without redaction.
-    pub(super) fn plain(instance: InstanceId) -> Self {
+    pub(crate) fn plain(instance: InstanceId) -> Self {
         Self { instance, name: String::new(), topic: String::new(), level: None, redact: None }
     }
 
@@ -129,6 +129,15 @@ impl<'a> Progress<'a> {
 
     pub(crate) fn store_reported_refusals(self, reason: Refusal, count: u64) {
         self.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).store_release(count);
+    }
+
+    /// Whether recovery has committed the record that reports the owner's crash.
+    pub(crate) fn is_crash_reported(self) -> bool {
+        self.word(layout::CRASH_REPORTED_AT).load_acquire() != 0
+    }
+
+    pub(crate) fn note_crash_reported(self) {
+        self.word(layout::CRASH_REPORTED_AT).store_release(1);
     }
 
     /// Record numbers below this are used, even if the spool has lost their records.

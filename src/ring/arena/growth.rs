@@ -110,6 +110,15 @@ impl Arena {
         Ok(())
     }
 
+    /// Allocates a range outside the chunks and prefixes, unless the arena may not grow.
+    pub(in crate::ring) fn allocate_more(&self, at: usize, bytes: usize) -> io::Result<()> {
+        match (self.is_sparse(), self.pool.is_exhausted()) {
+            (false, _) => Ok(()),
+            (true, true) => Err(io::ErrorKind::StorageFull.into()),
+            (true, false) => self.memory.allocate(at, bytes),
+        }
+    }
+
     /// Allocates the whole ring directory, which a successor needs before it takes over.
     pub(crate) fn allocate_directory(&self) -> io::Result<()> {
         self.extend(Prefix::Rings, self.locate(Prefix::Rings).2)

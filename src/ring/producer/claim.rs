@@ -54,7 +54,7 @@ impl Producer {
         if self.open.is_some() {
             return Err(Refusal::Reentrant);
         }
-        if !self.arena.admits(stream, severity) {
+        if !self.admits(stream, severity) {
             return Err(Refusal::SpoolFull);
         }
         let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes_max);

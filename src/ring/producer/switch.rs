@@ -27,7 +27,9 @@ impl Producer {
     #[inline(never)]
     pub(super) fn switch_chunk(&mut self) -> bool {
         let is_plain = self.open.is_none() && self.reserve.from.is_none();
-        let Some(chunk) = self.chunk.filter(|_| is_plain) else { return false };
+        let Some(chunk) = self.chunk.filter(|_| is_plain) else {
+            return is_plain && self.enter_next_block();
+        };
         let link = self.arena.chunk_word(chunk, layout::CHUNK_NEXT_AT);
         if link.load_own() != 0 {
             return false;

@@ -1,0 +1,69 @@
+//! `logdrive dump`: makes running processes ship their flight recorders.
+
+use std::error::Error;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::cli::Outcome;
+use crate::cli::control::{Answer, Application};
+use crate::cli::processes::Process;
+use crate::common::stdio;
+use crate::pipeline::control::DUMP;
+use crate::record::line;
+use crate::slots::control::Request;
+use crate::sys::uptime;
+
+/// How long a request stays valid if this command is killed before it removes it.
+const VALIDITY: Duration = Duration::from_secs(10);
+
+/// Make running processes ship the records in their flight recorders.
+///
+/// Every process with this name and the `recorder` option sends them to its destination, marked
+/// with flight_recorder=dump. No record is sent twice. Run it as the processes' user or as root.
+///
+/// Exits with 1 if a process has not followed the request, or if none has confirmed it.
+#[derive(clap::Args)]
+#[command(after_help = "Example:
+  logdrive dump shop")]
+pub(crate) struct Arguments {
+    /// The `name` option of the processes.
+    name: String,
+    /// Search this ring.dir or spool.dir instead of the default locations. May be repeated.
+    #[arg(long = "dir", value_name = "DIR")]
+    dirs: Vec<PathBuf>,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
+    let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
+    let mut application = Application::new(&arguments.name, &arguments.dirs)?;
+    if application.running().is_empty() {
+        stdio::print("no running process has this name; see `logdrive top`\n")?;
+        return Ok(Outcome::Bad);
+    }
+    let from = uptime::now();
+    let request =
+        Request { key: DUMP.to_owned(), from, until: from + VALIDITY, value: "all".to_owned() };
+    application.replace(&[DUMP], std::slice::from_ref(&request))?;
+    let answers = application.await_answers(|applied| applied.contains(&request.id().as_str()));
+    application.replace(&[DUMP], &[])?;
+    let (mut has_shipped, mut has_failed) = (false, false);
+    for (process, answer) in &answers {
+        let outcome = judge(process, answer);
+        has_shipped |= outcome.is_ok() && *answer == Answer::Confirmed;
+        has_failed |= outcome.is_err();
+        let pid = process.pid.map_or("?".to_owned(), |pid| pid.to_string());
+        let text = line::plain(outcome.unwrap_or_else(|reason| reason).as_bytes());
+        stdio::print(&format!("PID {pid}: {text}\n"))?;
+    }
+    Ok(if has_shipped && !has_failed { Outcome::Good } else { Outcome::Bad })
+}
+
+fn judge<'a>(process: &Process, answer: &'a Answer) -> Result<&'a str, &'a str> {
+    match answer {
+        Answer::Confirmed if process.control["dumped"] == true => Ok("shipping its records"),
+        Answer::Confirmed => Err("it has no flight recorder; set recorder=debug"),
+        Answer::Idle => Ok("it has not logged yet"),
+        Answer::Refused(reason) => Err(reason),
+        Answer::Missing => Err("no answer; it may be stopped"),
+    }
+}

@@ -1,0 +1,69 @@
+//! The FATAL record with which recovery reports the crash of a process that had a flight recorder.
+
+use std::sync::Arc;
+
+use crate::common::clock::{Calibration, UtcMillis};
+use crate::common::ids::{PartId, SourceId, SourcePosition, StreamId};
+use crate::record::{Record, Severity};
+use crate::ring::{Arena, Slice, slice};
+
+/// The group with the report names this position, so an interrupted recovery does not repeat it.
+const REPORTED: SourcePosition =
+    SourcePosition { part: PartId { source: SourceId::CRASH, index: 0 }, place: 1 };
+
+/// A crash that is not yet reported to a destination.
+pub(super) struct Crash {
+    arena: Arc<Arena>,
+    destination: usize,
+    pid: u64,
+    /// The latest time at which the process is known to have run.
+    ticks: u64,
+}
+
+impl Crash {
+    /// `committed` are the positions in the destination's spool.
+    pub(super) fn of(
+        arena: &Arc<Arena>,
+        destination: usize,
+        committed: &[SourcePosition],
+    ) -> Option<Self> {
+        let (pid, ticks) = arena.recorder().crash()?;
+        let crash = Self { arena: arena.clone(), destination, pid, ticks };
+        crash.unless_in(committed).filter(|_| !arena.progress(destination).is_crash_reported())
+    }
+
+    /// Notes the times of recovered records. Appends the report if these are the last ones.
+    pub(super) fn report(&mut self, slice: &mut Slice, is_last: bool, calibration: &Calibration) {
+        let times = slice.encoded_records().filter_map(slice::ticks_of);
+        self.ticks = times.fold(self.ticks, u64::max);
+        if !is_last {
+            return;
+        }
+        // Without a time, it died before its batcher ran, and the calibration is of now.
+        let ticks = if self.ticks == 0 { calibration.ticks } else { self.ticks };
+        let time = UtcMillis((calibration.wall_nanos_of(ticks) / 1_000_000).cast_signed());
+        let (pid, instance) = (self.pid, self.arena.instance());
+        let body = format!(
+            "logdrive: process {pid} (instance {instance}) died without closing its client; it \
+             last ran at {time}"
+        );
+        slice.push(&Record {
+            severity: Severity::Fatal,
+            stream: StreamId(0),
+            ticks,
+            key: None,
+            attributes: &[("crashed_pid", pid.to_string().as_bytes())],
+            body: body.as_bytes(),
+        });
+        slice.note(REPORTED);
+    }
+
+    /// Returns `None` if the report is among the `committed` positions.
+    pub(super) fn unless_in(self, committed: &[SourcePosition]) -> Option<Self> {
+        if committed.contains(&REPORTED) {
+            self.arena.progress(self.destination).note_crash_reported();
+            return None;
+        }
+        Some(self)
+    }
+}

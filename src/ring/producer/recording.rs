@@ -1,0 +1,65 @@
+//! A producer that writes to a buffer of the flight recorder. It differs from that of a ring only
+//! in where it continues when its block is full.
+
+use std::sync::Arc;
+
+use crate::common::ids::{RingId, StreamId};
+use crate::record::Severity;
+use crate::ring::arena::Arena;
+use crate::ring::layout;
+use crate::ring::producer::Producer;
+
+#[derive(Clone, Copy)]
+pub(super) struct Recording {
+    buffer: usize,
+    /// Whether the records are to be shipped when the producer is dropped.
+    is_dumped: bool,
+}
+
+impl Recording {
+    pub(super) fn end(self, arena: &Arena) {
+        arena.recorder().buffer(self.buffer).leave(self.is_dumped);
+        arena.note_freed_buffer();
+    }
+}
+
+impl Producer {
+    /// Claims a buffer of the flight recorder for the calling thread, if one is free.
+    pub(in crate::ring) fn claim_buffer(arena: Arc<Arena>) -> Option<Self> {
+        let buffer = arena.recorder().claim()?;
+        let entry = arena.recorder().buffer(buffer).entry();
+        let mut producer = Self::with_entry(arena, RingId(0), entry, true);
+        producer.recording = Some(Recording { buffer, is_dumped: false });
+        Some(producer)
+    }
+
+    /// Has the buffer's records shipped once this producer is dropped. Returns `false`, having done
+    /// nothing, if there are none, a claim is open, or the rate limit is reached.
+    pub(in crate::ring) fn dump_on_drop(&mut self) -> bool {
+        let (recorder, is_open) = (self.arena.recorder(), self.open.is_some());
+        let Some(recording) = &mut self.recording else { return false };
+        recording.is_dumped =
+            !is_open && recorder.buffer(recording.buffer).has_records() && recorder.take_dump();
+        recording.is_dumped
+    }
+
+    /// Continues in the buffer's oldest block. Returns `false` for the producer of a ring.
+    #[inline(never)]
+    pub(super) fn enter_next_block(&mut self) -> bool {
+        let Some(Recording { buffer, .. }) = self.recording else { return false };
+        self.pad();
+        self.cursor = self.arena.recorder().buffer(buffer).enter_block(self.position);
+        true
+    }
+
+    /// A full spool does not concern records that are not shipped.
+    pub(super) fn admits(&self, stream: StreamId, severity: Severity) -> bool {
+        self.recording.is_some() || self.arena.admits(stream, severity)
+    }
+
+    /// In a buffer, a record cannot span blocks.
+    pub(super) fn record_bytes_max(&self) -> usize {
+        let block_bytes = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
+        self.arena.record_bytes_max().min(self.recording.map_or(usize::MAX, |_| block_bytes))
+    }
+}

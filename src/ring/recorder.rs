@@ -1,0 +1,420 @@
+//! The flight recorder: per-thread buffers that overwrite themselves, at the end of the arena.
+//!
+//! A buffer is a circle of blocks with ring frames. Its thread writes with an ordinary
+//! producer, and raises the buffer's *floor* before it reuses a block. A reader copies frames
+//! and then checks the floor, as with a seqlock, so it never keeps a torn record.
+//!
+//! On an error, the thread hands its buffer over and takes another one. Like a ring, a buffer has
+//! a committed position for each destination, so each record is shipped once (I3).
+
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence};
+
+use crate::common::ids::{DESTINATIONS_MAX, PartId, SourceId, SourcePosition};
+use crate::ring::arena::Arena;
+use crate::ring::layout;
+use crate::ring::layout::recorder::{
+    ALIVE_AT, BLOCKS_AT, BLOCKS_MIN, BUFFERS_AT, COMMITTED_AT, FLOOR_AT, HANDED_OVER, PID_AT,
+    START_AT, USED_AT,
+};
+use crate::ring::layout::state::{FREE, LIVE};
+use crate::ring::position::Word;
+use crate::ring::raw::{Cursor, Memory, Words};
+use crate::ring::slice::{Limits, Slice};
+
+const BLOCK: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
+/// The buffers take about half as much as the rings, within these numbers of threads.
+const BUFFERS_MIN: usize = 8;
+const BUFFERS_MAX: usize = 1024;
+/// The most buffers that errors hand over between two calls of [`Recorder::allow_dumps`].
+const ERROR_DUMPS_MAX: u32 = 10;
+const _: () = assert!(COMMITTED_AT + DESTINATIONS_MAX * 8 <= layout::RING_STATE_AT);
+
+/// The place of the buffers in an arena, and the state that only its process needs.
+#[derive(Default)]
+pub(super) struct Buffers {
+    at: usize,
+    /// 0 without a recorder.
+    count: usize,
+    blocks: usize,
+    dumps_left: AtomicU32,
+    /// Set once the process is ending normally.
+    has_ended: AtomicBool,
+    /// Rises with each request to ship all buffers.
+    requests: AtomicU64,
+    skipped: AtomicU64,
+}
+
+impl Buffers {
+    /// Buffers of `bytes` each, or none if that is 0, after the parts that `description` covers.
+    pub(super) fn new(description: &layout::Description, bytes: usize) -> Self {
+        let (at, blocks) = (description.arena_bytes(), bytes / layout::CHUNK_BYTES);
+        let count = (description.chunk_count as usize / 2).checked_div(blocks);
+        let count = count.map_or(0, |count| count.clamp(BUFFERS_MIN, BUFFERS_MAX));
+        Self { at, count, blocks, dumps_left: ERROR_DUMPS_MAX.into(), ..Self::default() }
+    }
+
+    /// Those that a header describes, or `None` if they do not fit the mapping.
+    pub(super) fn read(memory: &Memory, at: usize) -> Option<Self> {
+        let [count, blocks] = [BUFFERS_AT, BLOCKS_AT].map(|at| memory.word(at).load_own() as usize);
+        let bytes = count.checked_mul(blocks)?.checked_mul(layout::CHUNK_BYTES)?;
+        let is_valid = count == 0 || count <= BUFFERS_MAX && blocks >= BLOCKS_MIN;
+        (is_valid && at.checked_add(bytes)? <= memory.len()).then(|| Self {
+            at,
+            count,
+            blocks,
+            ..Self::default()
+        })
+    }
+
+    pub(super) fn write(&self, memory: &Memory) {
+        memory.word(BUFFERS_AT).store_release(self.count as u64);
+        memory.word(BLOCKS_AT).store_release(self.blocks as u64);
+    }
+
+    /// The end of the arena.
+    pub(super) fn end(&self) -> usize {
+        self.buffer_at(self.count)
+    }
+
+    fn buffer_at(&self, index: usize) -> usize {
+        self.at + index * self.blocks * layout::CHUNK_BYTES
+    }
+}
+
+/// The flight recorder of an arena. Without one, it has no buffers and does nothing.
+#[derive(Clone, Copy)]
+pub(crate) struct Recorder<'a> {
+    pub(super) arena: &'a Arena,
+    pub(super) buffers: &'a Buffers,
+}
+
+/// One thread's buffer.
+#[derive(Clone, Copy)]
+pub(super) struct Buffer<'a> {
+    memory: &'a Memory,
+    at: usize,
+    blocks: u64,
+}
+
+impl<'a> Recorder<'a> {
+    /// The size of a buffer, or 0 without a recorder.
+    pub(crate) fn buffer_bytes(self) -> usize {
+        self.buffers.blocks * layout::CHUNK_BYTES
+    }
+
+    fn word(self, at: usize) -> &'a AtomicU64 {
+        self.arena.memory().word(at)
+    }
+
+    pub(super) fn buffer(self, index: usize) -> Buffer<'a> {
+        let (at, blocks) = (self.buffers.buffer_at(index), self.buffers.blocks as u64);
+        Buffer { memory: self.arena.memory(), at, blocks }
+    }
+
+    /// The number of buffers that have memory.
+    fn used(self) -> usize {
+        self.word(USED_AT).load_acquire().min(self.buffers.count as u64) as usize
+    }
+
+    /// Takes a free buffer for the calling thread, and discards what another thread left in it.
+    pub(super) fn claim(self) -> Option<usize> {
+        for index in 0..self.buffers.count {
+            let buffer = self.buffer(index);
+            if index >= self.used() {
+                self.arena.allocate_more(buffer.at, self.buffer_bytes()).ok()?;
+                // Release: pairs with the load in `used`.
+                self.word(USED_AT).fetch_max(index as u64 + 1, Ordering::Release);
+            }
+            // Acquire: pairs with the store that freed it. Relaxed: a failure reads nothing.
+            let (won, lost) = (Ordering::Acquire, Ordering::Relaxed);
+            if buffer.state().compare_exchange(FREE, LIVE, won, lost).is_ok() {
+                let start = buffer.tail().max(self.word(START_AT).load_own());
+                let start = start.next_multiple_of(BLOCK);
+                buffer.word(FLOOR_AT).store_release(start);
+                buffer.word(layout::RING_TAIL_AT).store_release(start);
+                return Some(index);
+            }
+        }
+        None
+    }
+
+    /// Returns whether the rate limit admits one more dump for an error.
+    pub(super) fn take_dump(self) -> bool {
+        let take = |left: u32| left.checked_sub(1);
+        // Relaxed: a counter.
+        self.buffers.dumps_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
+    }
+
+    /// Starts the next period of the rate limit.
+    pub(crate) fn allow_dumps(self) {
+        // Relaxed: a counter.
+        self.buffers.dumps_left.store(ERROR_DUMPS_MAX, Ordering::Relaxed);
+    }
+
+    /// Asks the batchers to ship all buffers.
+    pub(crate) fn request_dump(self) {
+        // Relaxed: the batchers poll it.
+        self.buffers.requests.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts a record that was too large for a block, or whose thread has no buffer.
+    pub(crate) fn count_skipped(self) {
+        // Relaxed: a counter.
+        self.buffers.skipped.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn skipped(self) -> u64 {
+        // Relaxed: a counter.
+        self.buffers.skipped.load(Ordering::Relaxed)
+    }
+
+    /// Frees the buffers that were handed over and that every destination has committed.
+    pub(super) fn reclaim(self) {
+        for buffer in (0..self.used()).map(|index| self.buffer(index)) {
+            let is_committed = |index| buffer.committed(index).load_own() >= buffer.tail();
+            if buffer.is_handed_over() && (0..self.arena.routes().len()).all(is_committed) {
+                buffer.state().store_release(FREE);
+                self.arena.note_freed_buffer();
+            }
+        }
+    }
+
+    /// Takes over from the recorder of a replaced arena. Positions continue from `start`.
+    pub(super) fn succeed(self, old: Recorder<'_>, start: u64) {
+        self.word(START_AT).store_release(start);
+        // Relaxed: nobody else has this arena yet.
+        self.buffers.skipped.store(old.skipped(), Ordering::Relaxed);
+        // SeqCst: see `note_running`.
+        self.buffers
+            .has_ended
+            .store(old.buffers.has_ended.load(Ordering::SeqCst), Ordering::SeqCst);
+        self.note_running();
+        old.note_end();
+    }
+
+    /// From now on, the end of this process counts as a crash.
+    pub(crate) fn note_running(self) {
+        if self.buffers.count > 0 {
+            // SeqCst: either the load sees the flag, or `note_end` overwrites this store.
+            self.word(PID_AT).store(std::process::id().into(), Ordering::SeqCst);
+            if self.buffers.has_ended.load(Ordering::SeqCst) {
+                self.note_end();
+            }
+        }
+    }
+
+    /// Notes a time at which the process was running.
+    pub(crate) fn note_alive(self, ticks: u64) {
+        self.word(ALIVE_AT).store_release(ticks);
+    }
+
+    /// The process is closing the client or exiting normally.
+    pub(crate) fn note_end(self) {
+        // SeqCst, both: see `note_running`.
+        self.buffers.has_ended.store(true, Ordering::SeqCst);
+        self.word(PID_AT).store(0, Ordering::SeqCst);
+    }
+
+    /// Of an orphan's arena: the ID of its process if that crashed, and the last time, in ticks, at
+    /// which its batcher ran.
+    pub(crate) fn crash(self) -> Option<(u64, u64)> {
+        let pid = self.word(PID_AT).load_acquire();
+        (self.buffers.count > 0 && pid != 0).then(|| (pid, self.word(ALIVE_AT).load_acquire()))
+    }
+
+    /// Notes that a destination has committed `positions`.
+    pub(super) fn release(self, destination: usize, positions: &[SourcePosition]) {
+        for (index, position) in SourcePosition::of_source(positions, SourceId::RECORDER) {
+            if (index as usize) < self.used() {
+                let committed = self.buffer(index as usize).committed(destination);
+                committed.store_release(committed.load_own().max(position));
+            }
+        }
+    }
+}
+
+impl<'a> Buffer<'a> {
+    fn word(self, at: usize) -> &'a AtomicU64 {
+        self.memory.word(self.at + at)
+    }
+
+    fn state(self) -> &'a AtomicU64 {
+        self.word(layout::RING_STATE_AT)
+    }
+
+    fn committed(self, destination: usize) -> &'a AtomicU64 {
+        self.word(COMMITTED_AT + destination * 8)
+    }
+
+    pub(super) fn tail(self) -> u64 {
+        self.word(layout::RING_TAIL_AT).load_acquire()
+    }
+
+    fn floor(self) -> u64 {
+        self.word(FLOOR_AT).load_acquire()
+    }
+
+    fn is_handed_over(self) -> bool {
+        self.state().load_acquire() == HANDED_OVER
+    }
+
+    /// Whether its thread has written anything.
+    pub(super) fn has_records(self) -> bool {
+        self.tail() > self.floor()
+    }
+
+    /// The words that a [`Producer`](crate::ring::Producer) uses like those of a ring.
+    pub(super) fn entry(self) -> Words {
+        self.memory.words(self.at, layout::RING_BYTES)
+    }
+
+    fn offset_of(self, position: u64) -> usize {
+        self.at + layout::RING_BYTES + (position % (self.blocks * BLOCK)) as usize
+    }
+
+    /// Gives up the oldest block, and returns it for the frames from `position` on.
+    pub(super) fn enter_block(self, position: u64) -> Cursor {
+        let floor = position.saturating_sub((self.blocks - 1) * BLOCK);
+        self.word(FLOOR_AT).store_release(floor.max(self.floor()));
+        // Release: pairs with the fence in `copy`. A reader that sees new bytes sees this floor.
+        fence(Ordering::Release);
+        self.memory.cursor(self.offset_of(position - position % BLOCK), BLOCK as usize)
+    }
+
+    /// Ends its thread's use. With `is_dumped`, it stays taken until its records are committed.
+    pub(super) fn leave(self, is_dumped: bool) {
+        self.state().store_release(if is_dumped { HANDED_OVER } else { FREE });
+    }
+
+    /// Replaces `frames` with the bytes from `position` to `end` or to the end of the block.
+    /// Returns false if they were overwritten meanwhile.
+    fn copy(self, position: u64, end: u64, frames: &mut Vec<u8>) -> bool {
+        frames.clear();
+        let bytes = (end - position).min(BLOCK - position % BLOCK);
+        self.memory.read(self.offset_of(position), bytes as usize, frames);
+        // Acquire: pairs with the fence in `enter_block`.
+        fence(Ordering::Acquire);
+        self.floor() <= position
+    }
+}
+
+/// What one destination has read of one buffer.
+#[derive(Clone, Copy, Default)]
+struct Read {
+    position: u64,
+    /// What the last sealed slice said of `position`.
+    sealed: u64,
+    /// Records below this position are to be shipped.
+    end: u64,
+    /// `end` at the last flush.
+    mark: u64,
+    /// The value of the attribute that marks them.
+    cause: &'static str,
+}
+
+/// Reads, for one destination, the buffers that are to be shipped.
+#[derive(Clone, Default)]
+pub(super) struct Dumps {
+    reads: Vec<Read>,
+    /// The requests that `reads` covers.
+    requests: u64,
+}
+
+impl Dumps {
+    /// For an orphan, whose spool has the positions `committed`. A crash makes all buffers due.
+    pub(super) fn adopt(
+        recorder: Recorder<'_>,
+        destination: usize,
+        committed: &[SourcePosition],
+    ) -> Self {
+        recorder.release(destination, committed);
+        let mut dumps = Self::default();
+        dumps.find(recorder, recorder.crash().map(|_| "crash"));
+        for (index, read) in dumps.reads.iter_mut().enumerate() {
+            read.position = recorder.buffer(index).committed(destination).load_acquire();
+            read.sealed = read.position;
+        }
+        dumps
+    }
+
+    /// Finds the buffers that were handed over, and with `cause_for_all` the others too.
+    fn find(&mut self, recorder: Recorder<'_>, cause_for_all: Option<&'static str>) {
+        self.reads.resize(recorder.used(), Read::default());
+        for (index, read) in self.reads.iter_mut().enumerate() {
+            let buffer = recorder.buffer(index);
+            if let Some(cause) = buffer.is_handed_over().then_some("error").or(cause_for_all) {
+                (read.end, read.cause) = (buffer.tail(), cause);
+            }
+        }
+    }
+
+    fn find_requested(&mut self, recorder: Recorder<'_>) {
+        // Relaxed: see `request_dump`.
+        let requests = recorder.buffers.requests.load(Ordering::Relaxed);
+        let is_requested = std::mem::replace(&mut self.requests, requests) != requests;
+        self.find(recorder, is_requested.then_some("dump"));
+    }
+
+    /// Appends the records that are due until `slice` is full. Returns whether more are waiting.
+    pub(super) fn drain(
+        &mut self,
+        recorder: Recorder<'_>,
+        destination: usize,
+        slice: &mut Slice,
+        limits: Limits,
+    ) -> bool {
+        self.find_requested(recorder);
+        // A destination with a level of its own has had all the records that it wants.
+        let is_wanted = recorder.arena.routes()[destination].level.is_none();
+        let mut frames = Vec::new();
+        for (index, read) in self.reads.iter_mut().enumerate() {
+            let buffer = recorder.buffer(index);
+            while read.position < read.end {
+                if slice.bytes() >= limits.bytes || slice.records() >= limits.records {
+                    return true;
+                }
+                // A corrupt floor must not make it go round the buffer again.
+                let oldest = read.end.saturating_sub(buffer.blocks * BLOCK).next_multiple_of(BLOCK);
+                read.position = read.position.max(buffer.floor()).max(oldest).min(read.end);
+                if !is_wanted || recorder.arena.is_lost() {
+                    read.position = read.end;
+                } else if read.position < read.end
+                    && buffer.copy(read.position, read.end, &mut frames)
+                    && !recorder.arena.is_lost()
+                {
+                    let taken = slice.push_recorded(index, &frames, read.cause, limits);
+                    slice.damaged_bytes += if taken.is_err() { frames.len() as u64 } else { 0 };
+                    read.position += taken.unwrap_or(frames.len()) as u64;
+                }
+            }
+        }
+        false
+    }
+
+    /// Notes in `slice` how far each buffer was read since the last call.
+    pub(super) fn seal(&mut self, slice: &mut Slice) {
+        for (index, read) in (0..).zip(&mut self.reads).filter(|(_, it)| it.position > it.sealed) {
+            read.sealed = read.position;
+            let part = PartId { source: SourceId::RECORDER, index };
+            slice.note(SourcePosition { part, place: read.position });
+        }
+    }
+
+    /// Remembers what is due now, for a flush.
+    pub(super) fn mark(&mut self, recorder: Recorder<'_>) {
+        self.find_requested(recorder);
+        self.reads.iter_mut().for_each(|read| read.mark = read.end);
+    }
+
+    pub(super) fn has_reached_mark(&self) -> bool {
+        self.reads.iter().all(|read| read.position >= read.mark)
+    }
+
+    /// The highest position that a spool may have stored for any buffer.
+    pub(super) fn position_max(&self) -> u64 {
+        self.reads.iter().map(|read| read.position).max().unwrap_or(0)
+    }
+}
+
+#[cfg(all(test, not(any(loom, miri))))]
+mod tests;

@@ -1,0 +1,71 @@
+//! Threads and their buffers in the flight recorder.
+//!
+//! A thread's buffer is a second entry in its table, under the complement of the registry's ID. It
+//! is bound to the complement of the client's key, so recorded calls have the same fast path.
+
+use std::sync::atomic::{Ordering, compiler_fence};
+
+use crate::ring::producer::Producer;
+use crate::ring::registry::{Call, Guest, Registry, SEATS, Seat};
+use crate::sys::{cancel, errno};
+
+impl Registry {
+    /// Runs `call` with the calling thread's buffer. Returns `false` if there is none, or if `call`
+    /// refuses its record.
+    pub(crate) fn record(&self, call: Call<'_>) -> bool {
+        let (id, arena) = (!self.id, self.arena());
+        SEATS.with(|seats| {
+            let Ok(mut seats) = seats.try_borrow_mut() else { return false };
+            // SeqCst: a signal handler must see the borrow before the buffer changes.
+            compiler_fence(Ordering::SeqCst);
+            let is_outdated = |seat: &Seat| match seat {
+                Seat::Own(producer) => producer.is_closed() && !producer.has_open_claim(),
+                Seat::Guest(guest) => guest.freed != arena.rings_freed(),
+            };
+            seats.retain(|(other, seat)| *other != id || !is_outdated(seat));
+            if seats.iter().all(|(other, _)| *other != id) {
+                let (_errno, _held) = (errno::save(), cancel::hold_off());
+                if arena.is_closed() || self.starter.as_ref().is_some_and(|start| !start()) {
+                    return false;
+                }
+                let none = Guest::of(arena);
+                let own = Producer::claim_buffer(arena.clone());
+                Self::add_seat(&mut seats, (id, own.map_or(Seat::Guest(none), Seat::Own)));
+            }
+            match seats.iter_mut().find(|(other, _)| *other == id) {
+                Some((_, Seat::Own(producer))) => call(producer).is_ok(),
+                _ => false,
+            }
+        })
+    }
+
+    /// Ends the claim `room` as [`Producer::finish`] does, if it is in the calling thread's buffer.
+    pub(crate) fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
+        self.with_buffer(&mut |producer| producer.finish(room, bytes).is_ok(), false)
+    }
+
+    /// Has the records in the calling thread's buffer shipped. Its next call takes another buffer.
+    #[cold]
+    pub(crate) fn dump_thread(&self) {
+        self.with_buffer(&mut Producer::dump_on_drop, true);
+    }
+
+    /// Returns the result of `call`, or `false` if the thread has no buffer. With `leaves`, the
+    /// thread gives its buffer up if that result is `true`.
+    fn with_buffer(&self, call: &mut dyn FnMut(&mut Producer) -> bool, leaves: bool) -> bool {
+        SEATS.with(|seats| {
+            let Ok(mut seats) = seats.try_borrow_mut() else { return false };
+            // SeqCst: as in `record`.
+            compiler_fence(Ordering::SeqCst);
+            let Some(index) = seats.iter().position(|(id, _)| *id == !self.id) else {
+                return false;
+            };
+            let Seat::Own(producer) = &mut seats[index].1 else { return false };
+            let is_done = call(producer);
+            if is_done && leaves {
+                seats.remove(index);
+            }
+            is_done
+        })
+    }
+}
