@@ -1,4 +1,4 @@
-//! What clients and receivers count, under the names of Prometheus.
+//! Maps the statistics of clients and receivers to Prometheus metrics.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,27 +23,27 @@ use crate::cli::metrics::Sample;
 /// Receiver addresses per name whose counters outlive their processes.
 const ENDED_RECEIVERS_MAX: usize = 256;
 
-/// Clients whose figures are one series.
+/// A group of clients whose statistics are aggregated into one series.
 pub(crate) struct Series<'a> {
-    /// What tells it from the others: the name of the label, and its value.
+    /// The name and value of the label that identifies the series.
     pub label: (&'static str, &'a str),
-    /// `Snapshot::to_json` of each that runs.
+    /// The `Snapshot::to_json` of each running client.
     pub running: Vec<&'a Value>,
-    /// Of those that do not, of which only the counts are true.
+    /// The final statistics of exited clients. Only their counters are used.
     pub ended: Vec<&'a Value>,
-    /// When the oldest record was logged that waits, in milliseconds since 1970; 0 where none does.
+    /// The timestamp of the oldest undelivered record in Unix milliseconds, or 0.
     pub oldest_ms: u64,
     pub problems: Vec<&'a Problem>,
 }
 
-/// How several clients' figures become one.
+/// How a gauge is aggregated over several clients.
 #[derive(Clone, Copy)]
 enum Fold {
     Sum,
     Max,
 }
 
-/// A figure: its name, what it is, and the sum of which members it is, each so many times.
+/// A metric's name, its help text, the snapshot fields that are summed, and a scale factor.
 type Single = (&'static str, &'static str, &'static [&'static str], f64);
 
 const COUNTERS: &[Single] = &[
@@ -69,7 +69,7 @@ const COUNTERS: &[Single] = &[
 const GAUGES: &[(Fold, Single)] = &[
     (Fold::Sum, ("spool_records", "Unacknowledged records in the spool.", &["stored"], 1.0)),
     (Fold::Sum, ("spool_bytes", "Unacknowledged bytes in the spool.", &["stored_bytes"], 1.0)),
-    // Those of one name share it.
+    // Processes with the same name share one quota.
     (Fold::Max, ("spool_limit_bytes", "Size limit of the spool.", &["spool_bytes_max"], 1.0)),
     (
         Fold::Max,
@@ -86,7 +86,7 @@ const GAUGES: &[(Fold, Single)] = &[
     ),
 ];
 
-/// Counts by reason: their name, what they are, the member, and the names of all reasons.
+/// A metric by reason: its name, its help text, the snapshot field, and all possible reasons.
 type ByReason = (&'static str, &'static str, &'static str, fn() -> Vec<&'static str>);
 
 const REASONS: &[ByReason] = &[
@@ -98,7 +98,7 @@ const REASONS: &[ByReason] = &[
     }),
 ];
 
-/// The same of each receiver of a client.
+/// The metrics for each server of a client.
 const OF_RECEIVERS: &[(Kind, Fold, &str, &str, &str)] = &[
     (
         Counter,
@@ -118,7 +118,7 @@ const OF_RECEIVERS: &[(Kind, Fold, &str, &str, &str)] = &[
     (Gauge, Fold::Max, "receiver_up", "Whether the receiver is connected.", "is_connected"),
 ];
 
-/// A figure that is a number or a flag; 0 where there is none.
+/// Returns a numeric or boolean statistic, or 0 if it is missing.
 fn number(figures: &Value, name: &str) -> f64 {
     let value = &figures[name];
     value.as_f64().or_else(|| value.as_bool().map(|flag| f64::from(u8::from(flag)))).unwrap_or(0.0)
@@ -143,13 +143,13 @@ impl<'a> Series<'a> {
         self.running.iter().chain(ended).copied()
     }
 
-    /// Seconds since the oldest record was logged that waits.
+    /// Returns the age of the oldest undelivered record.
     fn age_seconds(&self, now_ms: u64) -> f64 {
         if self.oldest_ms == 0 { 0.0 } else { now_ms.saturating_sub(self.oldest_ms) as f64 / 1e3 }
     }
 }
 
-/// Figures of clients.
+/// Returns the metrics of clients.
 pub(crate) fn of_clients(series: &[Series<'_>]) -> Page {
     let mut page = Page::default();
     let counters = COUNTERS.iter().map(|single| (Counter, Fold::Sum, single));
@@ -170,7 +170,7 @@ pub(crate) fn of_clients(series: &[Series<'_>]) -> Page {
     for (name, help, member, all) in REASONS {
         let samples = series.iter().flat_map(|one| {
             let mut reasons = sums(one.counted().map(|of| &of[member]));
-            // Who asks how much a count rose must have seen it before.
+            // Every reason is exported from the start, since `rate()` needs an earlier sample.
             all().into_iter().for_each(|reason| _ = reasons.entry(reason).or_default());
             reasons.into_iter().map(|(reason, value)| {
                 let labels = vec![one.label, ("reason", reason)];
@@ -186,7 +186,7 @@ pub(crate) fn of_clients(series: &[Series<'_>]) -> Page {
     page
 }
 
-/// The problems of a series, with its label. A receiver has none.
+/// The label and problems of a series. A receiver has no label.
 type Problems<'a> = (Option<(&'static str, &'a str)>, &'a [&'a Problem]);
 
 /// Adds each problem to both the metrics and the status page.
@@ -219,7 +219,7 @@ fn add_problems(page: &mut Page, series: &[Problems<'_>]) {
     page.add("queue_blocked_seconds", Gauge, help, queues);
 }
 
-/// What sidecars have to read.
+/// Adds the unread input of sidecars.
 pub(crate) fn add_unread(page: &mut Page, unread: &[((&'static str, &str), Unread)]) {
     let mut add = |name, help, value: fn(&Unread) -> u64| {
         let samples = unread.iter().map(|(label, unread)| {
@@ -232,7 +232,7 @@ pub(crate) fn add_unread(page: &mut Page, unread: &[((&'static str, &str), Unrea
     add("files_unread_bytes", "Bytes of them that are in no record yet.", |unread| unread.bytes);
 }
 
-/// How long acknowledgements took, as a histogram.
+/// Adds the histogram of acknowledgement latency.
 fn add_answers(page: &mut Page, series: &[Series<'_>]) {
     let mut samples = Vec::new();
     for one in series {
@@ -271,7 +271,7 @@ fn add_receivers(page: &mut Page, series: &[Series<'_>]) {
     }
 }
 
-/// The sum of each member, over objects of numbers.
+/// Sums JSON objects of numbers by key.
 fn sums<'a>(objects: impl Iterator<Item = &'a Value>) -> BTreeMap<&'a str, f64> {
     let mut sums = BTreeMap::new();
     for (name, count) in objects.filter_map(Value::as_object).flatten() {
@@ -280,7 +280,7 @@ fn sums<'a>(objects: impl Iterator<Item = &'a Value>) -> BTreeMap<&'a str, f64> 
     sums
 }
 
-/// Adds what a program had counted that is gone to what those before it had.
+/// Adds the counters of an exited process to the running `sum`.
 pub(crate) fn add_ended(sum: &mut Value, ended: &Value) {
     match (sum, ended) {
         (Value::Object(sum), Value::Object(ended)) => {
@@ -309,7 +309,7 @@ pub(crate) fn add_ended(sum: &mut Value, ended: &Value) {
     }
 }
 
-/// Figures of a receiver that stores in `dir`.
+/// Returns the metrics of a receiver that stores in `dir`.
 pub(crate) fn of_receiver(stats: &Stats, problems: &[Problem], dir: &Path) -> Page {
     let mut page = Page::default();
     add_problems(&mut page, &[(None, &Vec::from_iter(problems))]);
@@ -324,7 +324,7 @@ pub(crate) fn of_receiver(stats: &Stats, problems: &[Problem], dir: &Path) -> Pa
     add("connections_open", Gauge, "Open connections.", stats.connections_open);
     add("storage_errors_total", Counter, "Failed disk writes.", stats.storage_errors);
     add("deleted_bytes_total", Counter, "Bytes deleted by retention.", stats.deleted_bytes);
-    // A disk that does not say has no figure.
+    // The disk metrics are omitted if the file system cannot be queried.
     if let Ok(disk) = FileSystem::of(dir) {
         add("disk_free_bytes", Gauge, "Free disk space.", disk.free_bytes);
         add("disk_size_bytes", Gauge, "Total disk space.", disk.total_bytes);

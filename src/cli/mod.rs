@@ -69,11 +69,11 @@ enum Command {
     Man(manual::Man),
 }
 
-/// What a subcommand that ran found.
+/// The result of a subcommand that ran to completion.
 pub(crate) enum Outcome {
-    /// All is well.
+    /// No problem was found.
     Good,
-    /// The command did its work, and something is missing or damaged.
+    /// Records are missing or damaged, or a check failed.
     Bad,
 }
 

@@ -1,6 +1,6 @@
-//! Programs on this host that log: what each says of itself, and what the dead have left.
+//! Lists the logdrive processes on this host, with their statistics, and the orphans of dead ones.
 //!
-//! Reads their files, locks nothing, and asks no program.
+//! It only reads files, and takes no locks.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -26,46 +26,45 @@ use crate::stats::problem::Problem;
 use crate::sys::file::effective_user;
 use serde_json::Value;
 
-/// Where tmpfs is, below a root directory.
+/// The path of the tmpfs, relative to a root directory.
 const SHARED_MEMORY: &str = "dev/shm";
-/// How the directory of each user begins there.
+/// The prefix of each user's directory on that tmpfs.
 const USER_PREFIX: &str = "logdrive-";
-/// How often a spool is read whose program does not tell what is in it.
+/// How often a spool is read if its process publishes no statistics.
 const SPOOL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Where a program is in its life.
+/// The state of the process that created a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum State {
-    /// It runs.
     Running,
-    /// It is gone, and nobody delivers what it has left.
+    /// The process has exited, and its spool is an orphan.
     Left,
-    /// It is gone, and another one of its name delivers what it has left.
+    /// The process has exited, and another one is delivering its spool.
     Adopted,
 }
 
-/// What waits for an acknowledgement.
+/// The backlog of unacknowledged records.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Waiting {
     pub records: u64,
     pub bytes: u64,
-    /// When the oldest was logged, in milliseconds since 1970; 0 where nothing waits.
+    /// The timestamp of the oldest record in Unix milliseconds, or 0.
     pub oldest_ms: u64,
 }
 
-/// One client of one program.
+/// One client in one process.
 #[derive(Clone, Debug)]
 pub(crate) struct Process {
     pub name: String,
     pub instance: InstanceId,
-    /// As its own pid namespace has it.
+    /// The PID in the process's own namespace.
     pub pid: Option<u32>,
     pub state: State,
     pub destination: Option<String>,
     pub waiting: Waiting,
-    /// `Snapshot::to_json`, at most a second old while it runs; null where it has said nothing.
+    /// Its `Snapshot::to_json`, at most a second old while it runs. Null if it has published none.
     pub figures: Value,
-    /// What a sidecar has to read: `files`, `bytes`, and the `largest` with `path` and `bytes`.
+    /// A sidecar's unread input: `files`, `bytes`, and the `largest` with `path` and `bytes`.
     pub unread: Value,
     /// Its answer to the control file; `false` with `control=off`, null if it publishes none.
     pub control: Value,
@@ -74,7 +73,7 @@ pub(crate) struct Process {
     pub suppressed: u64,
     /// Its ring directory.
     pub root: Option<PathBuf>,
-    /// When that was said, in milliseconds since 1970.
+    /// When the statistics were published, in Unix milliseconds.
     pub written_ms: u64,
     /// Most serious first.
     pub problems: Vec<Problem>,
@@ -96,7 +95,7 @@ impl Ended {
     }
 }
 
-/// What a program says of itself.
+/// The content of a process's statistics file.
 #[derive(Default)]
 struct Said {
     owner: String,
@@ -110,14 +109,15 @@ struct Said {
     problems: Option<Vec<Problem>>,
 }
 
-/// See the module's head.
+/// Scans for processes, and keeps state between scans.
 pub(crate) struct Processes {
     dirs: Vec<PathBuf>,
-    /// By instance, with the names. They stay open, for the last word of programs that end.
+    /// The name, root and statistics file of each instance. The files stay open, so that the final
+    /// statistics can be read after they are deleted.
     readers: HashMap<InstanceId, (String, RootId, FiguresReader)>,
-    /// The directories that the last look searched or found rings in.
+    /// The directories that the last scan searched or found rings in.
     pub roots: BTreeMap<RootId, PathBuf>,
-    /// What was read of spools, and when: of the dead, and of programs that say nothing.
+    /// The backlog read from each spool without current statistics, and when it was read.
     spools: HashMap<InstanceId, (Waiting, Moment)>,
     /// For the processes that publish no problems.
     health_checks: HashMap<InstanceId, HealthCheck>,
@@ -125,7 +125,7 @@ pub(crate) struct Processes {
 }
 
 impl Processes {
-    /// Those below `dirs`, or in the default places where there are none.
+    /// Scans `dirs`, or the default directories if it is empty.
     pub(crate) fn new(dirs: &[PathBuf]) -> Self {
         let (readers, spools) = (HashMap::new(), HashMap::new());
         Self {
@@ -138,13 +138,13 @@ impl Processes {
         }
     }
 
-    /// All that there are now, by name and instance.
+    /// Returns the current processes, sorted by name and instance.
     pub(crate) fn look(&mut self) -> Vec<Process> {
         let given = self.dirs.iter().map(|dir| (dir.clone(), PathBuf::from("/")));
         let places = if self.dirs.is_empty() { places() } else { given.collect() };
         self.roots =
             places.iter().filter_map(|(root, _)| Some((root_id(root)?, root.clone()))).collect();
-        // A place that cannot be listed has none that we may see.
+        // Directories that cannot be listed are skipped.
         let found =
             places.iter().flat_map(|(ring_root, root)| slots::find_by_rings(ring_root, root));
         let mut slots: Vec<FoundSlot> = found.flatten().collect();
@@ -154,7 +154,8 @@ impl Processes {
         let listed: BTreeSet<InstanceId> = processes.iter().map(|one| one.instance).collect();
         self.spools.retain(|instance, _| listed.contains(instance));
         self.health_checks.retain(|instance, _| listed.contains(instance));
-        // A second client of a program, or what an older version had left to it.
+        // A slot without statistics is hidden if its process publishes others. It is a second
+        // client, or a spool adopted from an older version.
         let speaks = |one: &Process| one.state == State::Running && !one.figures.is_null();
         let speakers: BTreeSet<_> = processes.iter().filter(|one| speaks(one)).map(owner).collect();
         let is_silent = |one: &Process| one.state == State::Running && one.figures.is_null();
@@ -162,7 +163,7 @@ impl Processes {
         processes.into_iter().filter(is_wanted).collect()
     }
 
-    /// What waits in a spool, read anew now and then: it may be large.
+    /// Returns a spool's backlog. The result is cached, since reading a large spool is slow.
     fn read_spool(&mut self, slot: &FoundSlot) -> Waiting {
         let now = self.clock.moment();
         let (waiting, read_at) =
@@ -190,7 +191,7 @@ impl Processes {
 
     fn process(&mut self, slot: &FoundSlot) -> Process {
         let FoundSlot { name, instance, .. } = slot;
-        // Anew each time: the file may have been made again.
+        // The file is reopened each time, since it may have been recreated.
         if let Ok(reader) = FiguresReader::open(&slot.ring_dir, *instance)
             && let Some(root) = slots::root_above(&slot.ring_dir)
             && let Some(id) = root_id(root)
@@ -252,14 +253,14 @@ impl Processes {
     }
 }
 
-/// What waits in a spool, by its files.
+/// Reads a spool's backlog from its files.
 fn waiting_in(slot: &FoundSlot) -> Waiting {
     let view = spool::read(&slot.spool_dir, slot.instance).unwrap_or_default();
     let oldest_ms = view.oldest_ms.unwrap_or_default().try_into().unwrap_or_default();
     Waiting { records: view.records, bytes: view.bytes, oldest_ms }
 }
 
-/// A figure that is a number; 0 where there is none.
+/// Returns a numeric statistic, or 0 if it is missing.
 pub(crate) fn number(figures: &Value, name: &str) -> u64 {
     figures[name].as_u64().unwrap_or_default()
 }
@@ -292,8 +293,8 @@ fn said(reader: &FiguresReader) -> Said {
     }
 }
 
-/// Where programs have their rings, with what each place's programs see as `/`: our user's; for
-/// root those of all users and containers.
+/// Returns the default ring roots, each with the directory that its processes see as `/`. For root,
+/// that includes all users and containers.
 fn places() -> Vec<(PathBuf, PathBuf)> {
     let root = PathBuf::from("/");
     if effective_user() != 0 {
@@ -305,7 +306,7 @@ fn places() -> Vec<(PathBuf, PathBuf)> {
     let mut places = vec![(slots::default_root(), PathBuf::from("/"))];
     for root in roots {
         let shared_memory = root.join(SHARED_MEMORY);
-        // Most programs see the same one.
+        // Most processes share one mount, which is listed only once.
         let Ok(metadata) = fs::metadata(&shared_memory) else { continue };
         if seen.insert((metadata.dev(), metadata.ino())) {
             let users = entries(&shared_memory).into_iter().filter(|path| is_of_user(path));

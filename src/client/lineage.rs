@@ -1,13 +1,14 @@
-//! A client in this process and in its forked children: each has a pipeline of its own.
+//! Gives a client a separate pipeline in each process that it is forked into.
 //!
-//! A forked child has copies of everything the parent has, but none of its threads. It must not
-//! touch its rings, sockets or locks. It finds out with one load per call (`sys::fork`). At its
-//! first record it takes a fresh slot and instance, and starts threads of its own.
+//! A forked child has a copy of its parent's memory but none of its threads, and must not touch the
+//! parent's rings, sockets or locks. Each log call detects a fork with one load (`sys::fork`). The
+//! child's first record creates a new slot, instance ID and threads.
 //!
-//! A process that renews its identity appends a node in the same way, and retires its previous one.
+//! Each process's state is a node in a chain that starts with the process that opened the client.
+//! Renewing the identity also appends a node, and retires the previous one.
 //!
-//! Owns the chain of these pipelines. Invariants: nothing of another process is freed, sent or
-//! unlocked; a node is used only in the process that made it.
+//! Invariants: a node is used only in the process that created it, and nothing that belongs to
+//! another process is freed, sent or unlocked.
 
 use std::sync::Arc;
 use std::sync::MutexGuard;
@@ -36,38 +37,39 @@ use crate::sys::fork;
 use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
 
-/// Pause before a child tries again to start a pipeline that could not be started.
+/// The delay before a child retries after failing to start its pipeline.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How long after one thread of a child begins to start its pipeline the others wait for it. The
 /// wait must end, because the caller may be a signal handler that has interrupted that thread.
 const START_PATIENCE: Duration = Duration::from_millis(500);
 const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// The generation of a node that its process has replaced. No process has it.
+/// Marks a node that was replaced by [`Lineage::renew`]. No process has this generation.
 const RETIRED: u64 = 0;
 
-/// The pipeline of one process; first what every call reads.
+/// A client's state in one process. The fields that every log call reads come first.
 #[repr(C)]
 pub(crate) struct Node {
     generation: AtomicU64,
     registry: Arc<Registry>,
-    /// None behind a client for tests.
+    /// `None` for a `memory://` client.
     pipeline: Option<Arc<Mutex<Pipeline>>>,
     child: Child,
     pub(super) flushes: Flushes,
 }
 
-/// The node of the child that was forked from a node's process, once it has logged.
+/// The link to the next node, which a forked child creates with its first record.
 #[derive(Default)]
 struct Child {
     node: SetOnce<Node>,
-    /// The process in which a thread is starting the node now. One that is gone means nobody.
+    /// The generation of the process that is starting the node. A value inherited from another
+    /// process is ignored.
     started_by: AtomicU64,
-    /// Other threads wait for that one until this moment.
+    /// The time until which other threads wait for the node to start.
     awaited_until: AtomicU64,
-    /// No further try before this moment.
+    /// After a failed start, the earliest time for another attempt.
     retry_at: AtomicU64,
-    /// Records refused while there was no node, until they move to its arena.
+    /// Calls refused while there was no node. The count moves to the node's arena once it exists.
     refused: AtomicU64,
 }
 
@@ -91,7 +93,7 @@ impl Node {
         let pipeline = Pipeline::start(settings.clone(), clock, others)?;
         let registry = pipeline.registry().clone();
         for topic in topics {
-            // A fresh directory has room for as many streams as the parent's had.
+            // This cannot fail, since the new arena has the same stream limit as the parent's.
             let _added = registry.arena().add_stream(topic);
         }
         let pipeline = Arc::new(Mutex::new(pipeline));
@@ -119,7 +121,7 @@ impl Node {
     fn stop(&self, deadline: Duration) -> bool {
         self.registry.close();
         self.skip_exit_flush();
-        // The lock is given back before the waiting begins.
+        // The lock is released before waiting.
         let stopping = self.pipeline().and_then(|mut pipeline| {
             // Children may have ended since the last scan. `finish` waits for their records.
             let _awaited = (!deadline.is_zero()).then(|| pipeline.request_recovery());
@@ -128,13 +130,14 @@ impl Node {
         stopping.is_none_or(|stopping| stopping.finish(deadline))
     }
 
-    /// The calling thread's rings.
+    /// Returns the registry of this process's rings.
     #[inline(always)]
     pub(crate) fn registry(&self) -> &Registry {
         &self.registry
     }
 
-    /// The stream of topic `name`, added where it is new; none where there are too many.
+    /// Returns the stream for topic `name`, adding it if it is new. Returns `None` if there are too
+    /// many.
     pub(crate) fn stream(&self, name: &str) -> Option<StreamId> {
         self.registry.arena().add_stream(name)
     }
@@ -151,21 +154,21 @@ impl Node {
         self.pipeline.iter().for_each(exit::note_flushed);
     }
 
-    /// The pipeline, if there is one; to be held for a moment only.
+    /// Locks the pipeline, if there is one. Do not block while holding the lock.
     pub(crate) fn pipeline(&self) -> Option<MutexGuard<'_, Pipeline>> {
         Some(self.pipeline.as_ref()?.lock())
     }
 }
 
 impl Lineage {
-    /// Refuses directories that the user chose and that we can never have. Not asked of a forked
-    /// child: better it delivers from memory than not at all.
+    /// Fails if a configured directory can never be used. A forked child skips this check, since
+    /// delivering from memory is better than not at all.
     pub(crate) fn check_places(settings: &Settings) -> Result<(), StartError> {
         pipeline::check_places(settings)
     }
 
-    /// Starts the pipeline of this process, with the topic of the URL as its first stream, and with
-    /// sources of records beside its rings.
+    /// Starts this process's pipeline. The URL's topic is the first stream, and `others` are
+    /// sources besides the rings.
     pub(crate) fn start(
         settings: Arc<Settings>,
         others: Vec<Box<dyn Intake>>,
@@ -176,7 +179,8 @@ impl Lineage {
         Ok(Self { first, clock, settings, is_closed: AtomicBool::new(false), controlled: None })
     }
 
-    /// Rings in private memory and nothing behind them; also the arena, for who reads them.
+    /// Creates rings in private memory without a pipeline. Also returns their arena, for the caller
+    /// to read.
     pub(crate) fn without_pipeline(
         settings: Arc<Settings>,
     ) -> Result<(Self, Arc<Arena>), StartError> {
@@ -200,7 +204,7 @@ impl Lineage {
         }
     }
 
-    /// Whether a pipeline would find a place for its files; starts nothing.
+    /// Checks that a pipeline could create its files, without starting one.
     pub(crate) fn probe(settings: &Settings) -> Result<(), StartError> {
         pipeline::probe(settings)
     }
@@ -222,10 +226,11 @@ impl Lineage {
         (self.first.generation() == fork::generation()).then_some(&self.first)
     }
 
-    /// This process's node, for a record: a forked child starts its own at its first one.
+    /// Returns this process's node for logging a record. In a forked child, the first call starts
+    /// it.
     ///
-    /// `None` if another thread of the child takes too long to start it, or that fails: the
-    /// record is refused, and counted.
+    /// Returns `None` and counts a refusal if starting fails, or if another thread takes too long
+    /// to do it.
     #[inline(always)]
     pub(crate) fn node_for_record(&self) -> Option<&Node> {
         self.first_node().or_else(|| self.node_of_child(fork::generation()))
@@ -236,16 +241,16 @@ impl Lineage {
         self.last_of(fork::generation()).ok()
     }
 
-    /// Stops this process's pipeline; true where everything it accepted was acknowledged.
+    /// Stops this process's pipeline. Returns whether all accepted records were acknowledged.
     pub(crate) fn stop(&self, deadline: Duration) -> bool {
-        // Release: partner is the load in `start_child`; a child forked later starts nothing.
+        // Release: pairs with the load in `start_child`, so a child forked later starts nothing.
         self.is_closed.store(true, Ordering::Release);
         self.node().is_none_or(|node| node.stop(deadline))
     }
 
     /// Replaces this process's pipeline with one that has a new instance ID.
     pub(crate) fn renew(&self) -> Result<(), Code> {
-        // Acquire: partner is `stop`.
+        // Acquire: pairs with `stop`.
         let is_closed = || self.is_closed.load(Ordering::Acquire);
         if is_closed() {
             return Err(Code::Closed);
@@ -256,7 +261,7 @@ impl Lineage {
         let new = self.start_child(old, fork::generation()).ok_or(Code::Starting)?;
         // Streams that were added meanwhile keep their IDs.
         old.registry.arena().streams().iter().for_each(|topic| _ = new.stream(topic));
-        // Release: partner is `Node::generation`.
+        // Release: pairs with `Node::generation`.
         old.generation.store(RETIRED, Ordering::Release);
         let deadline = self.settings.client.close_deadline;
         let _rest_is_recovered = old.stop(deadline);
@@ -274,7 +279,7 @@ impl Lineage {
         parent.map_or(0, |parent| parent.child.refused.load(Ordering::Relaxed))
     }
 
-    /// The node of process `generation`, or the last node there is.
+    /// Returns the node of process `generation`, or else the last node as the error.
     fn last_of(&self, generation: u64) -> Result<&Node, &Node> {
         let mut node = &self.first;
         while node.generation() != generation {
@@ -322,19 +327,19 @@ impl Lineage {
         // Relaxed: only this process's threads compete, and the node itself is published by `set`.
         let retry_at = child.retry_at.load(Ordering::Relaxed);
         let busy_with = child.started_by.load(Ordering::Relaxed);
-        // Acquire: partner is `stop`.
+        // Acquire: pairs with `stop`.
         let is_closed = self.is_closed.load(Ordering::Acquire);
         if is_closed || busy_with == generation || now.0 < retry_at || parent.pipeline.is_none() {
             return None;
         }
         // Relaxed: published by the exchange.
         child.awaited_until.store(now.after(START_PATIENCE).0, Ordering::Relaxed);
-        // AcqRel/Relaxed: partner is the release below; one thread at a time starts the node.
+        // AcqRel/Relaxed: pairs with the release below; one thread at a time starts the node.
         child
             .started_by
             .compare_exchange(busy_with, generation, Ordering::AcqRel, Ordering::Relaxed)
             .ok()?;
-        // Another thread may have finished between the two looks.
+        // Another thread may have finished starting the node since the caller checked.
         if let Some(node) = child.node.get() {
             child.started_by.store(0, Ordering::Release);
             return Some(node);
@@ -353,7 +358,7 @@ impl Lineage {
                     None
                 }
             };
-        // Release: partner is the exchange above.
+        // Release: pairs with the exchange above.
         child.started_by.store(0, Ordering::Release);
         started
     }

@@ -45,11 +45,11 @@ use crate::ring::Registry;
 use crate::ring::registry::{self, scope};
 use crate::sys::cancel;
 
-/// Bytes that a formatted text may have to be written straight into the ring.
+/// The longest formatted message that is written directly into the ring.
 const FORMAT_BYTES_MAX: usize = 1024;
 /// The largest oversized record that a call redacts before truncating it.
 const REDACT_BYTES_MAX: usize = 4 << 20;
-/// How long a call under `ring.full=block` sleeps between two tries.
+/// The polling interval of a call that waits under `ring.full=block`.
 const BLOCK_POLL: Duration = Duration::from_micros(200);
 
 /// Writes records to one stream (Kafka topic) of a client. Thread-safe and cheap to clone.
@@ -80,7 +80,7 @@ pub(crate) struct Calls {
     /// Whether the output keeps the types of attributes.
     sends_types: bool,
     lineage: Lineage,
-    /// How long a call may wait for room; none under `ring.full=refuse`.
+    /// How long a call may wait for room. `None` under `ring.full=refuse`.
     block: Option<Duration>,
     redacted: Option<Names>,
 }
@@ -217,7 +217,7 @@ impl Logger {
             return Ok(());
         }
         let mut formatted = String::new();
-        // A value that cannot be formatted is the caller's defect, never a panic of ours.
+        // A failing formatter is reported as an error instead of causing a panic.
         formatted.write_fmt(text).map_err(|_| Code::InvalidArgument)?;
         let body = Structured { text: formatted.as_bytes(), ..Structured::default() };
         self.push_routed(route, None, &[], body, false)
@@ -262,9 +262,8 @@ impl Logger {
         self.calls.levels.may_enable(severity)
     }
 
-    /// Whether a text that was made of a format is to have that as its attribute `template`.
-    ///
-    /// For bindings of languages that make the text themselves.
+    /// For bindings that format messages themselves: whether to add the format as the attribute
+    /// `template`.
     #[doc(hidden)]
     pub fn sends_templates(&self) -> bool {
         self.calls.sends_templates
@@ -276,20 +275,20 @@ impl Logger {
         self.calls.sends_types
     }
 
-    /// Claims room in the ring for a text of at most `bytes_max` bytes that the caller writes
-    /// through the pointer, then [`Logger::commit`]s or [`Logger::discard`]s on the same thread.
-    /// For bindings of languages that format text themselves; in Rust use [`Logger::write`].
+    /// For bindings that format in place: claims up to `bytes_max` bytes of message space in the
+    /// ring. Rust code should use [`Logger::write`].
     ///
-    /// Until then, records of this thread are refused as `Reentrant`. The room stays valid even if
-    /// the client is closed; a forked child has no part in it. The caller checks
-    /// [`Logger::is_enabled`]. The pointer is null if a level directive or the rate limit rejects
-    /// the record.
+    /// The caller checks [`Logger::is_enabled`], writes through the pointer, and then calls
+    /// [`Logger::commit`] or [`Logger::discard`] on the same thread. Until then, the thread's other
+    /// records are refused as `Reentrant`. The space stays valid even if the client is closed, but
+    /// a forked child must not use it. The pointer is null if a level directive or the rate limit
+    /// rejects the record.
     ///
     /// # Errors
     ///
-    /// As [`Logger::log`]. `RecordTooLarge`, which is not counted here, also where there is no such
-    /// room though [`Logger::log_with`] would take the record: it does not fit one chunk of the
-    /// ring, or there are too many threads for this one to have a ring.
+    /// As for [`Logger::log`]. `RecordTooLarge` is not counted here, and is also returned if the
+    /// record does not fit one chunk or the thread has no private ring. [`Logger::log_with`] may
+    /// still accept it.
     #[doc(hidden)]
     pub fn claim(
         &self,
@@ -311,7 +310,8 @@ impl Logger {
             self.offer_to(route.stream, false, |producer| {
                 match producer.begin(&head, bytes_max) {
                     Ok(body) => room = Ok(body),
-                    // Nothing was offered yet; the caller logs it in another way.
+                    // This is not counted as a refusal, since the caller can log the record another
+                    // way.
                     Err(Refusal::TooLarge) => {}
                     Err(other) => return Err(other),
                 }
@@ -322,12 +322,12 @@ impl Logger {
         room
     }
 
-    /// Logs the first `bytes` bytes of what [`Logger::claim`] gave to this thread.
+    /// Logs the first `bytes` bytes of the space from [`Logger::claim`].
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` where `room` is not this thread's claim (any more, if the rings were lost
-    /// since) or has less room; `Closed`.
+    /// `InvalidArgument` if `room` is not this thread's open claim, was lost with its arena, or is
+    /// smaller than `bytes`. `Closed` if the client is closed.
     #[doc(hidden)]
     pub fn commit(&self, room: *const u8, bytes: usize) -> Result<(), Code> {
         if self.finish_recorded(room, Some(bytes)) {
@@ -337,7 +337,7 @@ impl Logger {
             .inspect_err(|code| self.forget_if_closed(*code, room))
     }
 
-    /// Forgets a claim. Errors as [`Logger::commit`].
+    /// Discards a claim. It fails like [`Logger::commit`].
     #[doc(hidden)]
     pub fn discard(&self, room: *const u8) -> Result<(), Code> {
         if self.finish_recorded(room, None) {
@@ -357,7 +357,7 @@ impl Logger {
                 .is_some_and(|it| it.registry().finish_recorded(room, bytes))
     }
 
-    /// A closed client does not look at claims any more; this one is done with.
+    /// Ends the claim if the client is closed, since the refused call never reached it.
     fn forget_if_closed(&self, code: Code, room: *const u8) {
         if code == Code::Closed
             && let Some(node) = self.calls.lineage.node_for_record()
@@ -366,11 +366,11 @@ impl Logger {
         }
     }
 
-    /// Counts a record that would have fed on itself.
+    /// Counts a record that was logged from inside another log call.
     #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
     #[cold]
     pub(crate) fn refuse_as_reentrant(&self) {
-        // Counted is all that there is to it.
+        // There is no caller to return the error to.
         let _counted = self.refuse(Refusal::Reentrant);
     }
 
@@ -412,7 +412,7 @@ impl Logger {
         self.calls.lineage.node().map_or(0, |node| node.registry().suppressed())
     }
 
-    /// Which stream its records go to, for sources that do not log by calls.
+    /// Returns the logger's stream, for sources that bypass log calls.
     #[doc(hidden)]
     pub fn stream_id(&self) -> StreamId {
         self.stream
@@ -420,11 +420,11 @@ impl Logger {
 
     #[inline]
     fn count(&self, severity: Severity, text: impl AsRef<[u8]>) {
-        // A refusal is counted where it happens; the caller of this form does not want to know.
+        // The refusal is already counted, and this method has no result.
         let _counted = self.log(severity, text);
     }
 
-    /// A function of its own: most records have neither key nor attributes.
+    /// A separate function for the common case of a record without key or attributes.
     fn log_text(&self, severity: Severity, text: &[u8]) -> Result<(), Code> {
         self.push(severity, None, &[], text)
     }
@@ -636,7 +636,8 @@ impl Logger {
         Ok(())
     }
 
-    /// Calls `write` with this thread's producer, again where the policy says to wait for room.
+    /// Calls `write` with this thread's producer, and retries while `ring.full=block` allows
+    /// waiting.
     #[inline(always)]
     pub(super) fn offer(
         &self,
@@ -646,7 +647,7 @@ impl Logger {
         let Some(node) = calls.lineage.node_for_record() else { return Err(Code::Starting) };
         let mut is_waiting = false;
         let outcome = node.registry().with(|producer| match write(producer) {
-            // Not a refusal yet, so not counted as one.
+            // The call will be retried, so it is not counted as refused yet.
             Err(Refusal::RingFull | Refusal::SpoolFull) if calls.block.is_some() => {
                 is_waiting = true;
                 Ok(())
@@ -664,7 +665,7 @@ impl Logger {
 /// The body of a formatted record on the second path.
 type Formatted<'a> = InContext<'a, Structured<'a>>;
 
-/// A record whose text is written in place.
+/// Returns a record without a body, for a message that is then written in place.
 fn empty_record<'a>(
     Route { severity, stream }: Route,
     ticks: u64,
@@ -753,7 +754,7 @@ impl Calls {
     }
 }
 
-/// False where the text does not fit a claim; nothing was logged: format it elsewhere.
+/// Formats `text` directly into the ring. Returns false without logging if it does not fit a claim.
 fn format_in_place(
     producer: &mut Producer,
     record: &Record<'_, InContext<'_, &[u8]>>,
@@ -762,7 +763,7 @@ fn format_in_place(
     let bytes_max = record.encoded_bytes() + FORMAT_BYTES_MAX;
     let mut claim = match producer.claim_in_place(record.stream, record.severity, bytes_max) {
         Ok(claim) => claim,
-        // No record may be as large as the claim; the text may still be small enough.
+        // The claim exceeds the record limit, but the actual text may still fit.
         Err(Refusal::TooLarge) => return Ok(false),
         Err(refusal) => return Err(refusal),
     };

@@ -81,7 +81,7 @@ macro_rules! log_attributes {
 
 /// Generates the call.
 ///
-/// It may come from any macro and module, whatever the crate is called:
+/// It works from any macro or module, even if the crate is renamed:
 ///
 /// ```
 /// use logdrive as renamed;
@@ -105,8 +105,8 @@ macro_rules! log_attributes {
 /// # Ok::<(), logdrive::Error>(())
 /// ```
 ///
-/// The compiler refuses what it refuses for [`format!`]: names that are not there, arguments that
-/// are missing or not used, values without `Display`.
+/// As with [`format!`], unknown names, missing or unused arguments, and values without `Display`
+/// are compile errors.
 ///
 /// ```compile_fail,E0425
 /// # let log = logdrive::Client::for_tests()?;

@@ -123,12 +123,12 @@ impl Client {
         Self::start_probed(config)
     }
 
-    /// As [`Client::start`], after [`Client::probe`]: a directory that could be had then, and
-    /// cannot now since the process became another user, is no reason to refuse.
+    /// Like [`Client::start`], for a configuration that has passed [`Client::probe`]. It does not
+    /// fail if the process has since changed its user and lost access to a directory.
     ///
     /// # Errors
     ///
-    /// As [`Client::start`].
+    /// As for [`Client::start`].
     #[doc(hidden)]
     pub fn start_probed(config: &Config) -> Result<Self, Error> {
         let settings = Arc::new(config.settings()?);
@@ -140,12 +140,10 @@ impl Client {
         Ok(Self::over(lineage, None))
     }
 
-    /// As [`Client::start`], with sources of records beside the log calls, for a sidecar. A disk
-    /// that refuses files stops them: what they give away must not be in memory alone.
+    /// Like [`Client::start`], with a sidecar's sources in addition to log calls.
     ///
-    /// # Errors
-    ///
-    /// As [`Client::start`], also where the disk takes no files now.
+    /// The spool never falls back to memory, because a source forgets its input once that is
+    /// committed. Starting therefore fails if the disk is not writable.
     pub(crate) fn start_with(config: &Config, others: Vec<Box<dyn Intake>>) -> Result<Self, Error> {
         let mut settings = config.settings()?;
         settings.spool.memory_bytes_max = Some(0);
@@ -172,13 +170,12 @@ impl Client {
         Self { shared: Arc::new(shared), logger }
     }
 
-    /// Whether [`Client::start`] would find its configuration right and a place for its files;
-    /// makes an empty slot and removes it, and starts no thread. For bindings that start a client
-    /// at its first record.
+    /// For bindings that start a client lazily: checks that [`Client::start`] would succeed. It
+    /// creates and removes an empty slot, and starts no thread.
     ///
     /// # Errors
     ///
-    /// As [`Client::start`].
+    /// As for [`Client::start`].
     #[doc(hidden)]
     pub fn probe(config: &Config) -> Result<(), Error> {
         let settings = config.settings()?;
@@ -201,12 +198,11 @@ impl Client {
         Ok(Logger::new(calls.clone(), stream))
     }
 
-    /// Whether [`Client::stream`] would take this name. For bindings that start a client later than
-    /// they are told of its streams.
+    /// For bindings that start a client lazily: checks that [`Client::stream`] would accept `name`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument`, with what is allowed.
+    /// `InvalidArgument`, with a description of valid names.
     #[doc(hidden)]
     pub fn check_stream_name(name: &str) -> Result<(), Error> {
         if names::is_topic(name) {
@@ -228,12 +224,12 @@ impl Client {
         self.flush_in_steps(deadline, deadline, || true)
     }
 
-    /// As [`Client::flush`], asking every `step` whether to go on. For bindings whose host has to
-    /// look at its signals during a long wait.
+    /// Like [`Client::flush`], but calls `go_on` after every `step` and stops if it returns false.
+    /// Bindings use it to handle signals during a long wait.
     ///
     /// # Errors
     ///
-    /// As [`Client::flush`], also where `go_on` said no.
+    /// As for [`Client::flush`], including when `go_on` stops the wait.
     #[doc(hidden)]
     pub fn flush_in_steps(
         &self,
@@ -324,7 +320,7 @@ impl Client {
         self.shared.calls.lineage().renew().map_err(Error::from)
     }
 
-    /// The deadline has passed; with why, as far as is known.
+    /// Returns a `DeadlineExceeded` error with the known causes.
     fn overdue(&self) -> Error {
         let code = Code::DeadlineExceeded;
         match self.obstacles() {
@@ -352,7 +348,7 @@ impl Client {
         self.account().map(|account| account.health()).unwrap_or_default()
     }
 
-    /// How long the end of a process may wait for this client.
+    /// Returns the `close.deadline` option.
     #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
     pub(crate) fn close_deadline(&self) -> Duration {
         self.shared.calls.lineage().settings().client.close_deadline
@@ -424,7 +420,7 @@ impl Client {
         Some(self.node()?.pipeline()?.request_flush())
     }
 
-    /// This process's pipeline; none in a forked child that has not logged.
+    /// Returns this process's state, or `None` in a forked child that has not logged.
     fn node(&self) -> Option<&Node> {
         self.shared.calls.lineage().node()
     }

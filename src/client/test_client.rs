@@ -1,7 +1,6 @@
-//! A client for the tests of an application: it gives back what was logged.
+//! A client for an application's tests, which returns the records that were logged.
 //!
-//! No file, thread or socket stands behind it: records stay in rings in private memory until the
-//! test reads them.
+//! It uses no files, threads or sockets. Records stay in private memory until the test reads them.
 
 use std::ops::Deref;
 
@@ -16,7 +15,7 @@ use crate::record::value::FieldsBuf;
 use crate::ring::consumer::Limits;
 use crate::ring::slice::{Slice, ticks_of};
 
-/// What is read out of the rings at a time.
+/// The amount drained from the rings in one step.
 const LIMITS: Limits = Limits { bytes: 1 << 20, records: u32::MAX };
 
 /// A client that captures records for a test. See [`Client::for_tests`].
@@ -71,7 +70,7 @@ impl Client {
     /// other clients.
     pub fn take_records(&self) -> Vec<LoggedRecord> {
         let Some(consumer) = &self.shared.capture else { return Vec::new() };
-        // No background thread does this.
+        // A `memory://` client has no background thread to do this.
         self.node().inspect(|node| node.registry().tend_rate_limit());
         let mut consumer = consumer.lock();
         let redact = self.shared.calls.lineage().settings().batch.redact.as_deref();

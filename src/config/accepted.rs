@@ -1,7 +1,4 @@
-//! What the option table accepts, by short names: kinds of text, and ranges in the units of the
-//! table.
-//!
-//! Knows no option; a kind of text is here with the rule that it keeps.
+//! Shorthands for the value types and ranges in the option table, with their validation rules.
 
 use std::time::Duration;
 
@@ -94,8 +91,8 @@ pub(super) const SASL_EXTENSIONS: Kind = Kind::Text(
 pub(super) const PLACES: Kind =
     Kind::Text("a comma-separated list of hosts", |text| text.split(',').all(is_place));
 
-/// Bounded so that a drain of the shortest records, each with all of them, still fits a segment of
-/// the spool.
+/// The limits ensure that a slice of minimal records, each with all attributes, still fits a spool
+/// segment.
 pub(super) const ATTRIBUTES: Kind = Kind::Text(
     "up to 32 pairs such as `service:shop,host:web1`, at most 512 bytes, without quotes, \
      backslashes or control characters",
@@ -151,7 +148,7 @@ pub(super) const fn choice(words: &'static [&'static str]) -> Accepts {
     Accepts::of(Kind::Choice(words))
 }
 
-/// In milliseconds.
+/// Accepts a duration between `min` and `max` milliseconds.
 pub(super) const fn duration(min: u64, max: u64) -> Accepts {
     micros(min * 1_000, max * 1_000)
 }
@@ -160,7 +157,7 @@ pub(super) const fn micros(min: u64, max: u64) -> Accepts {
     Accepts::of(range(min, max))
 }
 
-/// In microseconds.
+/// Returns the kind for a duration between `min` and `max` microseconds.
 pub(super) const fn range(min: u64, max: u64) -> Kind {
     Kind::Duration(Duration::from_micros(min), Duration::from_micros(max))
 }

@@ -13,7 +13,7 @@ use crate::record::Severity;
 
 /// Starts the name of every option of an additional destination.
 pub(super) const PREFIX: &str = "destination.";
-/// The same for environment variables.
+/// Starts the name of every environment variable of an additional destination.
 pub(super) const VARIABLE_PREFIX: &str = "LOGDRIVE_DESTINATION_";
 const NAME_BYTES_MAX: usize = 32;
 /// Names the main destination in messages.
@@ -88,7 +88,7 @@ impl Config {
         assigned.map_err(|error| error.at(format!("{PREFIX}{name}")))
     }
 
-    /// For an additional destination: checks an option, and remembers it if it `wins`.
+    /// For an additional destination: validates an option, and stores it if its source `wins`.
     pub(super) fn note_override(
         &mut self,
         spec: &'static OptionSpec,
@@ -171,7 +171,8 @@ impl Config {
             settings.role = Some(Role { client: main, name, index, count, level });
             if index > 0 {
                 client.client.ignored_variables.append(&mut settings.client.ignored_variables);
-                // A call that formats its message must hide the arguments that anyone redacts.
+                // A call that formats its message must hide the arguments that any destination
+                // redacts.
                 if let Some(own) = &settings.batch.redact {
                     let all = client.batch.redact.as_deref().unwrap_or_default();
                     client.batch.redact = Some(format!("{all},{own}"));

@@ -1,6 +1,4 @@
-//! Contradictions between options: each value is fine, together they are not.
-//!
-//! Runs before anything is started. Owns every rule that involves two options.
+//! Checks the rules that involve more than one option, before anything is started.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,7 +22,7 @@ use crate::transport::local::{Place, Rotation};
 const CLEARTEXT: &str = "credentials would be sent unencrypted; use a scheme with +tls, or set \
     sasl.insecure_cleartext=true on a trusted network";
 
-/// The first contradiction, if there is any.
+/// Returns the first conflict between options, if any.
 pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     check_local(settings)?;
     check_codec(settings)?;
@@ -98,7 +96,8 @@ fn check_sizes(settings: &Settings) -> Result<(), ConfigError> {
             "record.bytes_max must not exceed 90% of batch.bytes_max",
         );
     }
-    // A control character is six bytes of JSON; the rest is for the fixed part and the headers.
+    // A control character takes six bytes in JSON. The factor of 8 leaves room for fixed fields and
+    // headers.
     let segment = settings.spool.segment_bytes;
     if settings.batch.format != Format::Text && record_max > segment / 8 {
         return contradiction(
@@ -277,7 +276,7 @@ fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
     contradiction(mechanism, ("sasl.*", "(current values)"), advice)
 }
 
-/// Options that only some outputs support.
+/// Checks the options that only some outputs support.
 fn check_scheme(settings: &Settings) -> Result<(), ConfigError> {
     let (scheme, http) = (settings.target.scheme, &settings.http);
     let is_http = Api::of(scheme).is_some();

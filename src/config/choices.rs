@@ -1,6 +1,4 @@
-//! The options whose values are words: one enum each, with the spelling beside every variant.
-//!
-//! Knows nothing of what a stage does with the choice.
+//! Enums for the options that take one of a fixed set of words.
 
 use std::time::Duration;
 
@@ -48,7 +46,7 @@ macro_rules! words {
     };
 }
 
-/// Makes the enum of an option, with its words.
+/// Defines an option's enum together with its words.
 macro_rules! choices {
     ($($(#[doc = $doc:literal])+ $name:ident {
         $($(#[doc = $variant_doc:literal])+ $variant:ident = $word:literal $(| $alias:literal)?,)+
@@ -85,27 +83,27 @@ choices! {
         /// One JSON object with typed values and the names of the Elastic Common Schema.
         Ecs = "ecs",
     }
-    /// Resolution of the time that travels with a record (`timestamps`).
+    /// The resolution of a record's timestamp (`timestamps`).
     Timestamps {
         /// Milliseconds, in Kafka's own timestamp field.
         Milliseconds = "ms",
-        /// Milliseconds there, and nanoseconds in a record header.
+        /// Milliseconds in the timestamp field, plus nanoseconds in a record header.
         Nanoseconds = "ns",
     }
-    /// What tells the records of one statement from all others (`template`).
+    /// How records identify the statement that logged them (`template`).
     Template {
-        /// Nothing.
+        /// No attribute is added.
         None = "none",
-        /// 16 hexadecimal digits that stand for the format.
+        /// A hash of the format string, as 16 hexadecimal digits.
         Id = "id",
-        /// The format.
+        /// The format string itself.
         Text = "text",
     }
-    /// Where records are shown beside their way to the receivers (`console`).
+    /// Whether records are also printed locally (`console`).
     Console {
-        /// Nowhere.
+        /// Records are not printed.
         None = "none" | "false",
-        /// As lines on standard error.
+        /// Records are printed as lines on standard error.
         Stderr = "stderr" | "true",
     }
     /// What a log call does when the arena is full (`ring.full`).
@@ -115,58 +113,58 @@ choices! {
         /// Waits for room, at most `ring.full_deadline`.
         Block = "block",
     }
-    /// What gives way when the spool has reached its quota (`spool.full`).
+    /// What happens when the spool reaches its quota (`spool.full`).
     SpoolFull {
-        /// The oldest stored batches, counted as dropped.
+        /// The oldest batches are evicted and counted as dropped.
         DropOldest = "drop_oldest",
-        /// What is not accepted yet: the rings fill and refuse.
+        /// Nothing is evicted, so the rings fill up and new records are refused.
         DropNewest = "drop_newest",
-        /// Nothing; the same as `drop_newest`, named for its use with `ring.full=block`.
+        /// The same as `drop_newest`, named for use with `ring.full=block`.
         Block = "block",
     }
-    /// What of the spool goes first (`spool.order`).
+    /// The order in which a backlog is sent (`spool.order`).
     SpoolOrder {
-        /// The oldest.
+        /// Oldest records first.
         Strict = "strict",
-        /// What was logged lately; what has waited gets its share beside it.
+        /// Recent records first, with a share of the bandwidth for the backlog.
         FreshFirst = "fresh_first",
     }
     /// How segment files are written (`spool.store`).
     SpoolStore {
-        /// As the file system allows.
+        /// Chosen according to the file system.
         Auto = "auto",
-        /// Through a mapping.
+        /// Through a memory mapping.
         Mmap = "mmap",
         /// By `pwrite`.
         File = "file",
     }
-    /// How we prove who we are (`sasl.mechanism`), in Kafka's spelling.
+    /// The SASL authentication mechanism (`sasl.mechanism`), in Kafka's spelling.
     SaslMechanism {
-        /// Not at all.
+        /// No authentication.
         None = "none",
-        /// User and password.
+        /// A user name and password.
         Plain = "PLAIN",
-        /// A proof of the password with SHA-256.
+        /// SCRAM challenge-response with SHA-256.
         ScramSha256 = "SCRAM-SHA-256",
-        /// A proof of the password with SHA-512.
+        /// SCRAM challenge-response with SHA-512.
         ScramSha512 = "SCRAM-SHA-512",
-        /// A token that somebody else issued.
+        /// An OAuth bearer token.
         OauthBearer = "OAUTHBEARER",
     }
-    /// Who says where the receivers are (`discovery`).
+    /// How the destination's servers are found (`discovery`).
     Discovery {
-        /// The URL: its hosts are the receivers, or a cluster's bootstrap servers.
+        /// The URL's hosts are the servers, or a cluster's bootstrap servers.
         Hosts = "hosts",
-        /// DNS: the URL's hosts are names whose SRV records list them.
+        /// The URL's hosts are DNS names whose SRV records list the servers.
         Srv = "srv",
-        /// The file `discovery.file`; until it can be read, the URL's hosts.
+        /// `discovery.file` lists the servers. The URL's hosts are used until it can be read.
         File = "file",
-        /// ZooKeeper: the URL's hosts are its servers, `discovery.path` the node of the receivers.
+        /// The URL's hosts are ZooKeeper servers, and the node `discovery.path` lists the servers.
         ZooKeeper = "zookeeper",
     }
 }
 
-// Whose word an acknowledgement is (`acks`).
+// The acknowledgements that the server must collect (`acks`).
 words! {
     Acks {
         All = "all" | "-1",
@@ -178,9 +176,9 @@ words! {
 /// How batches are compressed (`codec`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
-    /// All by this codec.
+    /// Every batch uses this codec.
     Always(Codec),
-    /// By LZ4, except while records wait for the processor and the network waits for records.
+    /// Batches use LZ4, but are left uncompressed while the CPU is the bottleneck.
     Auto,
 }
 
@@ -192,7 +190,7 @@ impl Compression {
         [none, gzip, snappy, lz4, zstd, Self::AUTO]
     };
 
-    /// The codec of batches that are compressed.
+    /// Returns the codec for the batches that are compressed.
     pub(super) const fn codec(self) -> Codec {
         match self {
             Compression::Always(codec) => codec,
@@ -233,7 +231,7 @@ impl Value for Directives {
     }
 }
 
-/// The words of a [`Sync`] beside a duration (`spool.sync`).
+/// The words that `spool.sync` accepts besides a duration.
 pub(super) const SYNCS: &[&str] = &["none", "batch"];
 
 impl Value for Sync {

@@ -1,9 +1,8 @@
-//! Where records are meant to go, as a text that outlives the process, and who may deliver what was
-//! meant for whom.
+//! The identity of a destination, which is stored in each slot, and the rule for which orphans a
+//! client may deliver.
 //!
-//! Owns the spelling of that text, which every slot has in a file: `scheme://place,place`. A place
-//! is a `host:port` of the URL, or the source that lists the receivers. What is read back is
-//! hostile until checked.
+//! The stored form is `scheme://place,place`. A place is a `host:port` from the URL, or a discovery
+//! source that lists the servers. Stored text is untrusted.
 
 use std::fmt;
 use std::os::unix::ffi::OsStrExt;
@@ -18,9 +17,9 @@ use crate::sys::standard_stream::StandardStream;
 use crate::transport::host::{authority, parse_host};
 use crate::transport::local::Place;
 
-/// Behind the scheme of encrypted connections.
+/// The suffix of a scheme that uses TLS.
 const TLS_SUFFIX: &str = "+tls";
-/// How a place begins that is a source of receivers; no host has this character.
+/// The prefixes of places that are discovery sources. A host name cannot contain `=`.
 const SOURCES: &[&str] = &["file=", "srv=", "zookeeper="];
 /// Separates a place from the digest of its request path, query and tenant.
 const ROUTE: &str = "/route=";
@@ -28,7 +27,7 @@ const ROUTE: &str = "/route=";
 /// match it. They would adopt a slot whose destination they cannot parse.
 const LOCAL: &str = "receivers://srv=";
 
-/// Where records are meant to go.
+/// The destination of a slot's records, in a form that can be stored and compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Destination {
@@ -38,20 +37,20 @@ pub struct Destination {
     stream: String,
 }
 
-/// Which left slots a client of these settings may adopt: those of its own destination, whose list
-/// of hosts may have changed.
+/// Decides which orphans a client may adopt: those of its own destination, even if the list of
+/// hosts has changed.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 pub struct Adopter {
     own: Destination,
-    /// Where that was before.
+    /// The destination's previous places, from `adoption.former_hosts`.
     former: Vec<String>,
     may_give_up_encryption: bool,
     outlives_power_cuts: bool,
 }
 
 impl Destination {
-    /// That of a client.
+    /// Returns the destination of a client with `settings`.
     pub fn of(settings: &Settings) -> Self {
         let (target, transport) = (&settings.target, &settings.transport);
         if let Some(place) = &settings.local.place {
@@ -68,7 +67,7 @@ impl Destination {
         let places: Vec<String> = match transport.discovery {
             Discovery::Hosts => hosts.map(place).collect(),
             Discovery::Srv => hosts.map(|(name, _)| format!("srv={name}")).collect(),
-            // Until the file can be read, the hosts are asked.
+            // The URL's hosts are used until the file can be read, so they count too.
             Discovery::File => {
                 let file = transport.discovery_file.as_deref().map(file_place);
                 hosts.map(place).chain(file).collect()
@@ -92,7 +91,7 @@ impl Destination {
         format!("{}{self}{}", if is_local { LOCAL } else { "" }, self.stream)
     }
 
-    /// Reads the text of a slot's `destination` file; none where it is anything else.
+    /// Parses a slot's `destination` file. Returns `None` if it is malformed.
     pub fn parse(text: &str) -> Option<Self> {
         let local = match text.strip_prefix(LOCAL).and_then(|url| url.split_once("://")) {
             Some((scheme @ "file", path)) => Some((scheme, format!("file={path}"), "")),
@@ -117,7 +116,7 @@ impl Destination {
         is_good.then(|| Self { scheme: scheme.to_owned(), places, stream: String::new() })
     }
 
-    /// Its hosts and sources, as `adoption.former_hosts` takes them.
+    /// Returns the hosts and discovery sources, in the syntax of `adoption.former_hosts`.
     pub fn places(&self) -> &[String] {
         &self.places
     }
@@ -145,7 +144,7 @@ impl fmt::Display for Destination {
 }
 
 impl Adopter {
-    /// A client's.
+    /// Creates the rule for a client with `settings`.
     pub fn new(settings: &Settings) -> Self {
         let former = settings.spool.adoption_former_hosts.iter().flat_map(|text| text.split(','));
         let port = settings.target.port();
@@ -162,17 +161,17 @@ impl Adopter {
         }
     }
 
-    /// Where it sends to.
+    /// Returns the client's own destination.
     pub fn destination(&self) -> &Destination {
         &self.own
     }
 
-    /// Whether what it writes is to be synced.
+    /// Returns whether the client syncs its spool to survive power failures.
     pub fn outlives_power_cuts(&self) -> bool {
         self.outlives_power_cuts
     }
 
-    /// Whether it may deliver what was meant for `left`.
+    /// Returns whether the client may deliver records that were logged for `left`.
     pub fn takes(&self, left: &Destination) -> bool {
         let is_one_of = |places: &[String]| left.places.iter().any(|place| places.contains(place));
         let own = &self.own.stream;
@@ -186,14 +185,14 @@ impl Adopter {
         left.scheme == self.own.scheme && left.places.iter().any(|it| self.own.places.contains(it))
     }
 
-    /// Whether what was meant to be encrypted would travel in plain text here, and nobody has said
-    /// that it may.
+    /// Returns whether records logged for a TLS destination would be sent in plain text, without
+    /// `adoption.insecure_cleartext` allowing it.
     pub fn is_downgrade(&self, left: &Destination) -> bool {
         left.is_encrypted() && !self.own.is_encrypted() && !self.may_give_up_encryption
     }
 }
 
-/// Whether a text is a place: a host, or a source of them.
+/// Returns whether `text` is a valid host or discovery source.
 pub(super) fn is_place(text: &str) -> bool {
     let is_source = SOURCES.iter().any(|source| text.starts_with(source));
     is_source && !text.contains(char::is_control) || parse_host(text, 1).is_ok()
@@ -203,13 +202,13 @@ fn place((host, port): &(String, u16)) -> String {
     authority(host, *port)
 }
 
-/// Spelled as a source, which versions without routes parse but never match. They would adopt a
-/// slot whose destination they cannot parse.
+/// Adds `route` to a place. The result looks like a discovery source, which versions without routes
+/// parse but never match. They would adopt a slot whose destination they cannot parse.
 fn routed(place: &str, route: Option<&str>) -> String {
     route.map_or(place.to_owned(), |route| format!("srv={place}{ROUTE}{route}"))
 }
 
-/// Absolute, with an escape for whatever would end the place or the line.
+/// Returns the place for a file: its absolute path, with separators and control characters escaped.
 fn file_place(path: &Path) -> String {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let spelled = path.as_os_str().as_bytes().iter().map(|byte| match byte {

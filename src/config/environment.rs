@@ -1,12 +1,11 @@
-//! Which variables of the environment are ours.
+//! Distinguishes logdrive's environment variables from others with the same prefix.
 //!
-//! Knows how others name theirs, not what ours mean. Invariant: a mistyped name of ours is never
-//! taken for another's.
+//! Invariant: a mistyped logdrive variable is never mistaken for an unrelated one.
 
 use crate::config::additional;
 use crate::config::error::nearest;
 
-/// How our variables begin.
+/// The prefix of logdrive's variables.
 pub(super) const PREFIX: &str = "LOGDRIVE_";
 
 /// Splits a variable into its destination's option prefix and the main destination's equivalent:
@@ -31,8 +30,9 @@ pub(super) fn resembles_security_option<'a>(
     is_security(&name) || nearest(&name, known).is_some_and(|nearest| is_security(&nearest))
 }
 
-/// Whether Kubernetes made this variable: each pod has the addresses of the Services beside it,
-/// under their names. The shapes are those of its manual, "Services", "Environment variables".
+/// Returns whether Kubernetes generated this variable for a Service whose name starts with
+/// `logdrive`. The patterns are from the Kubernetes documentation, under "Service", "Environment
+/// variables".
 pub(super) fn is_of_a_service(variable: &str, value: &str) -> bool {
     let names_port = |rest: &str| {
         let mut words = rest.split('_');

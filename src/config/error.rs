@@ -1,4 +1,4 @@
-//! What can be wrong with a configuration, and the nearest known name to a mistyped one.
+//! Configuration errors, with suggestions for mistyped names.
 //!
 //! Invariant: no message repeats the user-information part of a URL, which may hold a secret.
 
@@ -83,12 +83,13 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// The same error with the place it was found in.
+    /// Adds the source in which the error was found.
     pub(super) fn at(self, place: impl Into<String>) -> Self {
         Self::At { place: place.into(), source: Box::new(self) }
     }
 
-    /// An unknown name, with its equivalent or the nearest of `known`.
+    /// Returns the error for an unknown name, suggesting its logdrive equivalent or the nearest of
+    /// `known`.
     pub(super) fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Self {
         let equivalent = EQUIVALENTS.iter().find(|(property, _)| *property == name);
         let nearest =
@@ -111,7 +112,8 @@ pub(super) fn excerpt(text: &str) -> String {
     }
 }
 
-/// A question behind a message about an unknown `name`, where one of `known` resembles it.
+/// Returns a "did you mean" suffix for an error message if one of `known` resembles `name`, and
+/// otherwise an empty string.
 pub fn did_you_mean<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
     nearest(name, known).map_or(String::new(), |known| format!("; did you mean `{known}`?"))
 }

@@ -1,6 +1,4 @@
-//! The configuration file: TOML, flattened to dotted names and texts.
-//!
-//! Owns reading and the mapping of TOML's types to value texts. Knows no option.
+//! Reads a TOML configuration file as a flat list of dotted names and string values.
 
 use std::fs::File;
 use std::io::Read;

@@ -10,10 +10,11 @@
 //! ```
 #![doc = include_str!("../../docs/configuration.md")]
 
-// `table` is the single source: a new option is one entry there (and a rule in `check`, if it can
-// contradict another). This module owns precedence; it must not know how a stage uses a setting.
-// Invariants: a refused value changes nothing; `Settings` exist only checked; what is set does not
-// depend on the order of calls between sources, only within one.
+// A new option needs one entry in `table`, and a rule in `check` if it can conflict with another.
+// This module only decides precedence.
+//
+// Invariants: a rejected value changes nothing, `Settings` are always validated, and the order of
+// calls matters only within one source.
 
 mod accepted;
 mod additional;
@@ -107,15 +108,15 @@ pub struct Config {
     groups: Groups,
     target: Option<Target>,
     otel: otel::Otel,
-    /// Who set an option (or [`URL`], for the target); absent for a default.
+    /// The source that set each option, or [`URL`] for the target. Defaults have no entry.
     sources: BTreeMap<&'static str, Source>,
     /// The destinations that `destination.NAME` has added.
     additional: Vec<(String, Config)>,
-    /// For such a destination: its values of options that it would otherwise inherit.
+    /// For an additional destination: the options that it sets instead of inheriting them.
     overrides: Option<Vec<(&'static str, String)>>,
 }
 
-/// In rising precedence.
+/// Where a value comes from, in order of increasing precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Source {
     Otel,
@@ -312,10 +313,11 @@ impl Config {
         self.settings().map(drop)
     }
 
-    /// The checked settings.
+    /// Returns the validated settings.
     ///
     /// # Errors
-    /// As [`Config::check`].
+    ///
+    /// As for [`Config::check`].
     #[doc(hidden)]
     pub fn settings(&self) -> Result<Settings, ConfigError> {
         let mut config = self.clone();
@@ -350,7 +352,7 @@ impl Config {
         self.groups.local.is_stream_private = true;
     }
 
-    /// The URL first, so that the other entries of the same source override it.
+    /// Applies the entries of one source. The URL comes first, so that the others override it.
     fn assign_all(
         &mut self,
         source: Source,
@@ -390,7 +392,8 @@ impl Config {
         url.parameters.iter().try_for_each(|(name, value)| self.assign(source, name, value))
     }
 
-    /// Checks the value in any case, and stores it unless a stronger source has spoken.
+    /// Validates the value, and stores it unless a source with higher precedence has set the
+    /// option.
     fn assign(&mut self, source: Source, name: &str, value: &str) -> Result<(), ConfigError> {
         if let Some(names) = additional::split(name) {
             return self.assign_additional(source, names, value);
@@ -408,7 +411,7 @@ impl Config {
         }
     }
 
-    /// Whether `source` may set the option; notes it as the setter if so.
+    /// Returns whether `source` may set the option, and if so records it as the option's source.
     fn gives_way(&mut self, name: &'static str, source: Source) -> bool {
         let holder = self.sources.entry(name).or_insert(source);
         let gives_way = *holder <= source;

@@ -1,7 +1,6 @@
-//! One entry of the option table, and the macro that makes the typed settings from the table.
+//! The type of an entry in the option table, and the macro that generates the settings from it.
 //!
-//! Owns the shape of an entry. The entries themselves are in `table`.
-//! Invariant: name, type, default, range, text and field of an option stand in one place.
+//! Each option's name, type, default, range, documentation and field are declared once, in `table`.
 
 use crate::config::environment::PREFIX;
 use crate::config::error::ConfigError;
@@ -12,27 +11,28 @@ use crate::config::value::Confidential;
 use crate::config::value::Value;
 use crate::config::value::advice;
 
-/// What there is to know about one option.
+/// The definition of one option.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct OptionSpec {
-    /// The dotted name, as URL, setter and file spell it.
+    /// The dotted name, as used in URLs, setters and files.
     pub name: &'static str,
     /// The group it is documented in.
     pub group: &'static str,
-    /// The default, in the spelling of a value; empty where it is unset.
+    /// The default as text, or empty if the option is unset by default.
     pub default: &'static str,
     /// Type, range and the meaning of 0.
     pub accepts: Accepts,
-    /// What it does, what it costs; Markdown.
+    /// The option's description, in Markdown.
     pub documentation: &'static str,
     /// Whether errors must omit its value.
     pub(super) is_confidential: bool,
-    /// Reads the text and stores it in its field; `None` (and nothing stored) if not accepted.
+    /// Parses the text into the option's field. Returns `None` without storing anything if it is
+    /// invalid.
     pub(super) store: fn(&mut Groups, &str) -> Option<()>,
     /// Says which part of a rejected text is wrong.
     pub(super) explain: fn(&str) -> Option<String>,
-    /// The text of its field, where an output reads that by its name.
+    /// Returns the value of an option that outputs look up by name.
     pub(super) by_name: fn(&Groups) -> Option<&str>,
 }
 
@@ -42,7 +42,7 @@ impl OptionSpec {
         format!("{PREFIX}{}", self.name.replace('.', "_").to_ascii_uppercase())
     }
 
-    /// Reads `text` into its field; nothing is changed when that fails.
+    /// Parses `text` into the option's field, which is unchanged on error.
     pub(super) fn apply(&self, groups: &mut Groups, text: &str) -> Result<(), ConfigError> {
         (self.store)(groups, text).ok_or_else(|| {
             let advice = advice(text, &self.accepts.kind).or_else(|| (self.explain)(text));
@@ -56,15 +56,15 @@ impl OptionSpec {
     }
 }
 
-/// The default of a table entry as its type.
+/// Parses the default of a table entry.
 pub(super) fn default_of<T: Value>(text: &str, accepts: &Accepts) -> T {
     T::parse(text, &accepts.kind).expect("every default of the table passes its own check (tested)")
 }
 
-/// Makes, from one list: a struct per group with a field per option, their defaults, and the
-/// table [`OptionSpec`]s that leads from a name to a field.
+/// Generates a struct for each group with a field for each option, their defaults, and the table of
+/// [`OptionSpec`]s that maps names to fields.
 ///
-/// Behind `and`, a group has fields that follow from its options once all are known.
+/// The fields after `and` are derived once all options are known.
 macro_rules! options {
     ($(
         $(#[doc = $group_doc:literal])+

@@ -1,7 +1,7 @@
-//! The checked, typed settings that the stages are built from.
+//! The validated, typed settings from which the stages are built.
 //!
-//! Owns their grouping, and the values that depend on the scheme. The fields themselves come from
-//! the option table.
+//! The fields of each group come from the option table. This module adds the values that depend on
+//! the scheme.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,33 +34,33 @@ use crate::sys::standard_stream::StandardStream;
 use crate::transport::host;
 use crate::transport::local::{Place, Rotation};
 
-/// Where batches go.
+/// The protocol and servers of a destination.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// What the hosts speak, and who of them may take a batch.
+    /// The output's protocol and routing.
     pub scheme: &'static Scheme,
-    /// Of that, who may take a batch, as programs read it.
+    /// The scheme's routing, as exposed by the public API.
     pub mode: TargetMode,
     /// Whether connections are encrypted: the scheme ends in `+tls`.
     pub tls: bool,
-    /// Names or addresses (IPv6 without its brackets) with their ports, no two alike. A local
-    /// output has none.
+    /// Distinct host names or addresses, with their ports. IPv6 addresses have no brackets. A local
+    /// output has no hosts.
     pub hosts: Vec<(String, u16)>,
 }
 
-/// Who may take a batch.
+/// How batches are assigned to servers.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TargetMode {
-    /// One cluster; the hosts are bootstrap servers, each partition has a leader.
+    /// The hosts are the bootstrap servers of one cluster, in which each partition has a leader.
     Kafka,
-    /// Independent receivers, any of which takes any batch.
+    /// The hosts are independent servers, any of which accepts any batch.
     Receivers,
 }
 
 impl Target {
-    /// Hosts that speak `scheme`.
+    /// Creates a target for `hosts` that use `scheme`.
     pub fn new(scheme: &'static Scheme, tls: bool, hosts: Vec<(String, u16)>) -> Self {
         let mode = match scheme.routing {
             Routing::Partitions => TargetMode::Kafka,
@@ -69,7 +69,7 @@ impl Target {
         Self { scheme, mode, tls, hosts }
     }
 
-    /// The port of a host that names none.
+    /// Returns the scheme's default port.
     pub fn port(&self) -> u16 {
         self.scheme.port(self.tls)
     }
@@ -79,23 +79,23 @@ impl Target {
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
-    /// Where to send to.
+    /// The destination's protocol and servers.
     pub target: Target,
     /// The Kafka topic.
     pub topic: String,
-    /// What the application calls itself and how long it waits.
+    /// The client's name, level and timeouts.
     pub client: ClientSettings,
     /// The per-thread rings.
     pub ring: RingSettings,
-    /// Drain, encoding and compression.
+    /// Batching, encoding and compression.
     pub batch: BatchSettings,
-    /// The stored batches.
+    /// The spool's location, quota and policies.
     pub spool: SpoolSettings,
     /// The Kafka protocol.
     pub session: SessionSettings,
-    /// Lanes, balance and rebinding.
+    /// Connection counts, load balancing and rebinding.
     pub fleet: FleetSettings,
-    /// Connections and names.
+    /// Connections, name resolution and discovery.
     pub transport: TransportSettings,
     /// Requests of HTTP outputs.
     pub http: HttpSettings,
@@ -105,19 +105,19 @@ pub struct Settings {
     pub proxy: ProxySettings,
     /// Encryption.
     pub tls: TlsSettings,
-    /// Who we are.
+    /// Authentication.
     pub sasl: SaslSettings,
-    /// The options that outputs may read by their names, with their texts.
+    /// The options that outputs look up by name, with their values.
     pub by_name: Vec<(&'static str, String)>,
-    /// Is told of events.
+    /// The application's event callback.
     pub on_event: Option<EventCallback>,
-    /// Of a client with several destinations: the settings of each, the main one first.
+    /// If the client has several destinations, the settings of each, with the main one first.
     pub destinations: Vec<Arc<Settings>>,
     /// Set in the elements of `destinations`.
     pub role: Option<Role>,
 }
 
-/// The place of a destination among several.
+/// The identity of one destination in a client that has several.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Role {
@@ -188,7 +188,7 @@ impl Settings {
         hosts.filter_map(|text| host::parse_host(text.trim(), port).ok()).collect()
     }
 
-    /// Makes the sessions of a client.
+    /// Returns the factory for the output's protocol sessions.
     pub fn connect(&self) -> Connect {
         let session = &self.session;
         (self.target.scheme.connect)(session::Options {
@@ -218,7 +218,7 @@ impl ProxySettings {
 }
 
 impl LocalSettings {
-    /// Notes what a standard stream leads to now.
+    /// Records which file, pipe or terminal the standard stream currently refers to.
     pub(super) fn identify_stream(&mut self) {
         self.place = self.place.take().map(Place::resolved);
         let number = self.place.as_ref().and_then(Place::number);
@@ -275,7 +275,7 @@ pub(super) struct Groups {
 }
 
 impl Groups {
-    /// The settings, if there is a topic; every URL brings one.
+    /// Combines the groups with `target`. Returns `None` if there is no topic.
     pub(super) fn with_target(self, target: Target) -> Option<Settings> {
         let by_name = |spec: &OptionSpec| Some((spec.name, (spec.by_name)(&self)?.to_owned()));
         let by_name = OPTIONS.iter().filter_map(by_name).collect();
@@ -286,7 +286,7 @@ impl Groups {
         client.level = client.directives.default_level().unwrap_or(client.level);
         batch.codec = batch.compression.codec();
         if target.scheme.makes_documents {
-            // Its output makes the objects.
+            // This output builds its documents when it sends, so the spool holds the text form.
             batch.format = Format::Text;
         }
         Some(Settings {

@@ -1,8 +1,7 @@
-//! `scheme://host:port,host:port/topic?name=value&...`
+//! Parses `scheme://host:port,host:port/topic?name=value&...`.
 //!
-//! Owns the syntax only: authorities with several hosts are not standard URLs, hence our own
-//! reader. Knows no option. Invariants: what is refused is refused whole; a message never holds
-//! the authority when it has a user part, for that may be a password.
+//! Standard URL parsers do not accept several hosts, so this is a custom one. It checks only
+//! syntax. An error never includes an authority with a user part, which may hold a password.
 
 use crate::config::endpoint::{self, Api};
 use crate::config::error::ConfigError;
@@ -90,12 +89,12 @@ pub(super) fn parse_proxy(url: &str) -> Option<(String, u16)> {
 
 /// Returns the scheme, the authority, the path without its first slash, and the query.
 fn split(url: &str) -> Result<[&str; 4], ConfigError> {
-    // Files and variables often hold a line end behind it.
+    // Values from files and variables often end with a newline.
     let url = url.trim();
     if url.len() > URL_BYTES_MAX {
         return problem(format!("longer than {URL_BYTES_MAX} bytes"));
     }
-    // First, before any message repeats a part.
+    // This check comes first, because later errors quote parts of the URL.
     if may_hold_password(url) {
         return problem(
             "a user or password in a URL would leak into logs and process lists; use the sasl.* \
@@ -202,7 +201,7 @@ fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
     Ok(parameters)
 }
 
-/// Decodes `%XX`; every other character, `+` too, stands for itself.
+/// Decodes `%XX` escapes. All other characters, including `+`, are unchanged.
 pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

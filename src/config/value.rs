@@ -1,7 +1,7 @@
-//! From the text of a value to its type, and what an option accepts in words.
+//! Parses option values: sizes, durations, counts, flags and choices. Also describes the valid
+//! values for error messages.
 //!
-//! Owns the spelling of sizes, durations, counts, flags and choices. Knows no option by name.
-//! Invariant: what may mean two things is refused, never guessed.
+//! Invariant: an ambiguous value is rejected, never guessed.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -32,14 +32,13 @@ pub enum Kind {
     ChoiceOrDuration(&'static [&'static str], Duration, Duration),
     /// `true` or `false`.
     Flag,
-    /// A text that the function accepts; the words say which texts those are.
+    /// A string that the function accepts, with a description of the valid ones.
     Text(&'static str, fn(&str) -> bool),
     /// A path of the file system.
     Path,
 }
 
-/// What an option accepts: its kind, and what the value 0 (or the empty path) stands for where
-/// that is not simply a number of the range.
+/// The values that an option accepts, and any special meaning of 0 or an empty path.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Accepts {
@@ -106,9 +105,9 @@ impl fmt::Display for Accepts {
     }
 }
 
-/// A type that an option may have.
+/// A type that an option can have.
 ///
-/// `None` means that the text is not accepted; [`Accepts`] says in words what would have been.
+/// `parse` returns `None` for an invalid text, and [`Accepts`] then describes the valid ones.
 pub(super) trait Value: Sized {
     /// Whether errors must omit the text.
     const IS_CONFIDENTIAL: bool = false;
@@ -120,7 +119,7 @@ pub(super) trait Value: Sized {
         None
     }
 
-    /// The text, of an option that outputs may read by its name: those whose values are words.
+    /// Returns the value as text, for options that outputs look up by name.
     fn by_name(&self) -> Option<&str> {
         None
     }
@@ -160,8 +159,8 @@ impl Value for u32 {
     }
 }
 
-/// An option of one output, which alone knows what the text means: a word or a number of the table,
-/// in the table's spelling.
+/// The value of an output-specific option. It is validated and normalized here, and interpreted by
+/// the output.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ByName(String);
@@ -258,17 +257,18 @@ impl Value for PathBuf {
     }
 }
 
-/// Whether `text` is that word, in whatever case and between whatever spaces.
+/// Returns whether `text` equals `word`, ignoring case and surrounding spaces.
 pub(super) fn is_word(text: &str, word: &str) -> bool {
     text.trim().eq_ignore_ascii_case(word)
 }
 
-/// `1000000`, `64KiB`, `1.5 MB`: a number, then nothing, `B`, a binary or a decimal unit.
+/// Parses a size such as `1000000`, `64KiB` or `1.5 MB`. The unit is optional, and may be binary or
+/// decimal.
 pub fn parse_bytes(text: &str) -> Option<u64> {
     scaled(text, &BYTE_UNITS)
 }
 
-/// `250us`, `5 ms`, `1.5s`, `1m`, `1h`: a number and a unit; only `0` may go without.
+/// Parses a duration such as `250us`, `5 ms`, `1.5s`, `1m` or `1h`. Only `0` may omit the unit.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     if parse_number(text) == Some(0) {
         return Some(Duration::ZERO);
@@ -282,7 +282,7 @@ pub(super) fn parse_number(text: &str) -> Option<u64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 
-/// What to write instead of a size whose unit may be one of 1,000 or of 1,024.
+/// Suggests unambiguous spellings for a size such as `64M`, whose unit could be decimal or binary.
 pub(super) fn advice(text: &str, kind: &Kind) -> Option<String> {
     let number = text.trim().strip_suffix(['k', 'K', 'm', 'M', 'g', 'G', 't', 'T'])?;
     let unit = text.trim()[number.len()..].to_ascii_uppercase();
@@ -314,7 +314,7 @@ pub(super) fn display_duration(duration: Duration) -> String {
     }
 }
 
-/// A number with its unit, as a whole number of the smallest one; else it is refused.
+/// Parses a number with a unit. Returns `None` unless it is a whole number of the smallest unit.
 fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     let text = text.trim();
     let digits = text.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'.').count();
@@ -334,7 +334,7 @@ const BYTE_UNITS: [(&str, u64); 14] = [
     ("MiB", MIB),
     ("GiB", GIB),
     ("TiB", GIB << 10),
-    // As Kubernetes writes them.
+    // These are Kubernetes' spellings.
     ("Ki", KIB),
     ("Mi", MIB),
     ("Gi", GIB),
@@ -345,7 +345,7 @@ const BYTE_UNITS: [(&str, u64); 14] = [
     ("TB", 1_000_000_000_000),
 ];
 
-/// In microseconds, rising.
+/// The time units in microseconds, in ascending order.
 const TIME_UNITS: [(&str, u64); 5] =
     [("us", 1), ("ms", 1_000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000)];
 

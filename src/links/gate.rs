@@ -1,10 +1,11 @@
-//! Flush: a caller asks, the batcher seals what was accepted, the sender says how far all is
-//! resolved.
+//! Tracks flush requests from the caller through the batcher to the sender.
 //!
-//! Owns the only waiting that the public API does. Nothing on the call path comes here.
+//! A caller makes a request. The batcher commits everything accepted before it and records the last
+//! batch. The request completes once the sender has resolved that batch and all earlier ones, that
+//! is, once each is acknowledged or counted as lost. Log calls never use this module.
 //!
-//! A relay waits for single batches, for its producers. It learns of each, whatever became of those
-//! before it. Only what changed is told, since many may wait.
+//! A relay instead waits for individual batches, so that one blocked batch does not delay the
+//! responses to other producers. It registers a watcher, which is called only on progress.
 
 use std::collections::BTreeSet;
 use std::collections::VecDeque;
@@ -21,7 +22,7 @@ const SERVED_MAX: usize = 1024;
 /// Called whenever more batches may be resolved.
 pub(crate) type Watcher = Box<dyn Fn() + Send + Sync>;
 
-/// See the module's head.
+/// The progress of flush requests and batches, shared by callers, the batcher and the sender.
 #[derive(Default)]
 pub(crate) struct Gate {
     requested: AtomicU64,
@@ -40,31 +41,32 @@ struct State {
     is_closed: bool,
     /// Every batch up to this one is acknowledged or accounted for.
     resolved_through: Option<u64>,
-    /// Where there is a watcher: the last batch up to which all are resolved but those in
+    /// Tracked only with a watcher: every batch up to this one is resolved, except for those in
     /// `unresolved`.
     taken: Option<u64>,
     unresolved: BTreeSet<u64>,
 }
 
 impl Gate {
-    /// A gate that also calls `watcher`, from the sender's thread, when more batches are resolved.
+    /// Creates a tracker that calls `watcher` on the sender thread whenever batches are resolved.
     pub(crate) fn watched_by(watcher: Watcher) -> Self {
         Self { watcher: Some(watcher), ..Self::default() }
     }
 
-    /// Asks the batcher to seal everything accepted so far; to be waited for with [`Gate::wait`].
+    /// Asks the batcher to seal everything accepted so far. Returns the ID for [`Gate::wait`].
     pub(crate) fn request(&self) -> u64 {
-        // AcqRel: partner is `requested`; what the caller logged before is visible to the batcher.
+        // AcqRel: pairs with `requested`, so the batcher sees the caller's earlier records.
         self.requested.fetch_add(1, Ordering::AcqRel) + 1
     }
 
-    /// The newest request; to be read by the batcher before it drains.
+    /// Returns the newest request ID. The batcher must read it before draining the rings.
     pub(crate) fn requested(&self) -> u64 {
-        // Acquire: partner is `request`.
+        // Acquire: pairs with `request`.
         self.requested.load(Ordering::Acquire)
     }
 
-    /// The batcher has committed everything accepted before `request`.
+    /// Records that everything accepted before `request` is committed, in batches up to
+    /// `last_batch`.
     pub(crate) fn serve(&self, request: u64, last_batch: Option<u64>) {
         let mut state = self.state.lock();
         state.served.truncate(SERVED_MAX - 1);
@@ -82,7 +84,6 @@ impl Gate {
         self.changed.notify_all();
     }
 
-    /// Returns whether [`Gate::close`] was called.
     pub(crate) fn is_closed(&self) -> bool {
         self.state.lock().is_closed
     }
@@ -95,9 +96,11 @@ impl Gate {
         self.changed.notify_all();
     }
 
-    /// The sender has resolved every batch up to `through`, and has read those up to `taken`;
-    /// `changes` are the batches that were read or resolved since the last call, and whether each
-    /// is unresolved.
+    /// Publishes the sender's progress: all batches up to `through` are resolved, and those up to
+    /// `taken` have been read.
+    ///
+    /// `changes` lists the batches read or resolved since the last call, with `true` for those that
+    /// are still unresolved.
     pub(crate) fn resolve(
         &self,
         through: Option<u64>,
@@ -110,10 +113,11 @@ impl Gate {
             self.complete(&mut state);
         }
         let Some(watcher) = &self.watcher else {
-            // Nobody asks for single batches.
+            // Without a watcher, individual batches are not tracked.
             return changes.for_each(drop);
         };
-        // What our disk lost is never read: then only a later one that is tells of it.
+        // A batch lost to spool damage is never read. It counts as resolved once `taken` passes it,
+        // so that also wakes the watcher.
         let mut is_news = state.taken < taken;
         state.taken = state.taken.max(taken);
         for (batch, is_unresolved) in changes {
@@ -130,23 +134,23 @@ impl Gate {
         }
     }
 
-    /// The batch up to which all are resolved.
+    /// Returns the last batch that is resolved together with all earlier ones.
     pub(crate) fn resolved(&self) -> Option<u64> {
         self.state.lock().resolved_through
     }
 
-    /// Whether this batch is resolved; where there is a watcher.
+    /// Returns whether `batch` is resolved. Valid only if there is a watcher.
     pub(crate) fn is_resolved(&self, batch: u64) -> bool {
         let state = self.state.lock();
         state.taken >= Some(batch) && !state.unresolved.contains(&batch)
     }
 
-    /// Whether somebody asks for the outcome of single batches.
+    /// Returns whether individual batches are tracked for a watcher.
     pub(crate) fn is_watched(&self) -> bool {
         self.watcher.is_some()
     }
 
-    /// Waits until every batch up to `batch` is resolved; false where `deadline` passes first.
+    /// Waits until every batch up to `batch` is resolved. Returns false on timeout.
     pub(crate) fn wait_through(&self, batch: u64, deadline: Duration) -> bool {
         let is_pending = |state: &mut State| state.resolved_through < Some(batch);
         let state = self.state.lock();
@@ -154,8 +158,8 @@ impl Gate {
         !is_pending(&mut state)
     }
 
-    /// Waits until everything accepted before `request` is resolved; false where `deadline` passes
-    /// first.
+    /// Waits until everything accepted before `request` is resolved. Returns false on timeout, or
+    /// if the tracker is closed first.
     pub(crate) fn wait(&self, request: u64, deadline: Duration) -> bool {
         let is_pending = |state: &mut State| state.completed < request && !state.is_closed;
         self.changed.wait_timeout_while(self.state.lock(), deadline, is_pending).completed

@@ -1,5 +1,6 @@
-//! What the batcher's and the sender's threads tell each other beside the spool: a few flags and
-//! the spools of dead processes. Plain state behind atomics and one lock; nobody waits here.
+//! Requests and state that the batcher, sender and recovery threads exchange outside the spool.
+//!
+//! Everything here is an atomic or is behind a briefly held lock. Threads poll it in their loops.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -22,18 +23,17 @@ use crate::slots::Slot;
 use crate::spool;
 use crate::sys::mutex::Mutex;
 
-/// A spool whose batches are to be sent, with the slot that it lies in.
+/// An open spool to be delivered, with the slot that contains it.
 pub(crate) struct Source {
-    /// Reads it.
     pub reader: spool::Reader,
-    /// Its other half, needed to remove it; our own is the batcher's while that runs.
+    /// Needed to remove the spool. `None` for the client's own spool while the batcher runs.
     pub writer: Option<spool::Writer>,
-    /// Removed when the reader is drained, unless it is our own.
+    /// An adopted slot is removed once its spool is drained.
     pub slot: Slot,
 }
 
 impl Source {
-    /// Takes the losses that indexing has found, and the number of damaged places among them.
+    /// Takes the losses that indexing has found, and the number of corrupt ranges.
     pub(crate) fn take_losses(&mut self) -> (Vec<Loss>, u64) {
         let (mut losses, mut damages) = (Vec::from_iter(self.reader.take_adopted_losses()), 0);
         while let Some(damage) = self.reader.take_damage() {
@@ -45,8 +45,8 @@ impl Source {
         (losses, damages)
     }
 
-    /// Removes spool and slot where everything in them has ended; otherwise leaves them for the
-    /// next process of this name. True where they are gone.
+    /// Removes the spool and its slot if every record is resolved, and returns whether it did.
+    /// Otherwise they are left for the next process with this name.
     pub(crate) fn remove_drained(self) -> Result<bool, RemoveError> {
         let Source { mut reader, writer, slot } = self;
         let Some(writer) = writer else {
@@ -64,29 +64,27 @@ impl Source {
 /// Why a drained slot could not be removed; it is adopted and removed later.
 #[derive(Debug, Error)]
 pub(crate) enum RemoveError {
-    /// The spool's files.
     #[error(transparent)]
     Spool(#[from] spool::SpoolError),
-    /// The slot's own files.
     #[error("cannot remove the slot: {0}")]
     Slot(#[from] io::Error),
 }
 
-/// A slot that lies elsewhere now, since the process became another user.
+/// The slot's new location after the process has changed its user.
 pub(crate) struct Moved {
-    /// Where its neighbours are.
+    /// The directories in which to search for orphans from now on.
     pub roots: Roots,
-    /// Where its rings are to be.
+    /// The path at which to create the new arena.
     pub arena_path: PathBuf,
 }
 
-/// See the module's head.
+/// The messages that the background threads of one destination leave for each other.
 pub(crate) struct Handover {
     adopted: Mutex<Vec<Source>>,
     losses: Mutex<Losses>,
     space_wanted: AtomicBool,
     place_wanted: AtomicBool,
-    /// Where the slot is now, after it was moved.
+    /// The slot's new location, until the batcher takes it.
     moved: Mutex<Option<Moved>>,
     batcher_stops: AtomicBool,
     sender_stops: AtomicBool,
@@ -98,7 +96,7 @@ pub(crate) struct Handover {
     adopter: OnceLock<Thread>,
     /// The bytes that adopted spools should give up to keep the quota.
     overdraft_bytes: AtomicU64,
-    /// Adopted sources that were given and are not removed yet.
+    /// The number of adopted spools that were handed to the sender and are still open.
     adopted_slots: AtomicUsize,
     parking: Mutex<Parking>,
     /// The timestamp of the oldest record of a queue that is not blocked, or 0.
@@ -112,18 +110,18 @@ pub(crate) struct Handover {
 /// It remembers their queues and holds back newer records of those, so that keys stay in order.
 #[derive(Default)]
 pub(crate) struct Parking {
-    /// They are adopted again only once they are recalled.
+    /// Closed spools, which must not be adopted again until the sender recalls them.
     pub(crate) parked: BTreeSet<InstanceId>,
-    /// Those that the sender needs now, most urgent first.
+    /// Parked spools that the sender needs now, most urgent first.
     pub(crate) recalled: Vec<InstanceId>,
-    /// Recalled ones that could not be adopted again.
+    /// Recalled spools that could not be adopted again.
     pub(crate) gone: Vec<InstanceId>,
     /// Whether an orphan waits for the sender to close a spool.
     pub(crate) wants_slot: bool,
 }
 
 impl Handover {
-    /// Nothing to tell yet, for the process whose slot has this instance.
+    /// `own` is the ID of the client's own instance, whose losses are tracked separately.
     pub(crate) fn new(own: InstanceId) -> Self {
         Self {
             adopted: Mutex::default(),
@@ -157,47 +155,47 @@ impl Handover {
     }
 
     pub(crate) fn set_oldest_flowing_ms(&self, oldest_ms: u64) {
-        // Relaxed: as above.
+        // Relaxed: a hint for the linger.
         self.oldest_flowing_ms.store(oldest_ms, Ordering::Relaxed);
     }
 
-    /// What each topic holds of the spools, as of the sender's last round.
+    /// Locks each topic's share of the spools, as last published by the sender.
     pub(crate) fn topic_loads(&self) -> MutexGuard<'_, TopicLoads> {
         self.topic_loads.lock()
     }
 
-    /// Whether delivered records must be compacted without delay, lest a log call be refused.
+    /// Returns whether the spool is so full that delaying compaction could refuse a log call.
     pub(crate) fn is_compaction_wanted(&self) -> bool {
         // Relaxed: a hint for when to compact.
         self.compaction_wanted.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_compaction_wanted(&self, is_wanted: bool) {
-        // Relaxed: as above.
+        // Relaxed: a hint for when to compact.
         self.compaction_wanted.store(is_wanted, Ordering::Relaxed);
     }
 
-    /// Gives the spool of a dead process to the sender.
+    /// Hands an adopted spool to the sender.
     pub(crate) fn give(&self, source: Source) {
-        // Relaxed: a bound on how many are open; the lock hands the source over.
+        // Relaxed: the count only enforces a limit. The lock publishes the spool.
         self.adopted_slots.fetch_add(1, Ordering::Relaxed);
         self.adopted.lock().push(source);
     }
 
-    /// Adopted slots that are open.
+    /// Returns the number of adopted spools that are open.
     pub(crate) fn adopted_slots(&self) -> usize {
         // Relaxed: as in `give`.
         self.adopted_slots.load(Ordering::Relaxed)
     }
 
-    /// An adopted slot was removed, or left for another try.
+    /// Records that an adopted spool was removed or closed, which makes room to adopt another.
     pub(crate) fn note_adopted_removed(&self) {
         // Relaxed: as in `give`.
         self.adopted_slots.fetch_sub(1, Ordering::Relaxed);
         self.wake_adopter();
     }
 
-    /// Names the calling thread as the one that adopts orphans.
+    /// Registers the calling thread as the one that adopts orphans.
     pub(crate) fn set_adopter(&self) {
         self.adopter.get_or_init(thread::current);
     }
@@ -206,7 +204,7 @@ impl Handover {
         self.adopter.get().into_iter().for_each(Thread::unpark);
     }
 
-    /// Asks for a scan for orphans now, whoever's turn it is.
+    /// Requests an immediate scan for orphans, even if another process has just scanned.
     pub(crate) fn request_scan(&self) {
         // Relaxed: a counter that publishes nothing.
         self.scans_requested.fetch_add(1, Ordering::Relaxed);
@@ -218,9 +216,9 @@ impl Handover {
         self.scans_requested.load(Ordering::Relaxed)
     }
 
-    /// The orphans that were found for the first `requests` are handed over.
+    /// Marks the first `requests` scans as finished. Their orphans must already be handed over.
     pub(crate) fn finish_scans(&self, requests: u64) {
-        // Release: pairs with `is_scan_pending`, which then sees what was given.
+        // Release: pairs with `is_scan_pending`, whose caller then sees the adopted spools.
         self.scans_finished.store(requests, Ordering::Release);
     }
 
@@ -230,13 +228,13 @@ impl Handover {
     }
 
     pub(crate) fn set_overdraft_bytes(&self, bytes: u64) {
-        // Relaxed: a figure that publishes nothing.
+        // Relaxed: the value publishes no other data.
         self.overdraft_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Takes the bytes that adopted spools should give up to keep the quota.
     pub(crate) fn take_overdraft_bytes(&self) -> u64 {
-        // Relaxed: as above.
+        // Relaxed: the value publishes no other data.
         self.overdraft_bytes.swap(0, Ordering::Relaxed)
     }
 
@@ -245,89 +243,84 @@ impl Handover {
         !self.adopted.lock().is_empty()
     }
 
-    /// The spools given since the last call.
+    /// Takes the spools that were adopted since the last call.
     pub(crate) fn take(&self) -> Vec<Source> {
         std::mem::take(&mut self.adopted.lock())
     }
 
-    /// The spool is full and its oldest batches are to give way.
+    /// Asks the sender to evict batches, because the spool is full.
     pub(crate) fn want_space(&self) {
-        // Release: partner is `take_space_wanted`.
+        // Release: pairs with `take_space_wanted`.
         self.space_wanted.store(true, Ordering::Release);
     }
 
-    /// Whether space is wanted; forgets it.
+    /// Returns and clears the request for eviction.
     pub(crate) fn take_space_wanted(&self) -> bool {
-        // AcqRel: partner is `want_space`.
+        // AcqRel: pairs with `want_space`.
         self.space_wanted.swap(false, Ordering::AcqRel)
     }
 
-    /// The slot's files were removed or moved away, and are to be made anew.
+    /// Asks the sender to recreate the slot's directories, which were deleted or moved.
     pub(crate) fn want_place(&self) {
-        // Release: partner is `take_place_wanted`.
+        // Release: pairs with `take_place_wanted`.
         self.place_wanted.store(true, Ordering::Release);
     }
 
-    /// Whether a place is wanted; forgets it.
+    /// Returns and clears the request to recreate the slot's directories.
     pub(crate) fn take_place_wanted(&self) -> bool {
-        // AcqRel: partner is `want_place`.
+        // AcqRel: pairs with `want_place`.
         self.place_wanted.swap(false, Ordering::AcqRel)
     }
 
-    /// The slot was moved.
     pub(crate) fn set_moved(&self, moved: Moved) {
         *self.moved.lock() = Some(moved);
     }
 
-    /// Where the slot is, if it was moved since the last call.
+    /// Returns the slot's new location if it has moved since the last call.
     pub(crate) fn take_moved(&self) -> Option<Moved> {
         self.moved.lock().take()
     }
 
-    /// Records were lost; the next group says so.
+    /// Queues a loss for the next loss report. Returns false if it is a known loss of an orphan.
     pub(crate) fn add_loss(&self, loss: Loss) -> bool {
         self.losses().add(loss)
     }
 
-    /// The losses, for the group that reports them.
     pub(crate) fn losses(&self) -> MutexGuard<'_, Losses> {
         self.losses.lock()
     }
 
-    /// The batcher seals what is there and ends.
+    /// Asks the batcher to commit the remaining records and exit.
     pub(crate) fn stop_batcher(&self) {
-        // Release: partner is `batcher_stops`; records accepted before are visible to the last
-        // drain.
+        // Release: pairs with `batcher_stops`, so the final drain sees all earlier records.
         self.batcher_stops.store(true, Ordering::Release);
     }
 
-    /// Whether the batcher is to end.
     pub(crate) fn batcher_stops(&self) -> bool {
-        // Acquire: partner is `stop_batcher`.
+        // Acquire: pairs with `stop_batcher`.
         self.batcher_stops.load(Ordering::Acquire)
     }
 
-    /// The sender closes its connections and ends; what is not acknowledged stays stored.
+    /// Asks the sender to close its connections and exit. Unacknowledged batches stay in the spool.
     pub(crate) fn stop_sender(&self) {
-        // Release: partner is `sender_stops`.
+        // Release: pairs with `sender_stops`.
         self.sender_stops.store(true, Ordering::Release);
     }
 
-    /// Whether the sender is to end.
     pub(crate) fn sender_stops(&self) -> bool {
-        // Acquire: partner is `stop_sender`.
+        // Acquire: pairs with `stop_sender`.
         self.sender_stops.load(Ordering::Acquire)
     }
 
-    /// All slots of dead processes were looked at.
+    /// Marks the initial scan for orphans as finished.
     pub(crate) fn finish_adoption(&self) {
-        // Release: partner is `adoption_done`; what was given before is visible.
+        // Release: pairs with `adoption_done`, whose caller then sees the adopted spools.
         self.adoption_done.store(true, Ordering::Release);
     }
 
-    /// Whether all slots of dead processes were looked at.
+    /// Returns whether the initial scan for orphans has finished.
     pub(crate) fn adoption_done(&self) -> bool {
-        // Acquire: partner is `finish_adoption`.
+        // Acquire: pairs with `finish_adoption`.
         self.adoption_done.load(Ordering::Acquire)
     }
 }

@@ -1,14 +1,14 @@
-//! Losses, reported to whoever reads the records: which numbers, how many, why.
+//! Collects lost record ranges and turns them into loss reports.
 //!
-//! A batch that was given up leaves a hole in the record numbers. The next group carries a record
-//! of our own that names it, so `verify` and every reader know the hole for what it is.
+//! A dropped batch leaves a gap in the record numbers. The next commit includes a generated record
+//! with the range and the cause, so that `verify` and other readers can explain the gap.
 //!
-//! * Ranges of one cause that touch are merged. One that grew is reported again as a whole.
-//! * A report is a record like others. Where it may have been lost, what it said is news again.
-//! * Losses of adopted slots are reported under the instance that logged the records.
-//! * Beyond [`RANGES_MAX`] or [`ORPHAN_RANGES_MAX`] the oldest range is reported no more.
+//! * Adjacent ranges with the same cause are merged. A range that grew is reported again in full.
+//! * A report is an ordinary record. If it may have been lost, its ranges are reported again.
+//! * Losses in adopted spools are reported under the instance that logged the records.
+//! * Beyond [`RANGES_MAX`] or [`ORPHAN_RANGES_MAX`], the oldest range is forgotten.
 //!
-//! A relay also asks for the causes, of more ranges: [`CAUSES_MAX`].
+//! A relay also looks up why a record was lost, in a longer history of [`CAUSES_MAX`] ranges.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,49 +23,49 @@ use crate::record::Record;
 use crate::record::Severity;
 use crate::ring::Slice;
 
-/// Ranges that are remembered: those that are news, and others to be merged with later ones. About
-/// 80 KiB.
+/// The limit on the client's own ranges, about 80 KiB. Reported ranges are kept too, so that later
+/// losses can be merged with them.
 const RANGES_MAX: usize = 1 << 10;
-/// The same for other instances, of which a crash loop leaves one per run. Up to 1.3 MiB.
+/// The limit on ranges of other instances, up to 1.3 MiB. A crash loop leaves one per run.
 const ORPHAN_RANGES_MAX: usize = 1 << 14;
 
-/// Ranges of our own whose cause is remembered, about 1 MiB.
+/// The limit on the client's own ranges whose cause is remembered, about 1 MiB.
 ///
-/// A producer may ask a relay for its batch late, when many others were refused. Whose cause is
-/// forgotten has to be sent again, though it may have been delivered.
+/// A relay may look up a batch long after many others were rejected. If the cause is forgotten by
+/// then, the producer must resend the batch, although it may have been delivered.
 const CAUSES_MAX: usize = 1 << 14;
 
-/// Whether a range is to be reported.
+/// Whether a lost range has been reported.
 #[derive(Debug, PartialEq, Eq)]
 enum News {
     Untold,
-    /// By a record of our own that has one of these numbers.
+    /// The report's own record number lies within `by`.
     Told {
         by: Range<u64>,
-        /// The last batch of the group with that record, once the spool has it.
+        /// The last batch of the commit that contains the report, once it is in the spool.
         batch: Option<u64>,
     },
 }
 
-/// The losses of one process and of the slots that it adopted, merged, and which of them are news.
+/// The merged losses of a client and of the spools that it adopted.
 #[derive(Debug)]
 pub(crate) struct Losses {
     own: InstanceId,
     ranges: Vec<(Loss, News)>,
-    /// By the first number of a range of our own: its end, and why it was lost. They do not
-    /// overlap.
+    /// Maps the start of each of the client's own lost ranges to its end and cause. The ranges do
+    /// not overlap.
     causes: BTreeMap<u64, (u64, Cause)>,
-    /// Where the last range of our own ends whose cause is remembered no more.
+    /// The end of the last range that was evicted from `causes`.
     forgotten_end: u64,
 }
 
 impl Losses {
-    /// None yet of the process whose slot has this instance.
+    /// `own` is the ID of the client's own instance.
     pub(crate) fn new(own: InstanceId) -> Self {
         Self { own, ranges: Vec::new(), causes: BTreeMap::new(), forgotten_end: 0 }
     }
 
-    /// Notes a loss. Returns false if it is another instance's, and already known.
+    /// Records a loss. Returns false if it belongs to another instance and is already known.
     pub(crate) fn add(&mut self, mut loss: Loss) -> bool {
         let is_own = loss.instance == self.own;
         let covers = |known: &Loss| {
@@ -119,24 +119,23 @@ impl Losses {
         }
     }
 
-    /// Why the record of our own with this number was lost, if it was and is remembered.
+    /// Returns why the client's own record `number` was lost, if that is remembered.
     pub(crate) fn cause_of(&self, number: u64) -> Option<Cause> {
         let (_, (end, cause)) = self.causes.range(..=number).next_back()?;
         (number < *end).then_some(*cause)
     }
 
-    /// Whether the record of our own with this number is known to be lost only if
-    /// [`Losses::cause_of`] says so.
+    /// Returns whether `None` from [`Losses::cause_of`] proves that record `number` was not lost.
     pub(crate) fn remembers(&self, number: u64) -> bool {
         number >= self.forgotten_end
     }
 
-    /// Whether there is something to report.
+    /// Returns whether any range still has to be reported.
     pub(crate) fn is_news(&self) -> bool {
         self.ranges.iter().any(|(_, news)| *news == News::Untold)
     }
 
-    /// Whether so much is to be reported that more of it may soon be forgotten.
+    /// Returns whether so many ranges are unreported that some may soon be forgotten.
     pub(crate) fn is_crowded(&self) -> bool {
         let news = self.ranges.iter().filter(|(_, news)| *news == News::Untold);
         news.count() >= RANGES_MAX / 2
@@ -144,7 +143,7 @@ impl Losses {
 
     /// Whether the report of another instance's loss is still to be delivered.
     ///
-    /// Batches up to `resolved` have left the spool, and those that were lost have been added.
+    /// The caller must already have added the losses among the batches up to `resolved`.
     pub(crate) fn has_pending_orphans(&self, resolved: Option<u64>) -> bool {
         let is_safe = |news: &News| match news {
             News::Told { batch, .. } => batch.is_some() && *batch <= resolved,
@@ -153,7 +152,7 @@ impl Losses {
         self.ranges.iter().any(|(loss, news)| loss.instance != self.own && !is_safe(news))
     }
 
-    /// The spool has all reports so far, in batches up to `last_batch`.
+    /// Records that all reports so far are committed, in batches up to `last_batch`.
     pub(crate) fn note_stored(&mut self, last_batch: Option<u64>) {
         for (_, news) in &mut self.ranges {
             if let News::Told { batch, .. } = news {
@@ -162,9 +161,11 @@ impl Losses {
         }
     }
 
-    /// Appends one report per instance and cause, for up to [`RANGES_MAX`] ranges, and returns how
-    /// many. The number of the first will be in `first_number`, which may be too large, never too
-    /// small.
+    /// Appends one report per instance and cause, covering up to [`RANGES_MAX`] ranges, and returns
+    /// the number of reports.
+    ///
+    /// `first_number` must contain the record number that the first report will get. A wider range
+    /// is safe: at worst a report is repeated.
     pub(crate) fn report(
         &mut self,
         slice: &mut Slice,

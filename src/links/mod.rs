@@ -1,4 +1,5 @@
-//! State shared between threads: flush requests, losses, directory moves and events.
+//! State shared between the background threads: flush requests, adopted spools, losses, topic
+//! metadata and events.
 //!
 //! Each file covers one subject, and `supervise` restarts a thread after a panic. Nothing here
 //! depends on the batcher or the sender, so both can use it.

@@ -1,17 +1,16 @@
-//! Events on their way to the application's callback, which runs on a thread of its own
-//! (`logdrive-event`).
+//! Delivers events to the application's callback on a dedicated thread, `logdrive-event`.
 //!
-//! Owns a bounded queue and that thread. Both exist only where a callback was registered. Whatever
-//! the callback does, the pipeline's threads only ever append to the queue.
+//! The thread and its bounded queue exist only if a callback is registered. The other threads only
+//! append to the queue, so a slow callback cannot block them.
 //!
-//! A callback that logs about what it is told cannot feed itself without bound. It is called in
-//! bursts, at most ten in a second, and losses that touch are one event by then.
+//! The callback is called in at most ten bursts per second, and adjacent losses are merged while
+//! they wait. A callback that logs its events therefore cannot cause an unbounded feedback loop.
 //!
 //! Invariants:
 //!
-//! * Events are told in the order in which they were noticed.
-//! * A full queue counts what it refuses.
-//! * No call begins once [`Notifier::stop`] has returned.
+//! * Events are delivered in the order in which they were queued.
+//! * Events that do not fit in the queue are counted.
+//! * No call begins after [`Notifier::stop`] has returned.
 
 use std::collections::VecDeque;
 use std::io;
@@ -31,15 +30,14 @@ use crate::stats::Counters;
 use crate::sys::mutex::Condvar;
 use crate::sys::mutex::Mutex;
 
-/// Events that wait at most; of further ones only the number is kept (`Snapshot::events_lost`).
+/// The queue's capacity. Further events are dropped and counted in `Snapshot::events_lost`.
 const QUEUE_EVENTS_MAX: usize = 1024;
 /// Pause after each burst of calls.
 const BURST_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a call that is under way is waited for at least when the client is closed, whatever the
-/// deadline.
+/// How long closing waits for a running callback, even after the deadline has passed.
 const CALL_PATIENCE_MIN: Duration = Duration::from_secs(1);
 
-/// Takes events; cheap to clone. Does nothing where no callback was registered.
+/// A cheaply cloned handle to the event queue. It does nothing if no callback is registered.
 #[derive(Clone)]
 pub(crate) struct Notifier {
     shared: Option<Arc<Shared>>,
@@ -57,22 +55,22 @@ struct State {
     queue: VecDeque<Queued>,
     /// The thread that is inside the callback now.
     calling: Option<ThreadId>,
-    /// What is queued is still told, without pauses; then the thread ends.
+    /// Set to make the thread deliver the remaining events without pauses and then exit.
     ends: bool,
-    /// Nothing is told any more.
+    /// Set once no further event may be delivered.
     is_cut: bool,
-    /// From [`Notifier::start`] until the thread has told what it is to tell.
+    /// True from [`Notifier::start`] until the thread has delivered its last event.
     is_running: bool,
 }
 
-/// What is to be told. A loss grows for as long as it waits.
+/// A queued event. A loss can be extended while it waits.
 enum Queued {
     Event(Event),
     Loss(Loss),
 }
 
 impl Queued {
-    /// Takes in a loss that touches this one.
+    /// Merges `other` into this event if both are adjacent losses, and returns whether it did.
     fn merge(&mut self, other: &Queued) -> bool {
         let (Queued::Loss(loss), Queued::Loss(other)) = (self, other) else { return false };
         loss.merge(other)
@@ -92,7 +90,7 @@ impl Queued {
 }
 
 impl Notifier {
-    /// A notifier without its thread, see [`Notifier::start`].
+    /// Creates the queue. Events wait in it until [`Notifier::start`] is called.
     pub(crate) fn new(callback: Option<EventCallback>, counters: Arc<Counters>) -> Self {
         let shared = callback.map(|callback| {
             let (state, changed) = (Mutex::default(), Condvar::default());
@@ -117,17 +115,17 @@ impl Notifier {
         started.map(drop)
     }
 
-    /// Whether anybody listens.
+    /// Returns whether a callback is registered.
     pub(crate) fn is_heard(&self) -> bool {
         self.shared.is_some()
     }
 
-    /// Queues an event; counts it as lost where the queue is full.
+    /// Queues an event, or counts it as lost if the queue is full.
     pub(crate) fn notify(&self, event: Event) {
         self.queue(Queued::Event(event));
     }
 
-    /// Queues a loss, together with one that it touches.
+    /// Queues a loss, merging it into an adjacent queued loss if there is one.
     pub(crate) fn notify_loss(&self, loss: Loss) {
         self.queue(Queued::Loss(loss));
     }
@@ -147,9 +145,10 @@ impl Notifier {
         shared.changed.notify_all();
     }
 
-    /// Tells what is queued until `deadline`, and nothing after that. Called by the callback
-    /// itself, it returns at once; otherwise it waits for a call under way, at least
-    /// [`CALL_PATIENCE_MIN`].
+    /// Delivers queued events until `deadline` and discards the rest.
+    ///
+    /// It then waits up to [`CALL_PATIENCE_MIN`] for a running callback. If the callback itself is
+    /// the caller, it returns immediately.
     pub(crate) fn stop(&self, deadline: Duration) {
         let Some(shared) = &self.shared else { return };
         let mut state = shared.state.lock();
@@ -169,7 +168,7 @@ impl Notifier {
 
 impl Shared {
     fn run(&self) {
-        // What the callback logs is the application's.
+        // Records that the callback logs must be treated as the application's, not as logdrive's.
         own_thread::mark(false);
         while let Some(burst) = self.next_burst() {
             for _ in 0..burst {
@@ -178,7 +177,7 @@ impl Shared {
                 let outcome = catch_unwind(AssertUnwindSafe(|| self.callback.call(&event)));
                 if let Err(payload) = outcome {
                     self.counters.events.panics.add(1);
-                    // Dropping it may panic again; the leak is the lesser evil.
+                    // The payload is leaked, because dropping it could panic again.
                     std::mem::forget(payload);
                 }
                 self.end_call();
@@ -187,7 +186,7 @@ impl Shared {
         }
     }
 
-    /// How many events wait, at least one; none where the thread is to end.
+    /// Waits for events and returns how many are queued, or `None` if the thread should exit.
     fn next_burst(&self) -> Option<usize> {
         let is_idle = |state: &mut State| state.queue.is_empty() && !state.ends;
         let mut state = self.changed.wait_while(self.state.lock(), is_idle);

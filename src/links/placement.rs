@@ -14,37 +14,35 @@ use crate::common::ids::StreamId;
 use crate::outputs::kafka::murmur2::murmur2;
 use crate::sys::mutex::Mutex;
 
-/// A batch that may go to any partition.
+/// The partition value of a batch that may go to any partition.
 pub(crate) const ANY: i32 = -1;
 
-/// Topics of which something is remembered; of more, which only adopted spools can have, nothing
-/// is.
+/// The number of topics whose metadata is kept. Only adopted spools can exceed it.
 const TOPICS_MAX: usize = 1024;
 
-/// See the module's head.
+/// The partition count and batch size limit of each topic.
 #[derive(Debug)]
 pub(crate) struct Placement {
-    /// Whether keys decide where records go: in Kafka mode.
+    /// Whether records are partitioned by key, which is the case for Kafka.
     places_keys: bool,
     by_topic: Mutex<BTreeMap<String, Known>>,
-    /// Partitions by stream; 0 for unknown.
+    /// The partition count of each stream, or 0 if unknown.
     by_stream: [AtomicU32; STREAMS_MAX],
-    /// Largest batch by stream.
+    /// The batch size limit of each stream.
     bytes_by_stream: [AtomicU32; STREAMS_MAX],
-    /// Something was published that was not spread yet.
+    /// Whether `by_topic` has changed since it was last copied to the per-stream arrays.
     has_news: AtomicBool,
 }
 
-/// What is known of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Known {
-    /// 0 for unknown.
+    /// 0 if unknown.
     partition_count: u32,
     batch_bytes_max: u32,
 }
 
 impl Placement {
-    /// Nothing is known. `places_keys`: whether keys decide where records go.
+    /// `places_keys` says whether records are partitioned by key.
     pub(crate) fn new(places_keys: bool) -> Self {
         Self {
             places_keys,
@@ -55,37 +53,37 @@ impl Placement {
         }
     }
 
-    /// Whether [`Placement::spread`] would tell something new; forgets it.
+    /// Returns and clears the flag that says that [`Placement::spread`] must be called.
     pub(crate) fn take_news(&self) -> bool {
-        // AcqRel: partner is `publish`; the lock orders the counts themselves.
+        // AcqRel: pairs with `learn`. The lock orders the values themselves.
         self.has_news.swap(false, Ordering::AcqRel)
     }
 
-    /// Whether keys decide where records go.
+    /// Returns whether records are partitioned by key.
     pub(crate) fn places_keys(&self) -> bool {
         self.places_keys
     }
 
-    /// The topic has so many partitions.
+    /// Sets the topic's partition count.
     pub(crate) fn publish(&self, topic: &str, partition_count: u32) {
         self.learn(topic, |known| known.partition_count = partition_count);
     }
 
-    /// The topic did not take a batch of so many bytes: half of that becomes its limit, as
-    /// long as no smaller one is refused. So it is never below half of the true one.
+    /// Lowers the topic's size limit to half of `bytes`, the size of a batch that was rejected as
+    /// too large. The learned limit is thus never below half of the real one.
     pub(crate) fn learn_refused_bytes(&self, topic: &str, bytes: usize) {
         let half = u32::try_from(bytes / 2).unwrap_or(u32::MAX);
         self.learn(topic, |known| known.batch_bytes_max = known.batch_bytes_max.min(half));
     }
 
-    /// Bytes of the largest batch that the topic is expected to take.
+    /// Returns the size of the largest batch that the topic is expected to accept.
     pub(crate) fn batch_bytes_max(&self, topic: &str) -> usize {
         self.by_topic.lock().get(topic).map_or(u32::MAX, |known| known.batch_bytes_max) as usize
     }
 
-    /// The same by stream, for the encoder.
+    /// Like [`Placement::batch_bytes_max`], but by stream and without a lock, for the encoder.
     pub(crate) fn stream_bytes_max(&self, stream: StreamId) -> usize {
-        // Relaxed: a number on its own; a batch above it is divided when it is refused.
+        // Relaxed: only a hint. An oversized batch is split when it is rejected.
         let bytes = self.bytes_by_stream.get(usize::from(stream.0));
         bytes.map_or(u32::MAX, |bytes| bytes.load(Ordering::Relaxed)) as usize
     }
@@ -93,16 +91,16 @@ impl Placement {
     /// Forgets the size limits, since the topics may accept larger batches by now.
     pub(crate) fn forget_limits(&self) {
         self.by_topic.lock().values_mut().for_each(|known| known.batch_bytes_max = u32::MAX);
-        // Release: partner is `take_news`.
+        // Release: pairs with `take_news`.
         self.has_news.store(true, Ordering::Release);
     }
 
-    /// Lets the encoder know what is known; `topics` are the names of the streams.
+    /// Copies the metadata to the per-stream arrays. `topics` has the topic of each stream.
     pub(crate) fn spread(&self, topics: &[String]) {
         let by_topic = self.by_topic.lock();
         for (stream, topic) in topics.iter().enumerate().take(STREAMS_MAX) {
             let Some(known) = by_topic.get(topic) else { continue };
-            // Relaxed: numbers on their own; an old count only sorts less well.
+            // Relaxed: only hints. A stale value makes the sender repartition or split batches.
             self.by_stream[stream].store(known.partition_count, Ordering::Relaxed);
             self.bytes_by_stream[stream].store(known.batch_bytes_max, Ordering::Relaxed);
         }
@@ -119,7 +117,7 @@ impl Placement {
         note(&mut known);
         if before != Some(known) {
             by_topic.insert(topic.to_owned(), known);
-            // Release: partner is `take_news`.
+            // Release: pairs with `take_news`.
             self.has_news.store(true, Ordering::Release);
         }
     }
@@ -132,16 +130,17 @@ impl Placement {
     }
 }
 
-/// The mark of a batch whose records all have this key: its hash, as a number below [`ANY`].
+/// Returns the partition value for a batch whose records all have `key`: the key's hash, encoded as
+/// a number below [`ANY`].
 pub(crate) fn mark_of(key: &[u8]) -> i32 {
     match (murmur2(key) & POSITIVE).cast_signed() {
-        // Its partition is 0 whatever the count, and its mark would be `ANY`.
+        // Hash 0 would be encoded as `ANY`. It maps to partition 0 for every partition count.
         0 => 0,
         hash => ANY - hash,
     }
 }
 
-/// The partition of a batch that is marked with a partition or with a hash.
+/// Resolves a batch's partition value, which is a partition or an encoded key hash.
 pub(crate) fn place(mark: i32, partition_count: NonZeroU32) -> i32 {
     if mark >= 0 { mark } else { (mark.abs_diff(ANY) % partition_count).cast_signed() }
 }

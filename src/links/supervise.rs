@@ -1,7 +1,6 @@
-//! Our threads: named, with all signals blocked, and restarted when they panic.
+//! Starts background threads with all signals blocked, and restarts their work after a panic.
 //!
-//! A panic never leaves a thread of ours and never ends it. It is caught and counted, and the body
-//! runs again on the state it left. Nothing here knows what the threads do.
+//! A panic is caught and counted, and the thread's body runs again on the same state.
 
 use std::io;
 use std::panic::AssertUnwindSafe;
@@ -15,19 +14,18 @@ use crate::sys::mutex::Mutex;
 use crate::sys::signals;
 use crate::sys::thread::Thread;
 
-/// Pause after a caught panic, so that one that comes back at once does not burn a core.
+/// The pause after a panic, so that a recurring panic does not occupy a core.
 const PAUSE_AFTER_PANIC: Duration = Duration::from_millis(100);
 
-/// Starts a thread that takes what is in `parts` and runs `body` on it until that returns; `body`
-/// is called again after a panic. Where the system refuses the thread, the parts stay where they
-/// are.
+/// Starts a thread that takes the state from `parts` and runs `body` on it, again after each panic.
+/// If the thread cannot be created, the state stays in `parts`.
 pub(crate) fn start<T: Send + 'static>(
     name: &str,
     counters: Arc<Counters>,
     parts: Arc<Mutex<Option<T>>>,
     mut body: impl FnMut(&mut T) + Send + 'static,
 ) -> io::Result<Thread<T>> {
-    // Inherited by the new thread, so that it never runs with a signal open.
+    // The new thread inherits the mask, so it never runs with a signal unblocked.
     let _blocked = signals::block_all();
     own_thread::start(name, move || {
         let taken = parts.lock().take();

@@ -1,5 +1,4 @@
-//! What a pipeline has counted: for its own program at any time, and for others on this host once a
-//! second.
+//! Assembles a destination's statistics, and publishes them once a second for tools on this host.
 
 use std::io;
 use std::sync::{Arc, OnceLock, Weak};
@@ -28,9 +27,9 @@ use crate::stats::monitor::Check;
 use crate::sys::file;
 use crate::sys::process;
 
-/// How often others are told.
+/// The time between two writes of the statistics file.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The most call sites that are published, and the size at which their JSON ends early.
+/// The limits on the published call sites: their number, and the size of their JSON.
 const SITES_MAX: usize = 50;
 const SITES_BYTES_MAX: usize = 24 << 10;
 
@@ -38,7 +37,7 @@ const SITES_BYTES_MAX: usize = 24 << 10;
 #[derive(Clone)]
 pub(crate) struct Account {
     pub(super) shared: Shared,
-    /// The first one: another may have taken its place.
+    /// The original arena. Use [`Arena::current`], since it may have been replaced.
     pub(super) arena: Arc<Arena>,
     spool: (spool::StoreKind, Arc<spool::Condition>),
     spool_bytes_max: u64,
@@ -49,7 +48,7 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    /// For the destination whose batches go to `writer`.
+    /// `writer` identifies the destination's spool.
     pub(crate) fn new(
         shared: &Shared,
         arena: &Arc<Arena>,
@@ -67,8 +66,8 @@ impl Account {
         }
     }
 
-    /// Counts the permanently rejected ones among resolved records. Returns `None` if any was lost
-    /// for another reason, or if its outcome is forgotten.
+    /// Counts how many of the resolved records `numbers` were permanently rejected. Returns `None`
+    /// if any was lost for another reason, or if its outcome is forgotten.
     #[cfg(feature = "cli")]
     pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
         use crate::common::loss::{Cause, DropReason};
@@ -106,16 +105,17 @@ impl Account {
         *self.shared.counters.failed_sources.lock() = failures;
     }
 
-    /// The figures as they are now.
+    /// Returns the current statistics.
     pub(crate) fn read(&self) -> Snapshot {
         let arena = self.arena.current();
         let batch = &self.shared.counters.batch;
-        // First: what is committed meanwhile counts twice for a moment rather than not at all.
+        // Read first, so that records committed meanwhile briefly count twice instead of not at
+        // all.
         let committed = batch.committed.value();
         let accepted = batch.drained.value() + batch.waiting.value();
         let mut sender = self.shared.counters.sender().clone();
         let uncommitted = accepted.saturating_sub(committed);
-        // What nobody will find is not called stored.
+        // Records that recovery could not find count as lost, not as stored.
         let arena_is_private = arena.is_private() || batch.arena_unlinked.value() > 0;
         let is_over = arena.is_closed() && arena_is_private;
         let lost_at_close = self.spool.1.lost_at_close() + if is_over { uncommitted } else { 0 };
@@ -162,10 +162,12 @@ impl Account {
     }
 }
 
-/// Tells others on this host what the account says.
+/// Performs the main loop's once-a-second duties: it writes the statistics file, issues warnings
+/// and polls the control file.
 pub(crate) struct Notice {
     account: Account,
-    /// As `sys::process` names it: digits and spaces.
+    /// This process's token from `sys::process`. It has only digits and spaces, so JSON needs no
+    /// escaping.
     owner: String,
     writer: FiguresWriter,
     written_at: Option<Moment>,
@@ -177,7 +179,7 @@ pub(crate) struct Notice {
 }
 
 impl Notice {
-    /// Beside the slots below `roots`.
+    /// The statistics file is written under `roots`.
     pub(crate) fn new(
         account: Account,
         roots: &Roots,
@@ -197,13 +199,14 @@ impl Notice {
         }
     }
 
-    /// The slots are below these roots now.
+    /// Switches to the directories in `roots` after the slot has moved.
     pub(crate) fn move_to(&mut self, roots: &Roots) {
         self.writer = FiguresWriter::new(roots, self.account.shared.instance);
         self.follower.iter_mut().for_each(|follower| follower.move_to(roots));
     }
 
-    /// Writes the figures, and ends the window of the rate limit, once a second.
+    /// Ends the rate limit's window, polls the control file, issues warnings and writes the
+    /// statistics, if each is due.
     pub(crate) fn tend(&mut self, unread: impl FnOnce() -> Option<Unread>) {
         self.registry.upgrade().inspect(|registry| registry.tend_rate_limit());
         let now = self.account.shared.clock.moment();
@@ -227,16 +230,16 @@ impl Notice {
         }
     }
 
-    /// Writes them now, with what is left to read where that is known.
+    /// Writes the statistics file now. `unread` is a sidecar's input backlog, if known.
     pub(crate) fn write(&mut self, unread: Option<Unread>) {
         let (mut health, unread) = (self.account.health(), unread.map(as_json));
         let unread = unread.as_deref().unwrap_or("null");
         if let Err(error) = self.writer.write(&self.text(&health, unread))
             && error.kind() == io::ErrorKind::FileTooLarge
         {
-            // Hundreds of receivers; the rest is worth more.
+            // With hundreds of servers the text is too long, so their statistics are omitted.
             health.stats.sender.receivers.clear();
-            // Nobody depends on it: where there is no room now there may be a second later.
+            // Delivery does not depend on this file, and the next write retries in a second.
             let _older_stays = self.writer.write(&self.text(&health, unread));
         }
     }

@@ -1,9 +1,9 @@
-//! Adopts one left slot: opens its spool, and seals the records that are still in its rings into
-//! that same spool, under its own instance and numbers.
+//! Recovers one orphan: opens its spool and commits the records that remain in its rings.
 //!
-//! So a crash in the middle changes nothing: the groups name the ring positions that they consumed,
-//! and the next process that adopts the slot goes on behind them (I3). What cannot be read is kept
-//! and named, never deleted.
+//! The records go into the orphan's own spool, under its instance ID and record numbers. Each
+//! commit stores the ring positions that it consumed, so if recovery itself crashes, the next
+//! process resumes after them without loss or duplicates (I3). Unreadable data is kept and
+//! reported, never deleted.
 
 use std::fs;
 use std::io;
@@ -45,33 +45,33 @@ use crate::sys::mapping::Mapping;
 
 /// Ring records per commit, which keeps each step short.
 const SLICE_RECORDS_MAX: u32 = 1 << 14;
-/// Numbers beyond this are not believed, whatever an arena says.
+/// A cap on counts read from an untrusted arena, which prevents overflow.
 const COUNT_MAX: u64 = 1 << 62;
 
-/// Why a slot was not adopted; it stays as it is.
+/// The reason why an orphan could not be adopted. Its files are kept.
 #[derive(Debug, Error)]
 pub(crate) enum AdoptError {
     /// The spool could not be opened.
     #[error("the spool cannot be recovered: {0}")]
     Spool(#[from] SpoolError),
-    /// What was left in the rings could not be committed.
+    /// The records from the rings could not be committed.
     #[error("cannot spool the recovered ring records: {0}")]
     Commit(#[from] spool::CommitError),
-    /// What was left in the rings could not be encoded.
+    /// The records from the rings could not be encoded.
     #[error("cannot encode the recovered ring records: {0}")]
     Encode(#[from] EncodeError),
     /// The codec's level is out of its range.
     #[error(transparent)]
     Level(#[from] crate::batch::LevelError),
-    /// No slot could be made for rings that need one.
+    /// A new slot for the rings could not be created.
     #[error(transparent)]
     Slot(#[from] SlotError),
-    /// A file of the slot.
+    /// An operation on one of the slot's files failed.
     #[error("cannot access a file of the orphaned spool: {0}")]
     Io(#[from] io::Error),
 }
 
-/// What the adopting process uses itself, as far as it holds for left slots.
+/// The options with which orphans are opened.
 #[derive(Clone)]
 pub(crate) struct Options {
     settings: Arc<Settings>,
@@ -80,10 +80,11 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// From what the adopting process uses.
+    /// Derives the options from the adopting process's own.
     pub(crate) fn new(settings: Arc<Settings>, spool: spool::Options) -> Self {
         let ring = prepare::ring_options(&settings, prepare::ARENA_BYTES_MAX);
-        // No quota for what must go somewhere. No memory, for the rings it comes from are removed.
+        // There is no quota, since the records are already accepted. There is no memory fallback,
+        // since the arena is deleted after the commit.
         let headroom = spool::Headroom::default();
         let spool = spool::Options {
             bytes_max: u64::MAX,
@@ -96,23 +97,23 @@ impl Options {
     }
 }
 
-/// A left slot whose spool is open; what its rings hold is committed slice by slice.
+/// An orphan under recovery. Its rings are committed to its spool one slice at a time.
 ///
-/// The rings move to a slot of their own in three cases: damage hides which record numbers were
-/// used, the spool takes no more, or all of it is a copy. That slot is adopted as any other: under
-/// a fresh instance, and exact wherever the adopting process is killed.
+/// The arena moves to a new slot in three cases: damage hides which record numbers were used, the
+/// spool cannot be written, or the slot is a copy. The new slot has a new instance ID and is
+/// adopted like any other orphan, so a crash at any point is still safe.
 pub(crate) struct Adopting {
     slot: Slot,
-    /// None where its owner was killed while it made it, or somebody removed the files.
+    /// `None` if the owner died before creating the spool, or if its files were deleted.
     spool: Option<(spool::Writer, spool::Reader)>,
-    /// None where there is no arena, or no longer.
+    /// `None` if the slot has no arena, or if the arena has moved.
     rings: Option<LeftRings>,
     rings_moved_to: Option<InstanceId>,
 }
 
 impl Adopting {
-    /// Opens `slot`. Rings that cannot stay with their spool move to a slot below `roots`, and with
-    /// `moves_rings` they do in any case.
+    /// Opens `slot`. The arena moves to a new slot under `roots` if it cannot stay with its spool,
+    /// or if `moves_rings` is set.
     pub(crate) fn begin(
         slot: Slot,
         options: &Options,
@@ -125,22 +126,23 @@ impl Adopting {
         let Some(mut rings) = LeftRings::open(&slot, &mut positions, options, clock)? else {
             return Ok(Self { slot, spool, rings: None, rings_moved_to: None });
         };
-        // What was in memory alone died with its process, and so did the numbers that it used. What
-        // had ended by then is no loss. Of a copy nobody knows what the original did not lose.
+        // Records that the arena has numbered but the spool lacks were only in memory, and are lost
+        // unless they were already resolved. A copy proves no loss, since the original may have
+        // them.
         if let Some((_, reader)) = &mut spool {
             reader.expect_ended(rings.ended.clone());
             if !rings.is_copy {
                 reader.expect_records_through(rings.numbered.min(COUNT_MAX));
             }
         }
-        // The owner of an original may have gone on, and given the numbers behind it to others.
+        // The original of a copy may have kept running and used the following record numbers.
         let may_stay = !rings.is_copy && !moves_rings;
         match next.filter(|(_, record)| may_stay && *record >= rings.numbered) {
             Some(next) => (rings.next_group, rings.next_record) = next,
-            // Nothing to number anew: no slot for it.
+            // No records are left to number, so no new slot is needed.
             None if rings.is_empty() => {}
             None => {
-                // No spool tells the arena any more how far it was read.
+                // The new spool has no ring positions, so they must be stored in the arena itself.
                 rings.consumer.release_read();
                 let rings_moved_to = Some(move_rings(&slot, roots, &options.spool)?);
                 return Ok(Self { slot, spool, rings: None, rings_moved_to });
@@ -149,12 +151,12 @@ impl Adopting {
         Ok(Self { slot, spool, rings: Some(rings), rings_moved_to: None })
     }
 
-    /// The slot to which the rings moved, which is to be adopted too.
+    /// Returns the slot to which the arena moved. The caller must adopt it too.
     pub(crate) fn rings_moved_to(&self) -> Option<InstanceId> {
         self.rings_moved_to
     }
 
-    /// Seals and commits the next slice of what the rings hold; false where they are empty.
+    /// Encodes and commits the next slice from the rings. Returns false once they are empty.
     pub(crate) fn commit_next(&mut self) -> Result<bool, AdoptError> {
         match (&mut self.rings, &mut self.spool) {
             (Some(rings), Some((writer, _))) => rings.commit_next(writer),
@@ -162,27 +164,28 @@ impl Adopting {
         }
     }
 
-    /// Records that the slot's owner had refused, as long as the arena is there to tell.
+    /// Returns how many log calls the dead process refused, or 0 if there is no arena.
     pub(crate) fn refused(&self) -> u64 {
         self.rings.as_ref().map_or(0, |rings| rings.refused)
     }
 
-    /// Those of them that it had not reported. [`Adopting::commit_next`] reports them.
+    /// Returns how many of those refusals were never reported. [`Adopting::commit_next`] reports
+    /// them.
     pub(crate) fn unreported_refusals(&self) -> u64 {
         self.rings.as_ref().map_or(0, |rings| rings.unreported.count.min(rings.refused))
     }
 
-    /// Whether rings were found that cannot be read; they stay, and so does their slot.
+    /// Returns whether the arena is unreadable, in which case it and its slot are kept.
     pub(crate) fn has_unreadable_rings(&self) -> bool {
         self.slot.has_unreadable_arena()
     }
 
-    /// Whether something in the rings was no record.
+    /// Returns whether corrupt data was skipped in the rings.
     pub(crate) fn has_damaged_rings(&self) -> bool {
         self.rings.as_ref().is_some_and(|rings| rings.is_damaged)
     }
 
-    /// Removes the arena, whose records are all committed. Returns what there is to send.
+    /// Removes the arena once all its records are committed. Returns the spool to deliver, if any.
     pub(crate) fn finish(self) -> Result<Option<Source>, AdoptError> {
         let has_damaged_rings = self.has_damaged_rings();
         let Self { slot, spool, .. } = self;
@@ -202,19 +205,19 @@ impl Adopting {
     }
 }
 
-/// Keeps what left slots know of sources beside rings, before these go on.
+/// Saves the source positions from all orphans. It must run before a sidecar's sources resume.
 pub(crate) fn keep_positions(roots: &Roots, options: &Options) {
     for roots in roots.searched() {
         for slot in roots.left_slots().into_iter().filter_map(|left| roots.adopt(left)) {
-            // What cannot be opened now is told of when it is adopted.
+            // An error is reported later, when the slot is adopted.
             let _kept = open_spool(&slot, &options.spool);
         }
     }
 }
 
-/// Numbers of the next group and of the next record.
+/// The numbers of the next group and the next record.
 type Next = (u64, u64);
-/// A spool if there is one, how far sources were read, and what comes next unless damage hides it.
+/// The spool if there is one, its source positions, and the next numbers unless damage hides them.
 type OpenedSpool = (Option<(spool::Writer, spool::Reader)>, Vec<SourcePosition>, Option<Next>);
 
 fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, AdoptError> {
@@ -231,9 +234,9 @@ fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, Adop
     }
 }
 
-/// Moves the arena of `from` to a fresh slot with an empty spool.
+/// Moves the arena of `from` to a new slot with an empty spool.
 ///
-/// At every instant one of the two has it.
+/// The move is a rename, so exactly one of the slots has the arena at any time.
 fn move_rings(
     from: &Slot,
     roots: &Roots,
@@ -252,11 +255,11 @@ fn move_rings(
 
 fn move_arena(from: &Slot, fresh: &Slot, options: &spool::Options) -> Result<(), AdoptError> {
     let (mut writer, reader) = spool::create(fresh.spool_dir(), fresh.instance(), options)?;
-    // The rings leave only for a place that has room for what they hold.
+    // Space is reserved first, so that the arena only moves to a spool that can be written.
     let moved =
         writer.reserve().map_err(AdoptError::from).and_then(|()| Ok(from.move_arena(fresh)?));
     if moved.is_err() {
-        // What stays of it is an empty spool: whoever adopts it removes it.
+        // If this fails, the next adoption removes the empty spool.
         let _empty = spool::remove_drained(writer, reader);
     }
     moved
@@ -270,16 +273,16 @@ fn open_arena(
     options: &ring::Options,
 ) -> Result<Option<(Arc<Arena>, usize)>, AdoptError> {
     let path = slot.arena_path();
-    // What the system cannot tell now is no word that there is none.
+    // An I/O error must not be mistaken for a missing arena.
     if !path.try_exists()? {
         return Ok(None);
     }
     if is_blank(&path)? {
-        // Its owner died while it made it: no thread ever had a ring.
+        // The owner died while creating the arena, so it has no records.
         slot.remove_arena()?;
         return Ok(None);
     }
-    // A shortage of memory or descriptors passes: then the slot is adopted another time.
+    // A failed mapping may be temporary, so it is an error and adoption is retried later.
     let opened = Arena::open(Mapping::open(&path)?, options).ok().and_then(|arena| {
         // Rings that have moved to another slot keep their name, but not their instance.
         let is_own = |route: &Route| {
@@ -294,7 +297,7 @@ fn open_arena(
     Ok(opened)
 }
 
-/// Whether a file has nothing but zeros, or nothing at all.
+/// Returns whether the file is empty or contains only zeros.
 fn is_blank(path: &Path) -> io::Result<bool> {
     let mut file = fs::File::open(path)?;
     let mut piece = vec![0; 64 << 10];
@@ -315,7 +318,7 @@ fn with_redaction_of(route: &Route, settings: &Arc<Settings>) -> Arc<Settings> {
     Arc::new(settings)
 }
 
-/// The time anchor of the arena's owner; now, where it was killed before it stored one.
+/// Returns the clock calibration of the arena's owner, or the current one if it stored none.
 fn calibration(arena: &Arena, clock: &Clock) -> Calibration {
     match arena.time_anchor() {
         [_, 0, _] => clock.calibrate(),
@@ -331,22 +334,23 @@ struct LeftRings {
     topics: Vec<String>,
     next_group: u64,
     next_record: u64,
-    /// Whether something in the rings was no record.
+    /// Whether corrupt data was skipped.
     is_damaged: bool,
-    /// Records that were refused, by the arena.
+    /// The number of refused log calls that the arena has counted.
     refused: u64,
     unreported: Unreported,
     crash: Option<Crash>,
-    /// Records below this had their numbers, by the arena.
+    /// According to the arena, all record numbers below this were assigned.
     numbered: u64,
-    /// What had ended, by the arena.
+    /// The records that the arena marks as resolved.
     ended: spool::Ended,
-    /// Whether its owner may have gone on elsewhere.
+    /// Whether the arena file is a copy, whose original may have been used further.
     is_copy: bool,
 }
 
 impl LeftRings {
-    /// What the rings of a slot hold behind the committed positions; none without an arena.
+    /// Opens the slot's rings for reading after the committed `positions`. Returns `None` if there
+    /// is no readable arena.
     fn open(
         slot: &Slot,
         positions: &mut Vec<SourcePosition>,
@@ -358,7 +362,7 @@ impl LeftRings {
             return Ok(None);
         };
         let (route, progress) = (&arena.routes()[destination], arena.progress(destination));
-        // An arena that moved here counts in the numbers of another instance.
+        // The record numbers in an arena that was moved here belong to another instance.
         let (numbered, ended, is_copy) = match route.instance == slot.instance() {
             true => {
                 let (before, doubtful) = progress.ended();
@@ -374,7 +378,7 @@ impl LeftRings {
         // The main destination counts the refusals.
         let refused = Refusal::ALL.into_iter().filter(|_| destination == 0);
         let refused = refused.map(|reason| arena.refused(reason));
-        // Its streams are numbered in its own way.
+        // The orphan has its own stream IDs, so our topic metadata does not apply.
         let placement = prepare::placement(&options.settings);
         Ok(Some(Self {
             instance: slot.instance(),
@@ -388,7 +392,8 @@ impl LeftRings {
             is_copy,
             encoder: Encoder::new(with_redaction_of(route, &options.settings), placement, None)?
                 .with_stored_sites(arena.stored_sites()),
-            // The first release set damaged ones aside under the same name when it had read them.
+            // The first release used the same file name for a corrupt arena that it had already
+            // read.
             is_damaged: was_aside && consumer.is_drained(),
             consumer,
             next_group: 0,
@@ -401,7 +406,7 @@ impl LeftRings {
         self.consumer.is_drained() && self.unreported.count == 0 && self.crash.is_none()
     }
 
-    /// Seals and commits the next slice; false where the rings are empty.
+    /// Encodes and commits the next slice. Returns false once the rings are empty.
     fn commit_next(&mut self, writer: &mut spool::Writer) -> Result<bool, AdoptError> {
         let mut slice = Slice::default();
         let limits = Limits { bytes: SLICE_BYTES_MAX / 2, records: SLICE_RECORDS_MAX };

@@ -1,17 +1,18 @@
-//! Which left slots are adopted, and when: at the start, and while we live, since another process
-//! of the name may end at any time.
+//! Decides which orphans to adopt and when. Scans run at startup and then periodically, since
+//! another process with the same name can die at any time.
 //!
-//! * Every `adoption.interval` one process of the name lists its slots (see `slots/lookout.rs`). A
-//!   slot is left when its record lock is free; of several that try, the kernel lets one have it.
-//! * Orphans that still have an arena come first, and are sealed however many are open.
-//! * At most `adoption.slots_max` adopted slots are open at a time. If more wait, the sender parks
-//!   one that it does not need yet, and recalls it later.
-//! * It works in small steps between the batcher's own rounds, so that a left slot with much in it
-//!   does not keep our own rings waiting.
+//! * Every `adoption.interval`, one of the processes lists the slots (see `slots/lookout.rs`). An
+//!   orphan's lock is free, and the kernel grants it to only one of the processes that try.
+//! * Orphans that still have an arena come first. Their rings are committed even if no further
+//!   spool may be opened.
+//! * At most `adoption.slots_max` adopted spools are open at a time. If more are waiting, the
+//!   sender parks one that it does not need yet and recalls it later.
+//! * The work is done in small steps between the batcher's rounds, so that a large orphan does not
+//!   delay the client's own rings.
 //!
-//! The rings of a left slot need a file of its spool. Where the disk makes none they move to a slot
-//! on tmpfs, which is where they lie already, and from a full tmpfs to the disk. So slots are
-//! looked for in both. What was meant for another destination stays; who looks tells of it.
+//! Committing an orphan's rings needs space in its spool. If the disk refuses, the arena moves to a
+//! slot on tmpfs, and from a full tmpfs to one on disk, so both locations are searched. Orphans of
+//! other destinations are reported and left alone.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -34,9 +35,9 @@ use crate::slots::Roots;
 use crate::stats::OTHER_DESTINATION;
 use crate::stats::UNREADABLE_RINGS;
 
-/// Pause before a slot that could not be adopted is looked at again: want of memory passes.
+/// The delay before a failed adoption is retried. The cause, such as low memory, may be temporary.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
-/// Pause between two steps without work, where nobody else has some for the thread.
+/// The polling interval of a thread that does nothing but adoption.
 const IDLE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Finds and seals the orphans of one destination.
@@ -44,29 +45,28 @@ pub(crate) struct Adoption {
     shared: Shared,
     roots: Roots,
     options: Options,
-    /// Where slots are looked for: ours, then tmpfs where that is another; see [`Roots::places`].
+    /// The locations to scan, from [`Roots::searched`].
     searched: Vec<Roots>,
     lookout: Lookout,
     listed_at: Option<Moment>,
-    /// Whether a slot could not be adopted since the last look: others may fare better.
+    /// Whether an adoption has failed since the last scan. Other processes should then still scan.
     has_failed: bool,
-    /// The requests for a scan that the last one has covered.
+    /// The number of scan requests that the last scan has served.
     scans: u64,
-    /// Listed with an arena, and not looked at yet.
+    /// Orphans that have an arena and have not been opened yet.
     unsealed: Vec<Candidate>,
-    /// Those that wait for a place among the open ones.
+    /// Orphans that wait until fewer than `adoption.slots_max` spools are open.
     waiting: VecDeque<Candidate>,
     current: Option<(Candidate, Box<Adopting>)>,
-    /// Slots that could not be adopted or held nothing, and when.
+    /// Orphans that failed or were empty, with the time of the attempt.
     refused: BTreeMap<InstanceId, Moment>,
-    /// Left slots that are not ours to adopt.
+    /// Orphans that belong to another destination.
     others: BTreeSet<InstanceId>,
-    /// Slots with rings that this version cannot read, as far as we have met them.
+    /// Orphans found so far whose arena this version cannot read.
     unreadable: BTreeSet<InstanceId>,
 }
 
 impl Adoption {
-    /// Nothing was looked at yet.
     pub(crate) fn new(shared: Shared, roots: Roots, options: Options) -> Self {
         Self {
             shared,
@@ -86,7 +86,7 @@ impl Adoption {
         }
     }
 
-    /// Looks for left slots below other roots from now on.
+    /// Scans `roots` from now on.
     pub(crate) fn move_to(&mut self, roots: Roots) {
         self.searched = roots.searched();
         self.lookout = roots.lookout();
@@ -96,7 +96,7 @@ impl Adoption {
         self.listed_at = None;
     }
 
-    /// Works until the batcher's thread is to end, in a pipeline that has no batcher.
+    /// Runs adoption until the thread is told to stop. A relay, which has no batcher, uses this.
     pub(crate) fn run(&mut self) {
         while !self.shared.handover.batcher_stops() {
             if !self.step() {
@@ -105,9 +105,7 @@ impl Adoption {
         }
     }
 
-    /// One step of bounded work, which may block on the disk.
-    ///
-    /// True where the next one can follow at once.
+    /// Does a bounded amount of work, which may block on the disk. Returns true if more is ready.
     pub(crate) fn step(&mut self) -> bool {
         if self.current.is_some() {
             self.go_on();
@@ -174,14 +172,14 @@ impl Adoption {
         if !is_requested && self.listed_at.is_some_and(|at| now.since(at) < interval) {
             return;
         }
-        // The first one is everybody's own: by it the figures include what was left.
+        // The first scan is never skipped, so that the statistics include all orphans.
         let is_extra = self.listed_at.replace(now).is_none() || is_requested;
         if !self.lookout.is_our_turn() && !is_extra {
             return;
         }
         self.list(now);
-        // Others skip their turn only if there is nothing to do. A process that has found work, has
-        // just started or is exiting may be gone in a moment.
+        // Others may skip their scan only if this one found nothing. A process that has found work,
+        // has just started or is exiting may be gone before it finishes.
         if !is_extra && self.unsealed.is_empty() && self.waiting.is_empty() && !self.has_failed {
             self.lookout.note();
         }
@@ -201,7 +199,7 @@ impl Adoption {
         candidates.retain(|candidate| !self.refused.contains_key(&candidate.instance));
         let parking = self.shared.handover.parking();
         candidates.retain(|candidate| !parking.parked.contains(&candidate.instance));
-        // Recalled ones keep their place.
+        // Recalled spools keep their place in the queue.
         self.waiting.retain(|candidate| parking.parked.contains(&candidate.instance));
         drop(parking);
         let (ours, others) = candidates.into_iter().partition::<Vec<_>, _>(|c| self.is_ours(c));
@@ -216,7 +214,7 @@ impl Adoption {
         self.searched[candidate.roots].is_ours(candidate.instance)
     }
 
-    /// Each is told of once, and counted for as long as it is there.
+    /// Counts the orphans of other destinations, and emits one event for each new one.
     fn tell_of_others(&mut self, others: Vec<Candidate>) {
         let others: BTreeSet<InstanceId> = others.iter().map(|other| other.instance).collect();
         for instance in others.difference(&self.others) {
@@ -254,15 +252,15 @@ impl Adoption {
         }
     }
 
-    /// Where rings go that cannot stay with their spool.
+    /// Returns the index in `searched` of the location for an arena that must leave its spool.
     ///
-    /// New slots are made below the first of each two roots.
+    /// Locations come in pairs, of which the first has the current layout.
     fn roots_for_rings(&self, candidate: Candidate) -> usize {
         let here = candidate.roots / 2 * 2;
         if candidate.moves_rings { self.searched.len() - 2 - here } else { here }
     }
 
-    /// Commits the next slice; hands the spool to the sender after the last one.
+    /// Commits the next slice, and hands the spool to the sender after the last one.
     fn go_on(&mut self) {
         let Some((candidate, mut adopting)) = self.current.take() else { return };
         let counters = &self.shared.counters.batch;
@@ -283,9 +281,10 @@ impl Adoption {
             Err(failure) => Err(failure),
         };
         match finished {
-            // Files that nobody knows keep its directory: no reason to look at it all the time.
+            // Unknown files may keep the directory in place, so it is not reopened at every scan.
             Ok(None) => self.refuse(candidate.instance),
-            // It is sealed, and any process may deliver it.
+            // The rings are committed, so the spool is closed until there is room. Any process may
+            // take it.
             Ok(Some(_closed)) if !self.has_room() => self.waiting.push_back(candidate),
             Ok(Some(source)) => {
                 let (instance, stored) =
@@ -300,8 +299,8 @@ impl Adoption {
         }
     }
 
-    /// The slot is tried once more, with its rings elsewhere. Else it stays as it is, for a later
-    /// try or for somebody's eyes, and the others go on.
+    /// Handles a failed adoption. It is retried once with the arena moved to the other file system.
+    /// After that, the slot is skipped for [`RETRY_AFTER`].
     fn note(&mut self, candidate: Candidate, failure: Failure) {
         self.has_failed = true;
         let counters = &self.shared.counters.batch;
@@ -324,13 +323,13 @@ impl Adoption {
     }
 }
 
-/// A slot that may be left.
+/// A slot that looked like an orphan during a scan.
 #[derive(Clone, Copy)]
 struct Candidate {
-    /// Which of those that are searched it lies below.
+    /// The index of its location in `Adoption::searched`.
     roots: usize,
     instance: InstanceId,
-    /// Whether its spool refused what its rings hold: these move to a slot elsewhere then.
+    /// Set after its spool failed to take the rings' records, so that the arena moves elsewhere.
     moves_rings: bool,
 }
 
@@ -345,9 +344,9 @@ enum Failure {
     Panic,
 }
 
-/// Runs a step whose panic must not cost us more than this one slot.
+/// Runs `step` and catches a panic, so that one bad slot does not stop the adoption of others.
 fn caught<T>(step: impl FnOnce() -> Result<T, AdoptError>) -> Result<T, Failure> {
-    // Unwind safety: the slot and all that was made of it are dropped with the panic.
+    // Unwind safety: the slot and all state derived from it are dropped by the panic.
     match catch_unwind(AssertUnwindSafe(step)) {
         Ok(outcome) => outcome.map_err(Failure::Refused),
         Err(_panic) => Err(Failure::Panic),

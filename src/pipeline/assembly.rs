@@ -1,8 +1,6 @@
-//! What a client and a relay are both made of: a slot with a spool, what sends its batches, and
-//! what adopts left slots.
+//! Builds the parts that clients and relays have in common: the slot, spool, sender and adoption.
 //!
-//! A client adds rings and a batcher; a relay adds nothing. Invariant: where something fails,
-//! nothing is left behind.
+//! A client adds rings and a batcher. If construction fails, no files are left behind.
 
 use std::sync::Arc;
 
@@ -33,7 +31,7 @@ use crate::sys::guard;
 use crate::transport::Poller;
 use crate::transport::Waker;
 
-/// Bytes in flight from a spool that is read with `pread`.
+/// The limit on bytes in flight if the spool is read with `pread`, which copies them to memory.
 const COPIED_BYTES_MAX: u64 = 8 << 20;
 
 /// What the threads of one destination share.
@@ -47,25 +45,25 @@ pub(crate) struct Shared {
     pub settings: Arc<Settings>,
     /// The clock that stamps records.
     pub clock: Clock,
-    /// Where keyed records go, and how large a batch each topic takes.
+    /// The partition count and batch size limit of each topic.
     pub placement: Arc<Placement>,
     /// Flush requests.
     pub gate: Arc<Gate>,
-    /// What the batcher and the sender tell each other.
+    /// Requests and state that the batcher and the sender exchange.
     pub handover: Arc<Handover>,
     /// Statistics.
     pub counters: Arc<Counters>,
     /// Wakes the sender.
     pub sender: Waker,
-    /// Tells the application what happens.
+    /// Delivers events to the application.
     pub notifier: Notifier,
 }
 
-/// All that can fail when a pipeline is made.
+/// The resources whose creation can fail: the slot, the spool, the poller and the credentials.
 pub(crate) struct Stores {
     /// The process's own slot.
     pub slot: Slot,
-    /// Of its spool.
+    /// The writing half of the slot's spool.
     pub writer: spool::Writer,
     reader: spool::Reader,
     options: spool::Options,
@@ -74,9 +72,9 @@ pub(crate) struct Stores {
 }
 
 impl Stores {
-    /// Makes a slot below `roots`, and in it whatever `add` does before the spool.
+    /// Creates a slot under `roots`, calls `add` on it, and creates the spool.
     ///
-    /// In the order in which a failure leaves the least: the spool's files come last.
+    /// The spool comes last, so that a failure leaves nothing that is hard to remove.
     pub(crate) fn make<T>(
         roots: &Roots,
         settings: &Settings,
@@ -106,7 +104,7 @@ impl Stores {
     /// Removes the slot of a client that could not start.
     pub(crate) fn discard(self) {
         let Self { slot, writer, reader, .. } = self;
-        // What stays is empty, and is removed by the next process with this name.
+        // Any leftover is empty, and the next process with this name removes it.
         let _left_behind = Source { reader, writer: Some(writer), slot }.remove_drained();
     }
 
@@ -133,13 +131,15 @@ impl Stores {
         }
     }
 
-    /// How left slots are opened.
+    /// Returns the options with which orphans are opened.
     pub(crate) fn adopt_options(&self, settings: &Arc<Settings>) -> adopt::Options {
         adopt::Options::new(settings.clone(), self.options.clone())
     }
 
-    /// Batches in flight are not evicted, so `drop_oldest` needs most of the spool free of
-    /// them. If the spool is not mapped they also take memory.
+    /// Returns the limit on bytes in flight.
+    ///
+    /// Batches in flight cannot be evicted, so under `drop_oldest` they may take only a quarter of
+    /// the spool. If the spool is not mapped, they also take memory.
     fn in_flight_bytes_total(&self, settings: &Settings) -> u64 {
         let drops = settings.spool.full == SpoolFull::DropOldest;
         let of_spool = if drops { self.options.bytes_max / 4 } else { u64::MAX };
@@ -149,9 +149,9 @@ impl Stores {
         }
     }
 
-    /// What writes to the spool, what sends from it, and what adopts the left slots below `roots`.
+    /// Builds the spool writer, the sender, and the adoption of orphans under `roots`.
     ///
-    /// The process's own rings, where it has some, are in `arena`.
+    /// `arena` is the client's own arena. A relay has none.
     pub(crate) fn assemble(
         self,
         shared: &Shared,

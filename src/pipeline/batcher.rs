@@ -1,9 +1,15 @@
-//! The batcher's loop: records of all sources to slices, slices to groups, groups to the spool.
+//! The batcher's loop, which moves records from the sources to the spool.
 //!
-//! Owns the sources and the writer's side of the spool. The order of a commit is fixed (I3): the
-//! group is committed, then the sources forget what it holds, then the sender may see it.
+//! Each round drains records into the open *slice*. A slice that is due goes to the workers, which
+//! encode it as a *group* of batches. Groups are committed in order. If the spool is full, one
+//! group waits in memory and further records wait in the rings.
 //!
-//! It polls and lags on purpose: a consumer that chases its producers slows their calls tenfold.
+//! The order of a commit is fixed (I3): the group is written to the spool, then the sources release
+//! its records, and only then is the sender woken. A crash between these steps loses and duplicates
+//! nothing, because the group stores the source positions.
+//!
+//! The batcher polls and deliberately lags behind. A consumer that closely follows its producers
+//! contends for their cache lines and slows log calls tenfold.
 
 use std::mem;
 use std::sync::Arc;
@@ -39,19 +45,21 @@ use crate::sys::faults::Point;
 use crate::sys::faults::crash_point;
 use crate::sys::file;
 
-/// From this share of a source's memory on, open batches are sealed whatever their age and size.
+/// If a source's buffer is this full, the open slice is sealed regardless of its age.
 const PRESSURE: f64 = 0.8;
-/// The same for shared rings, where even a small slice holds the records of other destinations.
+/// The threshold for rings with several destinations. It is lower, because even a small slice can
+/// pin many records of other destinations.
 const SHARED_PRESSURE: f64 = 0.6;
-/// Below this share there is ample room.
+/// If the buffers are less full than this, the batcher polls less often.
 const ROOMY: f64 = 0.125;
-/// How often the sources are looked at within one linger while there is.
+/// How often the sources are polled per linger while their usage is below [`ROOMY`].
 const LOOKS_PER_LINGER: u32 = 4;
-/// A slice below this frees too little to be sealed for that reason.
+/// A smaller slice frees too little to be worth sealing because of [`PRESSURE`].
 const PRESSURE_BYTES_MIN: usize = 64 * 1024;
-/// How often it is looked whether the spool's files are still there.
+/// The interval between checks that the spool's files still exist.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often losses are reported at most: in an outage there are ever more, and reports take space.
+/// The minimum time between loss reports. Losses are continuous in an outage, and reports take
+/// space.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Moves the records of one destination from the sources to its spool.
@@ -71,37 +79,37 @@ pub(crate) struct Batcher {
     calibration: Calibration,
     next_ticket: u64,
     next_record: u64,
-    /// Groups committed so far; their tickets have the numbers below.
+    /// The number of committed groups, which is also the next ticket to be committed.
     committed_tickets: u64,
     last_batch: Option<u64>,
     /// The last batch of the last group with an application's record of severity ERROR or above.
     last_error_batch: Option<u64>,
-    /// A group that the spool had no room for.
+    /// A group whose commit failed and will be retried.
     blocked: Option<SealedGroup>,
     flush: Option<Flush>,
     served: u64,
     reported_at: Option<Moment>,
-    /// The ticket of the group with the last report of losses, until it is committed.
+    /// The ticket of the group with the latest loss report, until it is committed.
     report: Option<u64>,
-    /// Whether that group has errors besides its reports.
+    /// Whether that group has ERROR records besides its reports.
     report_has_errors: bool,
     looked_at: Option<Moment>,
-    /// Whose the spool's files are.
+    /// The effective user ID at the last check, to detect a change of user.
     user: u32,
     pause: Duration,
 }
 
-/// A flush that is being served: however much is logged meanwhile, it ends.
+/// A flush in progress. It covers a fixed set of records, so continued logging cannot starve it.
 struct Flush {
     request: u64,
-    /// What was accepted before the request left with tickets below this; none before it has.
+    /// Set once all records before the request are submitted. Their tickets are below this value.
     ticket: Option<u64>,
 }
 
 impl Batcher {
-    /// A batcher over a fresh spool; to be run in one thread.
+    /// Creates a batcher for an empty spool.
     ///
-    /// Records of all `intakes` name their topics by the streams of `arena`.
+    /// The records of all `intakes` use the stream IDs of `arena`.
     pub(crate) fn new(
         shared: Shared,
         intakes: Vec<Box<dyn Intake>>,
@@ -149,48 +157,49 @@ impl Batcher {
         }
     }
 
-    /// To be called first, by the thread that will call [`Batcher::step`].
+    /// Starts the workers. The thread that runs [`Batcher::step`] must call this first.
     pub(crate) fn begin(&mut self) {
         self.workers.begin();
     }
 
-    /// Gives the spool's writer back, after the thread has ended, and says whether nothing is left.
+    /// Returns the spool's writer after the thread has ended, and whether all records are
+    /// committed.
     ///
-    /// Records may be left for lack of room, or because they came at the last moment. Then the slot
-    /// must outlive them, however far its spool is delivered.
+    /// Records can remain if the spool was full or if they arrived at the last moment. The slot
+    /// must then be kept even if its spool is drained.
     pub(crate) fn into_writer(mut self) -> (spool::Writer, bool) {
         self.mark();
         (self.writer, self.blocked.is_none() && has_reached_mark(&self.intakes))
     }
 
-    /// What the sources have to read that is not in our memory.
+    /// Returns the input that sources have yet to read, such as the rest of a followed file.
     pub(crate) fn unread(&self) -> Option<Unread> {
         self.intakes.iter().find_map(|intake| intake.unread())
     }
 
-    /// Where the slot is, if the sender has moved it.
+    /// Returns the slot's new location if the sender has moved it.
     pub(crate) fn take_moved(&self) -> Option<Moved> {
         self.shared.handover.take_moved()
     }
 
-    /// Goes on with the slot in another place.
+    /// Switches to the slot's new location.
     pub(crate) fn move_to(&mut self, moved: Moved) {
         self.promises.move_to(&moved.roots.spool);
         self.intakes.iter_mut().for_each(|intake| intake.move_to(&moved));
         self.pressure.move_to(moved.roots);
     }
 
-    /// One round; true when the batcher may end.
+    /// Runs one round, and returns true once the batcher should exit.
     ///
-    /// It may where it was told to stop and all that was accepted is committed, as far as the spool
-    /// has room. It does not sleep where its thread `is_busy` with other work.
+    /// That is after a stop request, when all accepted records are committed or the spool is full.
+    /// The round does not sleep if the thread `is_busy` with other work.
     pub(crate) fn step(&mut self, is_busy: bool) -> bool {
         self.begin_flush();
         let stops = self.shared.handover.batcher_stops();
         let is_urgent = self.flush.is_some() || stops;
         let committed = self.commit_ready();
         if stops && self.blocked.is_some() {
-            // Waiting for room may take for ever. What is not committed stays where it is.
+            // The spool may never have room, so uncommitted records stay in the rings for recovery.
             self.count_waiting();
             return true;
         }
@@ -233,15 +242,15 @@ impl Batcher {
             more |= intake.drain(&mut self.slice, limits);
         }
         if more {
-            // The next slice begins with another one's.
+            // For fairness, another source goes first next time.
             self.intakes.rotate_left(1);
         }
         self.bottleneck.note_drained(more);
         let drained = self.slice.records() - before;
         if drained > 0 {
             self.shared.counters.batch.drained.add(u64::from(drained));
-            // Each look at a ring costs its producer a cache miss: while there is ample room, a few
-            // looks per linger will do. Who fills up within a pause wakes us.
+            // Each poll of a ring costs its producer a cache miss, so a few polls per linger
+            // suffice while there is room. A producer wakes the batcher if the arena fills sooner.
             self.pause = batch.poll_busy;
             if self.used_share() < ROOMY {
                 self.pause = self.pause.max(batch.linger / LOOKS_PER_LINGER);
@@ -250,12 +259,12 @@ impl Batcher {
         more
     }
 
-    /// How full the fullest source is.
+    /// Returns the buffer usage of the fullest source, from 0 to 1.
     fn used_share(&self) -> f64 {
         self.intakes.iter().map(|intake| intake.used_share()).fold(0.0, f64::max)
     }
 
-    /// An extended linger ends as soon as the rings begin to fill.
+    /// Returns the current linger. An extended linger ends as soon as the rings begin to fill.
     fn linger(&self) -> Duration {
         let oldest_ms = self.shared.handover.oldest_flowing_ms();
         let lag = match oldest_ms > 0 && self.used_share() < ROOMY {
@@ -279,15 +288,15 @@ impl Batcher {
             || (self.shared.settings.role.is_some() && self.used_share() >= SHARED_PRESSURE)
     }
 
-    /// How long ago the slice's first record was logged.
+    /// Returns the time since the slice's first record was logged.
     fn age(&self) -> Duration {
         let Some(ticks) = self.slice.oldest_ticks() else { return Duration::ZERO };
         let now = self.calibration.wall_nanos_of(self.shared.clock.ticks());
-        // The counter of ticks may have begun anew: then the record seems to be of the future.
+        // If the tick counter was reset, the record appears to be in the future.
         Duration::from_nanos(now.abs_diff(self.calibration.wall_nanos_of(ticks)))
     }
 
-    /// Sends the open slice to the workers, and to the console where the user asked for that.
+    /// Sends the open slice to the workers, and to the console if that is enabled.
     fn submit(&mut self) {
         self.intakes.iter_mut().for_each(|intake| intake.seal(&mut self.slice));
         self.calibration = self.shared.clock.calibrate().steadied(&self.calibration);
@@ -308,7 +317,7 @@ impl Batcher {
         self.workers.submit(mem::replace(&mut self.slice, spare), ticket);
     }
 
-    /// Commits groups in ticket order as far as they are ready; true where one was.
+    /// Commits the finished groups in ticket order. Returns whether any was committed.
     fn commit_ready(&mut self) -> bool {
         let mut committed = false;
         if let Some(group) = self.blocked.take() {
@@ -327,7 +336,7 @@ impl Batcher {
         committed
     }
 
-    /// Commits one group; false where the spool refuses it and the group waits.
+    /// Commits one group. If the spool refuses it, keeps it for a retry and returns false.
     fn commit(&mut self, group: SealedGroup) -> bool {
         if let Err(error) = group.commit(&mut self.writer, &topics(&self.streams, &self.shared)) {
             self.note_refused(&error);
@@ -336,7 +345,7 @@ impl Batcher {
         }
         self.pressure.note_committed();
         self.committed_tickets += 1;
-        // Until the last report of losses is stored, earlier ones count as not stored either.
+        // Earlier loss reports count as stored only once the latest one is.
         let has_reports = self.report.take_if(|report| *report < self.committed_tickets).is_some();
         if has_reports {
             self.shared.handover.losses().note_stored(group.last_batch());
@@ -365,7 +374,8 @@ impl Batcher {
         true
     }
 
-    /// The records stay where they are; the rings fill, and `ring.full` decides.
+    /// Handles a failed commit. Nothing is dropped here: the rings fill up, and `ring.full`
+    /// applies.
     fn note_refused(&mut self, error: &CommitError) {
         self.pressure.note_refused(error, self.shared.clock.moment());
         let counters = &self.shared.counters.batch;
@@ -393,7 +403,7 @@ impl Batcher {
         self.intakes.iter_mut().for_each(|intake| intake.mark());
     }
 
-    /// Tells the gate when everything that was accepted before the request is committed.
+    /// Tells the [`Gate`] once all records accepted before the flush request are committed.
     fn serve_flush(&mut self) {
         let Some(flush) = &mut self.flush else { return };
         let is_submitted = self.slice.is_empty() && !self.refusals.is_due();
@@ -407,9 +417,9 @@ impl Batcher {
         }
     }
 
-    /// Whether the open slice is to carry news of losses.
+    /// Returns whether to add loss reports to the open slice.
     ///
-    /// At once where they are too many to be remembered for long.
+    /// The interval is ignored if unreported ranges are about to be forgotten.
     fn reports_losses(&self, is_urgent: bool) -> bool {
         let now = self.shared.clock.moment();
         let is_due = is_urgent || is_over(self.reported_at, REPORT_INTERVAL, now);
@@ -441,7 +451,8 @@ impl Batcher {
         }
     }
 
-    /// What keeps the commit free of waiting, and others informed.
+    /// Does periodic work outside the commit path: backpressure, preallocation, syncs and file
+    /// checks.
     fn housekeep(&mut self) {
         let now = self.shared.clock.moment();
         if let Some(bytes) = self.pressure.look(now, &mut self.writer, self.blocked.is_some()) {
@@ -457,7 +468,7 @@ impl Batcher {
         self.count_waiting();
         self.writer.prepare(now);
         if self.writer.sync_due(now).is_err() {
-            // What was committed since the last sync survives us, but maybe no power cut.
+            // Commits since the last sync still survive a crash, but perhaps not a power failure.
             self.shared.counters.batch.spool_errors.add(1);
         }
         let looks = is_over(self.looked_at, LOOK_INTERVAL, now);
@@ -469,7 +480,7 @@ impl Batcher {
                 self.shared.handover.request_scan();
             }
         }
-        // Once a second too: streams come up.
+        // This also runs once a second, because new streams may have been added.
         if self.shared.placement.take_news() || looks {
             self.shared.placement.spread(&self::topics(&self.streams, &self.shared));
         }
@@ -485,13 +496,13 @@ impl Batcher {
             && settings.ring.full != RingFull::Block
             && settings.role.is_none()
             && self.pressure.is_tight(&self.writer)
-            // A small share of the quota is always tight.
+            // A small share of the quota always looks tight, so the backlog must really be large.
             && counters.sender().stored_bytes >= self.writer.quota_bytes() / 2
             // A dead process's records are evicted first, and may explain its crash.
             && (self.last_error_batch > gate.resolved() || handover.adopted_slots() > 0)
     }
 
-    /// Has the spool's files made anew where they are gone, or closed to the user that we are now.
+    /// Asks the sender to recreate the spool's files if they were deleted or the user has changed.
     fn look_after_files(&mut self) {
         let user = file::effective_user();
         let is_another = mem::replace(&mut self.user, user) != user;
@@ -504,7 +515,7 @@ impl Batcher {
         }
     }
 
-    /// Says how many accepted records wait where they cannot be drained; else they soon are.
+    /// Publishes how many accepted records wait in the sources while draining is blocked.
     fn count_waiting(&mut self) {
         let mut waiting = 0;
         if !self.can_drain() {
@@ -523,7 +534,7 @@ impl Batcher {
             pause = pause.min(self.linger().saturating_sub(self.age()));
         }
         if !self.can_drain() {
-            // A fuller source changes nothing: only the pause, a worker or a flush ends the sleep.
+            // Draining is blocked, so only the timeout, a worker or a flush should end the sleep.
             return thread::park_timeout(pause);
         }
         if self.intakes.iter_mut().all(|intake| intake.may_sleep()) {
@@ -533,7 +544,7 @@ impl Batcher {
     }
 }
 
-/// The topic of each stream. That of the first is the destination's own.
+/// Returns the topic of each stream. Stream 0 has the destination's own topic.
 fn topics(streams: &Streams, shared: &Shared) -> Vec<String> {
     let mut topics = streams.topics();
     topics.iter_mut().take(1).for_each(|first| first.clone_from(&shared.settings.topic));
@@ -544,7 +555,7 @@ fn has_reached_mark(intakes: &[Box<dyn Intake>]) -> bool {
     intakes.iter().all(|intake| intake.has_reached_mark())
 }
 
-/// Whether `interval` has passed since `last`, if that ever was.
+/// Returns whether `interval` has passed since `last`, or `last` is `None`.
 fn is_over(last: Option<Moment>, interval: Duration, now: Moment) -> bool {
     last.is_none_or(|last| now.since(last) >= interval)
 }

@@ -1,37 +1,35 @@
-//! With `codec=auto`: whether the next batches are compressed.
+//! Decides for `codec=auto` whether to compress the next slice.
 //!
-//! Compression takes processor time and saves the network's. So it is left out while records wait
-//! for the batcher and the sender has next to nothing left to send. Where both are behind, batches
-//! of both kinds keep both busy.
+//! Compression trades CPU time for bandwidth. It is skipped while the batcher is behind and the
+//! sender is nearly idle. If both are behind, a mix of compressed and uncompressed batches keeps
+//! both busy.
 
 use crate::config::Compression;
 
-/// So many full slices in a row mean that records wait for the batcher: more than a burst leaves
-/// between two looks at the rings.
+/// This many full slices in a row show that the batcher is behind. A short burst produces fewer.
 const FULL_SLICES_MIN: u32 = 8;
-/// With more than this in the spool, batches wait for the network. Less may be on its way.
+/// A larger backlog shows that the network is the bottleneck. A smaller one may just be in flight.
 const STORED_BYTES_MAX: u64 = 4 << 20;
 
-/// See the module's head.
+/// Tracks whether the batcher or the network limits throughput.
 #[derive(Debug)]
 pub(crate) struct Bottleneck {
     compression: Compression,
-    /// Slices since the last one that took all there was.
+    /// The number of consecutive drains that left records behind.
     full_slices: u32,
 }
 
 impl Bottleneck {
-    /// Nobody waits yet.
     pub(crate) fn new(compression: Compression) -> Self {
         Self { compression, full_slices: 0 }
     }
 
-    /// The sources were drained; `more` says whether something was left for the next slice.
+    /// Records a drain. `more` is true if it left records behind.
     pub(crate) fn note_drained(&mut self, more: bool) {
         self.full_slices = if more { self.full_slices.saturating_add(1) } else { 0 };
     }
 
-    /// Whether to compress the next slice; `stored_bytes` tells what waits in the spool.
+    /// Returns whether to compress the next slice. `stored_bytes` returns the spool's backlog.
     pub(crate) fn wants_compression(&self, stored_bytes: impl FnOnce() -> u64) -> bool {
         self.compression != Compression::Auto
             || self.full_slices < FULL_SLICES_MIN

@@ -1,4 +1,4 @@
-//! The part of a pipeline that one destination has to itself: slot, spool, threads and statistics.
+//! The per-destination part of a pipeline: slot, spool, threads and statistics.
 
 use std::sync::{Arc, Weak};
 
@@ -20,7 +20,7 @@ use crate::ring::{Arena, Registry};
 use crate::sender::Refusals;
 use crate::slots::{Roots, Slot};
 
-/// A branch with its files, before it is connected to the rings.
+/// A branch whose files exist but which is not yet connected to the rings.
 pub(super) struct Prepared {
     pub(super) stores: Stores,
     pub(super) shared: Shared,
@@ -52,8 +52,8 @@ impl Prepared {
         Ok(Self { stores, shared, roots, encoders })
     }
 
-    /// Builds the stages. The threads start now if there are orphans or `others`, which are the
-    /// sources beside the rings.
+    /// Builds the stages. `others` are the sources besides the rings. The threads start immediately
+    /// if there are such sources or orphans.
     pub(super) fn connect(
         self,
         (arena, registry): (&Arc<Arena>, Weak<Registry>),

@@ -1,10 +1,10 @@
-//! Records as lines on standard error too, for who develops (`console=stderr`).
+//! Copies records to standard error for development (`console=stderr`).
 //!
-//! The batcher writes the lines. A thread of its own (`logdrive-print`) hands them to the terminal,
-//! pipe or file, which may take none for as long as it likes. What comes while
-//! [`WAITING_BYTES_MAX`] wait is left out, and a line says how many there were.
+//! The batcher formats the lines, and the `logdrive-print` thread writes them, since that can block
+//! indefinitely. Once [`WAITING_BYTES_MAX`] are buffered, further records are skipped and a line
+//! reports their number.
 //!
-//! Invariant: neither a log call nor delivery ever waits for a reader.
+//! Invariant: neither a log call nor delivery ever waits for the console.
 
 use std::fmt::Write as _;
 use std::io;
@@ -24,13 +24,13 @@ use crate::sys::mutex::Condvar;
 use crate::sys::mutex::Mutex;
 use crate::sys::stderr;
 
-/// Lines that wait to be written.
+/// The limit on buffered output.
 const WAITING_BYTES_MAX: usize = 1 << 20;
-/// How long the end of a client waits for a reader.
+/// How long closing waits for buffered output to be written.
 const PATIENCE: Duration = Duration::from_secs(1);
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
-/// See the module's head.
+/// The batcher's handle to the console thread.
 pub(crate) struct Console {
     shared: Arc<Shared>,
     counters: Arc<Counters>,
@@ -47,24 +47,24 @@ struct Shared {
 #[derive(Default)]
 struct State {
     lines: String,
-    /// Records that found no room.
+    /// The number of records skipped because the buffer was full.
     left_out: u64,
     ends: bool,
     has_ended: bool,
 }
 
 impl Console {
-    /// Nothing runs before the first record.
+    /// The thread starts with the first record.
     pub(crate) fn new(counters: Arc<Counters>, redact: Option<String>, sends_types: bool) -> Self {
         let reader = Reader::new(redact.as_deref()).with_sites(None, sends_types);
         Self { shared: Arc::default(), counters, has_thread: false, reader }
     }
 
-    /// Has the records of a slice written, by time.
+    /// Queues the records of `slice` for printing, in timestamp order.
     pub(crate) fn print(&mut self, slice: &Slice, calibration: &Calibration) {
         self.add(slice, calibration);
         if !self.has_thread {
-            // Where the system refuses it now, the next slice tries again.
+            // If the thread cannot be started, the next slice tries again.
             self.has_thread = self.start(stderr::write).is_ok();
         }
         self.shared.changed.notify_all();
@@ -74,7 +74,7 @@ impl Console {
         let mut state = self.shared.state.lock();
         let mut strings = FieldsBuf::default();
         for encoded in slice.encoded_records() {
-            // What cannot be read travels as a placeholder that says so.
+            // An unreadable record is skipped here. The encoder sends a placeholder for it.
             let Ok(record) = self.reader.read(encoded) else { continue };
             if state.lines.len() >= WAITING_BYTES_MAX {
                 state.left_out += 1;
@@ -99,7 +99,7 @@ impl Console {
     ) -> io::Result<()> {
         let parts = Arc::new(Mutex::new(Some(self.shared.clone())));
         let body = move |shared: &mut Arc<Shared>| shared.run(&mut write);
-        // Not joined: it may hang in a write.
+        // The thread is never joined, because it may be blocked in a write.
         supervise::start("logdrive-print", self.counters.clone(), parts, body).map(drop)
     }
 }
@@ -137,7 +137,7 @@ impl Shared {
                      slow"
                 );
             }
-            // A reader that is gone misses nothing but this.
+            // A failed write loses only console output.
             let _unread = write(lines.as_bytes());
         }
     }

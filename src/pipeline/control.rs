@@ -18,7 +18,7 @@ pub(crate) const LEVEL: &str = "level";
 pub(crate) const RATE_MAX: &str = "site.rate_max";
 /// The key of the request to ship the flight recorder.
 pub(crate) const DUMP: &str = "dump";
-/// Change records that wait for room in the rings. Beyond this, the oldest is discarded.
+/// The limit on audit records that wait for room in the rings. The oldest is discarded first.
 const UNLOGGED_MAX: usize = 16;
 
 /// The settings that replace the application's own for a while.
@@ -46,7 +46,8 @@ pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
 /// One process's view of the control file.
 pub(super) struct Follower {
     path: PathBuf,
-    /// From the latest valid file, so that they still expire while it is damaged.
+    /// The requests from the latest valid file. They are kept so that they still expire while the
+    /// file is damaged.
     requests: Vec<Request>,
     /// `None` before the first poll: a forked child may have inherited any overrides.
     applied: Option<Vec<Request>>,
@@ -154,7 +155,7 @@ impl Follower {
         outcome
     }
 
-    /// What `logdrive level` reads, as JSON.
+    /// Returns the applied requests and effective values as JSON, for `logdrive level`.
     pub(super) fn status(&self, client: &dyn Controlled) -> String {
         let mut out = String::from("{\"applied\":[");
         let dump = self.dump.iter().map(|(id, _)| id.clone());
@@ -174,7 +175,7 @@ impl Follower {
     }
 }
 
-/// One invalid value rejects the whole file.
+/// Reads and validates the control file. One invalid value rejects all of it.
 fn read(path: &Path) -> Result<Vec<Request>, String> {
     let requests = control::read(path, file::effective_user()).map_err(|it| it.to_string())?;
     Overrides::of(&requests).map(|_| requests)

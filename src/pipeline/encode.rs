@@ -1,10 +1,10 @@
-//! A drained slice becomes sealed batches: parse, map, encode, compress.
+//! Turns a slice of records into sealed batches: parse, map, encode and compress.
 //!
-//! Owns the builders, one per stream, and the estimate of the compression ratio. Pure: bytes in,
-//! bytes out. Several encoders run in parallel where `workers` is above 1.
+//! An encoder owns one batch builder per stream and an estimate of the compression ratio. It does
+//! no I/O, so several can run in parallel if `workers` is above 1.
 //!
-//! Invariants: every record of the slice is in exactly one batch of the group, or counted as
-//! malformed. Record numbers follow on without holes.
+//! Invariants: every record of the slice is in exactly one batch of the group, as a placeholder if
+//! it is malformed. Record numbers have no gaps.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -43,30 +43,30 @@ use crate::spool;
 use crate::spool::CommitError;
 use crate::transport::host;
 
-/// Raw bytes of one batch at most, however well its records compress.
+/// The limit on a batch's uncompressed size, however well its records compress.
 pub(crate) const SLICE_BYTES_MAX: usize = 2 << 20;
 /// Compression ratio assumed before the first batch.
 const RATIO_AT_START: f64 = 2.0;
-/// How much one batch moves the estimate.
+/// The weight of each batch in the moving average of the compression ratio.
 const RATIO_WEIGHT: f64 = 0.2;
-/// Raw bytes of the slices of all workers, if the records spread over many topics or partitions.
+/// The total slice size of all workers if records are spread over many topics or partitions.
 const SPREAD_BYTES_MAX: usize = 4 << 20;
 
-/// Partitions whose keyed records share one batch of a slice, as far as memory allows.
+/// A slice grows by one batch for this many partitions with keyed records, memory permitting.
 const PARTITIONS_PER_BATCH: usize = 16;
-/// Approximate spool bytes of a frame beside its batch.
+/// The approximate spool space that a frame needs in addition to its batch.
 const FRAME_OVERHEAD_BYTES: u64 = 256;
 
-/// Memory of builders that is kept for the next slice.
+/// The limit on builder memory that is kept for the next slice.
 const BUILDER_BYTES_MAX: usize = 2 * SPREAD_BYTES_MAX;
-/// Bodies that are kept for reuse.
+/// The number of batch buffers that are kept for reuse.
 const SPARE_BODIES_MAX: usize = 8;
-/// What a reader finds in place of a record that could not be read.
+/// The body of the placeholder for a record that could not be parsed.
 const UNREADABLE: &[u8] = b"logdrive: a record was unreadable";
-/// Batch numbers of a group start at its ticket times this; a group has fewer batches.
+/// A group's first batch number is its ticket number times this. No group has that many batches.
 const BATCHES_PER_GROUP_MAX: u64 = 1 << 16;
 
-/// Why a slice could not be encoded; only for lack of memory in a codec, or by a defect.
+/// The reason why a slice could not be encoded: a codec ran out of memory, or a bug.
 #[derive(Debug, Error)]
 pub(crate) enum EncodeError {
     /// A batch could not be sealed.
@@ -77,18 +77,18 @@ pub(crate) enum EncodeError {
     Split(#[from] batch::SplitError),
 }
 
-/// What an encoder needs beside the slice.
+/// The numbering and parameters that the batcher assigns to a slice.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ticket {
-    /// Whose records.
+    /// The instance that logged the records.
     pub instance: InstanceId,
-    /// Number of the drain, from 0.
+    /// The slice's sequence number, from 0. Groups are committed in this order.
     pub number: u64,
     /// Number of the slice's first record within the instance.
     pub first_record: u64,
     /// Turns ticks into wall time.
     pub calibration: Calibration,
-    /// Whether batches are compressed, by the codec of the settings.
+    /// Whether to compress with the configured codec.
     pub compresses: bool,
 }
 
@@ -106,25 +106,24 @@ pub(crate) struct SealedBatch {
 /// All batches of one slice, to be committed together.
 #[derive(Debug)]
 pub(crate) struct SealedGroup {
-    /// The ticket of the drain.
+    /// The ticket of the slice that the group was encoded from.
     pub ticket: Ticket,
     batches: Vec<SealedBatch>,
     positions: Vec<SourcePosition>,
     /// Records in the batches.
     pub records: u64,
-    /// Bytes of the bodies as the application gave them.
+    /// The total size of the original messages.
     pub bytes_in: u64,
     /// Bytes of the compressed batches, headers included.
     pub bytes_out: u64,
-    /// Records that travel as placeholders: unreadable ones, of which only a damaged arena has any.
+    /// The number of unreadable records that were replaced by placeholders.
     pub malformed: u64,
     /// Raw bytes that the encoder now expects to compress to `batch.bytes`.
     pub slice_bytes: usize,
 }
 
 impl SealedGroup {
-    /// Commits all of it to a spool; after an error nothing of it is there. `topics` are the names
-    /// of the streams.
+    /// Commits the whole group atomically. `topics` has the topic of each stream.
     pub(crate) fn commit(
         &self,
         writer: &mut spool::Writer,
@@ -138,7 +137,7 @@ impl SealedGroup {
         writer.commit(&group).map(|_committed| ())
     }
 
-    /// How far the sources were read.
+    /// Returns the source positions that the group covers.
     pub(crate) fn positions(&self) -> &[SourcePosition] {
         &self.positions
     }
@@ -162,7 +161,7 @@ impl SealedGroup {
     }
 
     fn spool_batches<'a>(&'a self, topics: &'a [String]) -> Vec<spool::Batch<'a>> {
-        // Only a damaged arena names a stream that is not in its directory.
+        // Only a corrupt arena has records with an unknown stream.
         let topic = |stream: StreamId| {
             topics.get(usize::from(stream.0)).or(topics.first()).map_or("", String::as_str)
         };
@@ -190,13 +189,13 @@ struct OpenBatch {
     severity_max: u8,
     /// Raw bytes that were sealed from the current slice.
     sealed_bytes: usize,
-    /// Raw bytes that are expected to compress to the size that its topic accepts.
+    /// The uncompressed size that is expected to compress to the topic's batch size limit.
     raw_bytes_max: usize,
 }
 
 impl OpenBatch {
-    /// Whether it is to be sealed before `bytes` more. A slice has the bytes of about one batch;
-    /// the slack avoids a second, tiny one.
+    /// Returns whether to seal the batch before adding `bytes`. A slice is sized for about one
+    /// batch, so 25 % of slack avoids a tiny second one.
     #[inline]
     fn is_full(&self, bytes: usize) -> bool {
         let raw_bytes = self.builder.raw_bytes();
@@ -215,7 +214,7 @@ pub(crate) struct Encoder {
     stored_sites: Option<Arc<[u8]>>,
     mapping: Mapping,
     tally: Tally,
-    /// By stream: first the batches without keys, then those with keys.
+    /// The open batch of each stream for unkeyed records, followed by those for keyed records.
     open: Vec<OpenBatch>,
     /// The most partitions of a stream that had keyed records in the last slice.
     keyed_partitions: usize,
@@ -227,10 +226,10 @@ pub(crate) struct Encoder {
 }
 
 impl Encoder {
-    /// An encoder that asks `placement` where keyed records go, and how large batches may be. `pid`
-    /// is the process that logs, where that is known.
+    /// Creates an encoder. `placement` provides partition counts and batch size limits, and `pid`
+    /// is the logging process, if known.
     ///
-    /// Fails where the codec's level is out of its range.
+    /// Fails if the compression level is out of range.
     pub(crate) fn new(
         settings: Arc<Settings>,
         placement: Arc<Placement>,
@@ -277,13 +276,13 @@ impl Encoder {
         self.tally = Tally::new(counts);
     }
 
-    /// Raw bytes that the next slice should have.
+    /// Returns the target size of the next slice, uncompressed.
     pub(super) fn slice_bytes(&self) -> usize {
         self.raw_batch_bytes().max(self.spread_bytes)
     }
 
-    /// Sizes the next slice so that its largest batch is full, within the limits of memory and of a
-    /// third of a segment.
+    /// Sizes the next slice so that its largest batch is full, but it fits the memory limits and
+    /// about a third of a segment.
     fn note_spread(&mut self, slice: &Slice, group: &SealedGroup) {
         let sizes = self.open.iter().map(|open| open.sealed_bytes);
         let spread = sizes.clone().sum::<usize>() / sizes.max().unwrap_or(0).max(1);
@@ -327,7 +326,7 @@ impl Encoder {
         ((bytes as f64 * self.ratio) as usize).clamp(bytes, SLICE_BYTES_MAX)
     }
 
-    /// Takes the memory of a committed group back.
+    /// Keeps the buffers of a committed group for reuse.
     pub(crate) fn recycle(&mut self, group: SealedGroup) {
         for mut batch in group.batches {
             batch.body.clear();
@@ -347,7 +346,7 @@ impl Encoder {
         self.encode_with(slice, ticket, self.settings.batch.redact.is_none(), Reader::read)
     }
 
-    /// Encodes a placeholder for each record of `slice`, which could not be encoded as they are.
+    /// Encodes a placeholder for each record of `slice`, after normal encoding has failed.
     pub(crate) fn encode_lost(
         &mut self,
         slice: &Slice,
@@ -487,7 +486,7 @@ impl Encoder {
         encoded: &[u8],
         group: &mut SealedGroup,
     ) -> Result<(), EncodeError> {
-        // By reference: a copy would have to wait until all of it is stored.
+        // Matching by reference avoids a copy that would stall on the preceding stores.
         match &read {
             Ok(record) if usize::from(record.stream.0) < STREAMS_MAX => {
                 group.bytes_in += record.body.len() as u64;
@@ -552,8 +551,8 @@ impl Encoder {
         self.add(batch, group)
     }
 
-    /// Adds a batch to the group; one that compressed worse than expected and so is above
-    /// `batch.bytes_max`, or what its topic takes, is split first.
+    /// Adds a batch to the group. It is split first if it compressed worse than expected and
+    /// exceeds `batch.bytes_max` or its topic's limit.
     fn add(&mut self, batch: SealedBatch, group: &mut SealedGroup) -> Result<(), EncodeError> {
         let bytes = batch::HEADER_BYTES + batch.body.len();
         let topic_max = self.placement.stream_bytes_max(batch.stream);

@@ -92,7 +92,7 @@ fn flush_all() {
     for (pipeline, (recovery, flush), accounts, clock, [end, latest_end]) in flushes {
         let start = clock.moment();
         let mut is_flushed = flush.wait(end.since(start));
-        // Records are counted, and can be reported, only after the batcher has seen them.
+        // Records can be counted in a warning only after the batcher has seen them.
         let is_uncounted = || accounts.iter().all(|account| account.read().sender.stored == 0);
         while !is_flushed && is_uncounted() && clock.moment() < latest_end {
             is_flushed = flush.wait(POLL_INTERVAL);

@@ -9,12 +9,13 @@ use crate::ring::StreamSet;
 
 /// Flowing topics need the active segment, one that awaits compaction, and the next.
 const HEADROOM_SEGMENTS: u64 = 3;
-/// A large spool keeps one in so many bytes, which also covers what the rings have accepted.
+/// In a large spool, the headroom is the quota divided by this. That also covers the records
+/// already in the rings.
 const HEADROOM_DIVISOR: u64 = 10;
-/// A blocked topic is admitted while it holds less than one in so many bytes of the headroom.
+/// A blocked topic is still admitted while it holds less than the headroom divided by this.
 const SMALL_DIVISOR: u64 = 8;
-/// The largest topic is limited from one in so many bytes of the quota on, even if it has not
-/// failed: its server may hang, or the spool may fill before the first response.
+/// The largest topic is limited once it holds the quota divided by this, even without an error: its
+/// server may hang, or the spool may fill before the first response.
 const LARGE_DIVISOR: u64 = 4;
 
 /// The size of the headroom, and the streams that are kept out of it.
@@ -38,12 +39,13 @@ impl Headroom {
         self.limited
     }
 
-    /// The spool has more room than the headroom.
+    /// Lifts all limits. Called while the spool has more room than the headroom.
     pub(super) fn clear(&mut self) {
         self.limited = StreamSet::NONE;
     }
 
-    /// The spool is down to its headroom. `topics` are those of the streams, by ID.
+    /// Returns the streams to limit once only the headroom is left. `topics` has the topic of each
+    /// stream.
     ///
     /// A stream is only limited in favour of another that can be delivered. It then stays limited
     /// through an outage, during which it would otherwise take the headroom for good.

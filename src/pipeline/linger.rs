@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use crate::config::{Console, Settings, SpoolOrder};
 
-/// The age of the backlog from which the linger is extended.
+/// The linger is extended once the backlog is this old.
 const LAG_MIN: Duration = Duration::from_secs(2);
 
-/// The extension: by this factor, but not beyond [`EXTENDED_MAX`].
+/// The extended linger is this multiple of the configured one, up to [`EXTENDED_MAX`].
 const FACTOR: u32 = 10;
 const EXTENDED_MAX: Duration = Duration::from_millis(200);
 

@@ -55,7 +55,7 @@ enum Layout {
 }
 
 impl Mapping {
-    /// `origin` has the client-wide attributes beside those of the settings.
+    /// `origin` has client-wide attributes in addition to the configured ones.
     pub(crate) fn new(settings: &BatchSettings, origin: Fields<'_>, scheme: &Scheme) -> Self {
         let stores_types = scheme.makes_documents;
         let resource = Resource::new(settings, origin);
@@ -85,7 +85,7 @@ impl Mapping {
         object
     }
 
-    /// Makes room for new plans, if there is none. To be called between slices.
+    /// Evicts the plans if their cache is persistently full. Call it only between slices.
     pub(crate) fn evict_plans(&mut self) {
         self.plans.evict();
     }
@@ -231,8 +231,8 @@ impl Layout {
     }
 }
 
-/// Ends the value of a plan, and appends the severity and `others`. A slot replaces the value of
-/// its header.
+/// Ends a plan's value, and appends the severity header and `others`. If a header has a [`Slot`],
+/// the slot supplies its value.
 fn compile_headers(
     out: &mut Compiler,
     severity: Severity,

@@ -1,7 +1,7 @@
 //! Connects the stages and runs the background threads.
 //!
 //! ```text
-//! Registry/Producer -> [rings] -> Batcher -> Workers -> [spool] -> Sender -> lanes
+//! Registry/Producer -> [rings] -> Batcher -> Workers -> [spool] -> Sender -> connections
 //!                                    ^---- Handover, Gate, Counters ----^
 //! ```
 //!
@@ -9,7 +9,7 @@
 //! [`Pipeline::begin_stop`] ends them. `logdrive-batch` and `logdrive-send` always run; workers,
 //! console output and name resolution add threads as needed.
 //!
-//! A client has one set of rings. Everything behind them exists once per destination (`branch`).
+//! A client has one set of rings. Every later stage exists once per destination (`branch`).
 //!
 //! Records that are undelivered at shutdown stay in the slot. The next process with the same name
 //! recovers them (`adopt`).
@@ -80,13 +80,13 @@ pub(crate) use crate::sender::dead_letters::ACTIVE_SEGMENT;
 pub(crate) use crate::sender::dead_letters::DEAD_LETTERS_DIR;
 pub(crate) use crate::sender::dead_letters::REJECTED_HEADER;
 
-/// Why a pipeline was not started; nothing is left running.
+/// The reason why a pipeline could not start. No threads or files are left behind.
 #[derive(Debug, Error)]
 pub enum StartError {
-    /// No slot could be made.
+    /// The slot could not be created.
     #[error(transparent)]
     Slot(#[from] SlotError),
-    /// No spool could be made.
+    /// The spool could not be created.
     #[error(transparent)]
     Spool(#[from] SpoolError),
     /// Certificates, passwords or tokens cannot be used.
@@ -95,12 +95,12 @@ pub enum StartError {
     /// The codec's level is out of its range.
     #[error(transparent)]
     Level(#[from] LevelError),
-    /// The system refused a thread, a descriptor or memory.
+    /// A thread, file descriptor or mapping could not be created.
     #[error("cannot {action}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
@@ -111,7 +111,7 @@ impl StartError {
     }
 }
 
-/// The rings of one client in one process, and what delivers their records.
+/// The rings of one client in one process, and the stages that deliver their records.
 pub(crate) struct Pipeline {
     registry: Arc<Registry>,
     /// One per destination, the main one first.
@@ -126,17 +126,17 @@ pub(crate) fn check_places(settings: &Settings) -> Result<(), StartError> {
     settings.destinations.iter().try_for_each(|destination| check_places(destination))
 }
 
-/// Whether there is a place for a slot: makes an empty one and removes it. Starts nothing.
+/// Checks that a slot can be created, by creating and removing an empty one.
 pub(crate) fn probe(settings: &Settings) -> Result<(), StartError> {
     let _held_back = signals::hold_back_file_size();
     check_places(settings)?;
     let slot = Roots::of(settings).create()?;
-    // One that cannot be removed is empty, and removed by the next process of the name.
+    // If the removal fails, the next process with this name removes the empty slot.
     let _left_behind = slot.remove();
     Ok(())
 }
 
-/// Rings that no thread drains and no other process finds.
+/// Creates an arena in private memory, without a batcher, for clients that capture records.
 pub(crate) fn private_arena(settings: &Settings) -> Result<Arena, StartError> {
     let options = prepare::ring_options(
         settings,
@@ -181,18 +181,18 @@ impl Pipeline {
     /// Creates the slots, the arena and the spools. Touches the disk, not the network.
     ///
     /// Threads start with the first record (see `threads`), or now if there are orphans or
-    /// `others`, the main destination's sources beside the rings. A failure leaves nothing behind.
+    /// `others`, the main destination's sources besides the rings. A failure leaves nothing behind.
     pub(crate) fn start(
         settings: Arc<Settings>,
         clock: Clock,
         mut others: Vec<Box<dyn Intake>>,
     ) -> Result<Self, StartError> {
         let _held_back = signals::hold_back_file_size();
-        // The records of other sources are not of this process.
+        // Records from other sources were not logged by this process.
         let pid = others.is_empty().then(std::process::id);
         let (mut prepared, arena, options) = prepare_branches(&settings, clock, pid)?;
         let (arena, main) = (Arc::new(arena), prepared[0].shared.clone());
-        // One thread each calls the application's callbacks.
+        // All destinations share one event thread and one warning thread.
         prepared.iter_mut().for_each(|branch| branch.shared.notifier = main.notifier.clone());
         let warnings = Warnings::new(&settings.client, main.counters);
         for name in Roots::of(&main.settings).removed_destinations(&settings) {
@@ -221,13 +221,13 @@ impl Pipeline {
         Ok(Self { registry, branches })
     }
 
-    /// Hands each thread its producer.
+    /// Returns the registry that gives each thread its ring.
     #[inline(always)]
     pub(crate) fn registry(&self) -> &Arc<Registry> {
         &self.registry
     }
 
-    /// Names the client to which the control file applies.
+    /// Sets the client to which the control file applies.
     pub(crate) fn control(&self, client: Weak<dyn Controlled>) {
         self.branches[0].account.controlled.get_or_init(|| client);
     }
@@ -237,12 +237,13 @@ impl Pipeline {
         !self.branches[0].threads.are_parked()
     }
 
-    /// Asks all destinations to seal what was accepted so far. Waiting needs no pipeline.
+    /// Asks all destinations to seal what was accepted so far. The caller can wait on the result
+    /// without holding the pipeline's lock.
     pub(crate) fn request_flush(&self) -> FlushRequest {
         let mut request = FlushRequest::new(self.branches[0].account.shared.clock);
         for Branch { account, threads } in &self.branches {
             if self.registry.arena().has_rings() {
-                // If they cannot be started, the wait ends with its deadline.
+                // If the threads cannot be started, the flush times out.
                 let _tried_again = threads.start();
             } else if threads.are_parked() {
                 continue;
@@ -273,8 +274,8 @@ impl Pipeline {
         })
     }
 
-    /// Refuses new records from now on. [`Stopping::finish`] does the rest, which takes time.
-    /// Returns `None` if it was called before.
+    /// Starts refusing records. The caller must then run [`Stopping::finish`], which blocks.
+    /// Returns `None` if the pipeline is already stopping.
     pub(crate) fn begin_stop(&mut self) -> Option<Stopping> {
         self.registry.close();
         let mut destinations = Vec::new();

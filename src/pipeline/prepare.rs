@@ -1,15 +1,15 @@
-//! What a pipeline takes of memory and disk before it runs: the arena, and the bounds of the spool.
+//! Sizes and creates the arena, and computes the spool's limits.
 //!
-//! What the user said holds. The defaults leave enough to others, for all processes of a user:
+//! Explicit options are used as given. The defaults leave room for other processes:
 //!
-//! * A container's `/dev/shm` has 64 MiB, its workers start at the same time, and others map files
-//!   there too. Who finds it full is ended by SIGBUS.
+//! * A container's `/dev/shm` has 64 MiB, shared by workers that start together and by other
+//!   programs. A program that touches a mapping there when it is full gets SIGBUS.
 //! * tmpfs also counts against the container's memory limit.
 //!
-//! So sizes depend on how many slots there are. Each process has made its own before it looks, so
-//! the n-th sees at least n of them, whoever starts meanwhile.
+//! Default sizes therefore depend on the number of slots. Each process creates its slot before it
+//! counts, so the n-th process sees at least n slots, even if they start concurrently.
 //!
-//! Invariant: what is mapped or allowed here is all that a client ever takes.
+//! Invariant: a client's arena and spool never exceed the limits computed here.
 
 use std::fs;
 use std::io;
@@ -36,30 +36,30 @@ use crate::sys::memory;
 
 const MIB: u64 = 1 << 20;
 const KIB: u64 = 1 << 10;
-/// The largest arena by default that is allocated as a whole.
+/// The largest default size of an arena that is fully allocated at startup.
 pub(crate) const ARENA_BYTES_MAX: u64 = 16 * MIB;
-/// The largest arena by default that grows with its use.
+/// The largest default size of a sparse arena, which is allocated on demand.
 const SPARSE_ARENA_BYTES_MAX: u64 = 64 * MIB;
-/// Below this an arena is of no use.
+/// The smallest useful arena.
 const ARENA_BYTES_MIN: u64 = MIB;
-/// The largest spool by default, where it lies in memory.
+/// The largest default quota of a spool on tmpfs.
 const SPOOL_BYTES_MAX: u64 = 64 * MIB;
-/// The smallest segment by default: it has room for a usual batch that does not compress.
+/// The smallest default segment size. It holds a typical batch of incompressible records.
 const SEGMENT_BYTES_MIN: u64 = 512 * KIB;
-/// So much stays free for others on a large tmpfs; a quarter of a small one.
+/// A quarter of a tmpfs stays free for other programs, but at most this much.
 const OTHERS_BYTES_MAX: u64 = 256 * MIB;
-/// So many processes get an arena even where that takes of what others should have.
+/// This many processes get an arena file even if it takes space meant for other programs.
 const PROCESSES_SURE: u64 = 16;
-/// The largest spool by default, on a disk.
+/// The largest default quota of a spool on disk.
 pub(crate) const DISK_SPOOL_BYTES: u64 = 1024 * MIB;
-/// The smallest segment that can be asked for, and the default: less of it on a small tmpfs.
+/// The default and minimum of `spool.segment_bytes`. On a small tmpfs, the default is reduced.
 const SEGMENT_BYTES_LEAST: u64 = 4 * MIB;
-/// Segments in memory by default, while the disk refuses files: max(16 MiB, two segments).
+/// The default size of the memory fallback, or two segments if that is more.
 const MEMORY_MODE_BYTES: u64 = 16 * MIB;
-/// Less of it below a memory limit: one in so many bytes of that.
+/// Under a memory limit, the fallback takes at most that limit divided by this.
 const MEMORY_MODE_DIVISOR: u64 = 16;
 
-/// What the arena stores about the destination that has these settings and this slot.
+/// Returns the description of a destination that is stored in the arena.
 pub(crate) fn route(slot: &Slot, settings: &Settings) -> Route {
     Route {
         instance: slot.instance(),
@@ -83,7 +83,8 @@ pub(crate) fn make_arena(
 ) -> Result<(Arena, ring::Options), StartError> {
     let (path, routes) = (slot.arena_path(), [&[route(slot, settings)], additional].concat());
     let share = Share::of(path.parent().unwrap_or(&path));
-    // Two of the largest records, as where the user says it.
+    // The arena must hold two records of the maximum size, as validation requires of an explicit
+    // size.
     let least = (2 * settings.ring.record_bytes_max).next_multiple_of(MIB);
     let automatic = share.map_or(Some(ARENA_BYTES_MAX), |share| share.arena_bytes());
     let create = |bytes: u64, is_sparse| {
@@ -100,7 +101,7 @@ pub(crate) fn make_arena(
     if let Some(made) = sparse.and_then(|it| create(it, true)).or_else(|| create(whole?, false)) {
         return Ok(made);
     }
-    // Where there is no room for a file it is private memory, which shows in the statistics.
+    // Without room for a file, the arena uses private memory, which the statistics show.
     let options = ring_options(settings, whole.unwrap_or(0).max(least));
     let arena = Arena::create_for(&routes, recorder_bytes(settings), &options, Mapping::anonymous);
     Ok((arena.map_err(StartError::io("map the rings"))?, options))
@@ -136,26 +137,26 @@ pub(crate) fn is_left_to_others(path: &Path) -> bool {
     share.free_bytes < share.others_bytes() && slots::count_beside(dir) > PROCESSES_SURE
 }
 
-/// Where keyed records go; keys decide that in Kafka alone.
+/// Creates empty topic metadata. Only Kafka partitions records by key.
 pub(crate) fn placement(settings: &Settings) -> Arc<Placement> {
     Arc::new(Placement::new(settings.target.scheme.routing == Routing::Partitions))
 }
 
-/// The bounds of an arena of so many bytes.
+/// Returns the options for an arena of `bytes`.
 pub(crate) fn ring_options(settings: &Settings, bytes: u64) -> ring::Options {
     let record_bytes_max = usize::try_from(settings.ring.record_bytes_max).unwrap_or(usize::MAX);
     ring::Options {
         bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
         threads_max: settings.ring.threads_max,
         reserve_percent: settings.ring.reserve_percent,
-        // The option counts what the application gave.
+        // The option does not count the record's header.
         record_bytes_max: record_bytes_max.saturating_add(record::HEAD_BYTES),
     }
 }
 
-/// The bounds of the spool; as large as fits where the user did not say.
+/// Returns the spool's options. Limits that are not configured are sized to fit the file system.
 pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options {
-    // A directory that cannot be made yet is on a disk: nobody asks for a read-only tmpfs.
+    // A directory that could not be created is assumed to be on disk.
     let share = Share::of(slot.spool_dir());
     let segment_bytes = match (settings.spool.segment_bytes, share) {
         (SEGMENT_BYTES_LEAST, Some(share)) => share.segment_bytes(SEGMENT_BYTES_LEAST),
@@ -238,20 +239,21 @@ impl Volume {
     }
 }
 
-/// A place on tmpfs, as one process finds it when it starts.
+/// The capacity of a tmpfs, as measured when a process starts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Share {
-    /// Size of the tmpfs; the greatest number where it has no limit.
+    /// The size of the tmpfs, or `u64::MAX` if it has no limit.
     total_bytes: u64,
     free_bytes: u64,
-    /// The memory limit of our control group; the greatest number where there is none.
+    /// The memory limit of our control group, or `u64::MAX` if there is none.
     limit_bytes: u64,
-    /// Slots in this place, ours included.
+    /// The number of slots under the same root, including ours.
     slots: u64,
 }
 
 impl Share {
-    /// Of the tmpfs with the slot directory `dir`; none on a disk, or where nobody can tell.
+    /// Measures the tmpfs that holds the slot directory `dir`. Returns `None` for any other or an
+    /// unknown file system.
     pub(crate) fn of(dir: &Path) -> Option<Self> {
         let system = FileSystem::of(dir).ok().filter(FileSystem::is_tmpfs)?;
         Some(Self::in_place(&system, memory::limit_bytes(), slots::count_beside(dir)))
@@ -275,12 +277,13 @@ impl Share {
         }
     }
 
-    /// What all processes may take together: 3/4 of the tmpfs, 1/8 of the memory limit.
+    /// Returns the budget of all processes together: 3/4 of the tmpfs or 1/8 of the memory limit,
+    /// whichever is less.
     fn common_bytes(&self) -> u64 {
         (self.total_bytes / 4 * 3).min(self.limit_bytes / 8)
     }
 
-    /// What stays free for others.
+    /// Returns the space to leave free for other programs.
     fn others_bytes(&self) -> u64 {
         match self.total_bytes {
             u64::MAX => 0,
@@ -288,7 +291,7 @@ impl Share {
         }
     }
 
-    /// The arena; none where there are too many processes for one more.
+    /// Returns the default arena size, or `None` if there is no room for another process's arena.
     pub(crate) fn arena_bytes(&self) -> Option<u64> {
         let own = self.common_bytes() / 8 / self.slots;
         let bytes = SPARSE_ARENA_BYTES_MAX.min(own).min(self.free_bytes / 4).max(ARENA_BYTES_MIN);
@@ -300,7 +303,7 @@ impl Share {
         self.slots > PROCESSES_SURE
     }
 
-    /// A segment of the spool, `usual_bytes` where there is ample room.
+    /// Returns the segment size, which is `usual_bytes` unless the tmpfs is small.
     pub(crate) fn segment_bytes(&self, usual_bytes: u64) -> u64 {
         let own = (self.common_bytes() / 96).max(SEGMENT_BYTES_MIN);
         usual_bytes.min(own / SEGMENT_BYTES_MIN * SEGMENT_BYTES_MIN)
@@ -311,7 +314,7 @@ impl Share {
         SPOOL_BYTES_MAX.min(self.common_bytes() / 2)
     }
 
-    /// What a spool has to leave to others.
+    /// Returns the free space that a spool must leave for other programs.
     pub(crate) fn headroom(&self) -> spool::Headroom {
         spool::Headroom { free_bytes_min: self.others_bytes(), is_strict: self.is_crowded() }
     }

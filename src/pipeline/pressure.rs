@@ -1,9 +1,9 @@
-//! A spool that runs full: when a refused commit is tried again, which records are still admitted,
-//! what others of the same name take of the quota, and what the application is told.
+//! Handles a spool that is running full: commit retries, admission of new records, the quota shared
+//! with other processes, and the related events.
 //!
-//! Owned by the batcher's thread. Invariant: nothing here drops anything. Under
-//! `spool.full=drop_oldest` the sender makes room, and only DEBUG and TRACE may be refused. Under
-//! `drop_newest` and `block` callers are refused before anything is lost.
+//! This runs on the batcher thread and never drops records. Under `spool.full=drop_oldest` the
+//! sender makes room, and only DEBUG and TRACE records may be refused. Under `drop_newest` and
+//! `block`, log calls are refused or delayed before anything is lost.
 
 use std::time::Duration;
 
@@ -19,23 +19,24 @@ use crate::slots::Roots;
 use crate::spool;
 use crate::spool::CommitError;
 
-/// One in so many bytes of the quota is kept for WARN and above.
+/// The quota divided by this is reserved for WARN and above.
 const RESERVE_DIVISOR: u64 = 10;
-/// Half the first pause before a refused commit is tried again. Each is twice the last.
+/// The initial backoff for a failed commit. It is doubled before each retry.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
-/// Longest pause where the spool is full: room comes with the next acknowledgements.
+/// The maximum backoff if the spool is full. It is short, since any acknowledgement can free space.
 const PAUSE_FULL_MAX: Duration = Duration::from_millis(32);
-/// Longest pause where the file system refuses: each try costs system calls.
+/// The maximum backoff after an I/O error. It is longer, since each attempt costs system calls.
 const PAUSE_ERROR_MAX: Duration = Duration::from_millis(512);
 
-/// Pause between two looks at what others use while only urgent records are admitted.
+/// The minimum time between measurements of other slots while admission is limited.
 ///
-/// Waiting callers wake the batcher thousands of times in a second, and a look lists directories.
+/// Blocked callers wake the batcher thousands of times a second, and a measurement lists
+/// directories.
 const OTHERS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long there has to be room before the application is told.
+/// How long the spool must have room before an event says so.
 ///
-/// Under `spool.full=drop_oldest` the spool fills and has room again many times a second.
+/// Under `spool.full=drop_oldest` it alternates between full and not full many times a second.
 const ROOM_FOR: Duration = Duration::from_secs(1);
 
 /// Applies the backpressure policy of one spool.
@@ -47,14 +48,14 @@ pub(crate) struct Pressure {
     pause: Duration,
     only_urgent: bool,
     headroom: Headroom,
-    /// When it was last looked at what others use.
+    /// When the other slots' usage was last measured.
     looked_at: Moment,
-    /// When a commit found no room, unless the application was told that there is some again.
+    /// When a commit last found the spool full. Cleared once an event has reported room again.
     full_at: Option<Moment>,
 }
 
 impl Pressure {
-    /// None yet, for the slot `own`; those below `roots` share a quota.
+    /// `own` is the client's slot. It shares its quota with the other slots under `roots`.
     pub(crate) fn new(
         own: InstanceId,
         roots: Roots,
@@ -75,12 +76,12 @@ impl Pressure {
         }
     }
 
-    /// The slots that share the quota are below these roots now.
+    /// Shares the quota with the slots under `roots` from now on.
     pub(crate) fn move_to(&mut self, roots: Roots) {
         self.roots = roots;
     }
 
-    /// A commit was refused: it is tried again after the pause.
+    /// Records a failed commit and increases the backoff.
     pub(crate) fn note_refused(&mut self, error: &CommitError, now: Moment) {
         let longest = match error {
             CommitError::Full { .. } => {
@@ -107,7 +108,7 @@ impl Pressure {
         }
     }
 
-    /// A commit went through.
+    /// Resets the backoff after a successful commit.
     pub(crate) fn note_committed(&mut self) {
         self.pause = PAUSE_MIN;
     }
@@ -117,15 +118,15 @@ impl Pressure {
         self.pause
     }
 
-    /// Whether the oldest batches are to give way.
+    /// Returns whether the policy is to evict the oldest batches.
     pub(crate) fn drops_oldest(&self) -> bool {
         self.policy == SpoolFull::DropOldest
     }
 
-    /// Tells the writer what others use, and notes whether the spool is down to its reserve.
+    /// Updates the writer with the other slots' usage, and checks whether only the reserve is left.
     ///
-    /// Looks at the disk only where a segment is to be allocated next. It then returns the bytes
-    /// that orphans should give up, if the policy allows that.
+    /// Usage is measured only if it can affect the next allocation. The result is then the number
+    /// of bytes to evict from orphans, if the policy allows eviction.
     pub(crate) fn look(
         &mut self,
         now: Moment,
@@ -136,15 +137,16 @@ impl Pressure {
         if !is_blocked {
             self.note_room(now);
         }
-        // A blocked group may need a segment of its own, whatever the active one has left. While
-        // only urgent records are admitted none may ever be allocated: then others' room ends that.
+        // A blocked group may need a new segment even if the active one has room. While admission
+        // is limited there may be no allocation at all, so a timer detects space that others have
+        // freed.
         let is_limited = self.only_urgent || self.headroom.limited() != StreamSet::NONE;
         let is_due = is_limited && now.since(self.looked_at) >= OTHERS_INTERVAL;
         if is_blocked || is_due || (!self.only_urgent && writer.will_allocate()) {
             self.looked_at = now;
             let segment_bytes = self.roots.bytes_beside(self.own);
             writer.set_other_bytes(segment_bytes + self.roots.orphan_overhead_bytes());
-            // Arenas are about to be sealed, so no record is evicted for them ahead of need.
+            // Orphans' arenas will soon be removed, so their size is no reason to evict records.
             overdraft_bytes = self.drops_oldest().then(|| writer.overdraft_bytes(segment_bytes));
         }
         let is_scarce = is_blocked || writer.room_bytes() < reserve_bytes(writer);
@@ -157,7 +159,7 @@ impl Pressure {
         writer.room_bytes() < reserve_bytes(writer) + self.headroom.bytes
     }
 
-    /// Returns the streams that are to admit only WARN and above, as of the last look.
+    /// Returns the streams that should admit only WARN and above, based on the last measurement.
     pub(crate) fn limit(
         &mut self,
         writer: &spool::Writer,

@@ -1,8 +1,7 @@
-//! What survives a crash less than by default, told to the application each time that it begins:
-//! what, why, what helps.
+//! Emits an event each time the spool's crash safety is reduced, with the cause and the fix.
 //!
-//! Owns the words, but for those about rings (`intake::rings`). Who watches the disk is the spool's
-//! writer and reader; the figures say the same at any time.
+//! The spool detects disk errors itself, and this module only reports them. The corresponding
+//! events for the arena come from `intake::rings`.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -17,20 +16,20 @@ use crate::slots::Slot;
 use crate::spool::Condition;
 use crate::sys::file;
 
-/// The users that systemd gives to units with `DynamicUser=` (systemd.exec(5)).
+/// The user IDs that systemd assigns to units with `DynamicUser=` (systemd.exec(5)).
 const DYNAMIC_USERS: std::ops::RangeInclusive<u32> = 61_184..=65_519;
 
-/// See the module's head.
+/// Watches one spool for reduced crash safety.
 pub(crate) struct Promises {
     notifier: Notifier,
     spool: Arc<Condition>,
     spool_root: PathBuf,
-    /// How often the disk had refused files when it was told last.
+    /// How many fallbacks to memory have been reported.
     troubles_told: u64,
 }
 
 impl Promises {
-    /// Tells at once where the slot's place cannot last.
+    /// Emits an event immediately if systemd will delete the slot when the service stops.
     pub(crate) fn new(shared: &Shared, spool: &Arc<Condition>, slot: &Slot) -> Self {
         let (spool, spool_root) = (Arc::clone(spool), root_of(slot.spool_dir()));
         let notifier = shared.notifier.clone();
@@ -41,12 +40,12 @@ impl Promises {
         promises
     }
 
-    /// The spool lies below another directory now.
+    /// Updates the directory that the messages name.
     pub(crate) fn move_to(&mut self, spool_root: &Path) {
         spool_root.clone_into(&mut self.spool_root);
     }
 
-    /// Tells it where the disk has refused files since the last look.
+    /// Emits an event if the spool has fallen back to memory since the last call.
     pub(crate) fn look(&mut self) {
         let troubles = self.spool.memory_entries();
         if troubles == self.troubles_told {
@@ -74,13 +73,13 @@ impl Promises {
     }
 }
 
-/// Whether the spool lies where systemd removes it with the unit's dynamic `user`.
+/// Returns whether `user` is a systemd dynamic user whose default directories are deleted with it.
 pub(crate) fn is_passing(settings: &Settings, user: u32) -> bool {
     let is_default = settings.spool.dir.is_none() && settings.ring.dir.is_none();
     is_default && DYNAMIC_USERS.contains(&user)
 }
 
-/// The directory that a user knows: above those of the name and of the slot.
+/// Returns the spool root above `slot_dir`, which is the directory that users configure.
 fn root_of(slot_dir: &Path) -> PathBuf {
     slots::root_above(slot_dir).unwrap_or(slot_dir).to_owned()
 }

@@ -21,11 +21,11 @@ use crate::sys::file::FileSystem;
 use crate::sys::guard;
 use crate::{sender, spool};
 
-/// So many arenas are left to the background threads, which keeps an ordinary restart fast.
+/// Up to this many arenas are left to the background threads, which keeps an ordinary restart fast.
 const UNSEALED_MAX: usize = 8;
-/// More than the one arena that this process may leave, so that a pile shrinks.
+/// This exceeds the one arena that this process may leave, so that a backlog of orphans shrinks.
 const SEALED_PER_START: usize = 2;
-/// Bounds the delay of the caller.
+/// The limit on orphans opened per step, which bounds the caller's delay.
 const ATTEMPTS_MAX: usize = 64;
 /// A file system is short of space if less than half of it, and less than this, is free.
 const AMPLE_BYTES: u64 = 512 << 20;
@@ -33,10 +33,10 @@ const AMPLE_BYTES: u64 = 512 << 20;
 /// Up to this many orphans may be the workers of one run, whose backlog a restart delivers. More
 /// show that short processes come and go without delivering.
 const UNEVICTED_MAX: usize = 64;
-/// Bounds the delay of the caller, and still lets a pile shrink.
+/// Small enough to bound the caller's delay, and large enough for a backlog of orphans to shrink.
 const EVICTED_PER_START: usize = 4;
 const MERGED_PER_START: usize = 2 * EVICTED_PER_START;
-/// The blocks of a sealed orphan's small files.
+/// The approximate space that the small files of an orphan without an arena occupy.
 const SLOT_OVERHEAD_BYTES: u64 = 16 << 10;
 
 /// Frees space that orphans below `roots` hold.
@@ -75,7 +75,7 @@ impl Reclaimer<'_> {
             Options::new(self.settings.clone(), prepare::spool_options(&slot, self.settings))
         });
         let work = || work(Adopting::begin(slot, options, self.clock, self.roots, false)?);
-        // Unwind safety: the slot and all that was made of it are dropped with the panic.
+        // Unwind safety: the slot and all state derived from it are dropped by the panic.
         catch_unwind(AssertUnwindSafe(work)).ok()?.ok()?
     }
 
@@ -92,7 +92,7 @@ impl Reclaimer<'_> {
             }
             let sealed = self.with_orphan(place, instance, |mut adopting| {
                 while adopting.commit_next()? {}
-                // Such an arena stays, so that a background thread counts its damage.
+                // A corrupt arena is left to a background thread, which can report the damage.
                 if adopting.has_damaged_rings() {
                     return Ok(None);
                 }

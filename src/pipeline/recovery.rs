@@ -8,15 +8,15 @@ use crate::pipeline::assembly::Shared;
 const STANDSTILL_MAX: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The recovery of the orphans that a scan finds.
+/// A handle for waiting until the orphans found by a scan are delivered.
 pub(crate) struct Recovery {
     /// The destinations that have orphans, or threads to look for them.
     pub(super) destinations: Vec<Shared>,
 }
 
 impl Recovery {
-    /// Waits while recovery makes progress, because a program that never runs for long would
-    /// otherwise never get to it. Returns whether no orphan remains.
+    /// Waits as long as recovery makes progress, up to `deadline`. Without this, a short-lived
+    /// program would never deliver orphans. Returns whether none remains.
     pub(crate) fn wait(&self, deadline: Duration) -> bool {
         let Some(clock) = self.destinations.first().map(|shared| shared.clock) else { return true };
         let start = clock.moment();
@@ -32,7 +32,7 @@ impl Recovery {
         let start = clock.moment();
         let (mut last, mut moved_at) = (None, start);
         loop {
-            // In this order: a scan hands its spools over before it counts as finished.
+            // The order matters: a scan hands over its spools before it counts as finished.
             let is_handed_over = !handover.is_scan_pending() && handover.adopted_slots() == 0;
             let stats = counters.sender().clone();
             if is_handed_over && stats.adoption_done && stats.adopted_slots == 0 {

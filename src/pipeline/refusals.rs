@@ -16,7 +16,7 @@ use crate::ring::{Arena, Refusal, Slice};
 use crate::stats::Counters;
 use crate::stats::health::records;
 
-/// How often the counters are read, besides at a flush.
+/// The interval between reads of the refusal counters. A flush reads them too.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Periodic reports pause while this many are undelivered, so that they do not fill the spool in an
 /// outage. The next one includes what was refused meanwhile.
@@ -24,13 +24,15 @@ const PERIODIC_PENDING_MAX: usize = 64;
 /// The same limit for the reports of flushes.
 const PENDING_MAX: usize = 1_024;
 
-/// The refusals for lack of capacity. A faulty call adds no record to the stream, since released
-/// programs make such calls and count what arrives. Calls after `close` have no stream.
+/// Returns the reasons that are reported, which are those caused by a lack of capacity.
+///
+/// Invalid calls are not reported, because existing programs make them and count the records that
+/// arrive. Calls after `close` cannot be reported.
 fn reasons() -> impl Iterator<Item = Refusal> {
     [Refusal::RingFull, Refusal::TooManyThreads, Refusal::SpoolFull, Refusal::Starting].into_iter()
 }
 
-/// Appends a report, which `reporter` will number.
+/// Appends a report that will be stored in the spool of `reporter`.
 fn push(slice: &mut Slice, refused: &Refused, reporter: InstanceId, ticks: u64) {
     let (Refused { instance, reason, total }, value) = (refused, refused.to_string());
     let records = records(*total);
@@ -86,7 +88,7 @@ impl Unreported {
 
 #[derive(Clone, Copy, Default)]
 struct Count {
-    /// The arena's counter at the last look.
+    /// The arena's counter when it was last read.
     seen: u64,
     /// What earlier arenas had counted before their files were lost.
     before: u64,
@@ -96,7 +98,7 @@ struct Count {
 /// Reports the refusals of this process. The reports form groups of their own, which fixes their
 /// record numbers in advance.
 pub(super) struct Reporter {
-    /// The first arena: another may have taken its place.
+    /// The original arena. Use [`Arena::current`], since it may have been replaced.
     arena: Arc<Arena>,
     destination: usize,
     counters: Arc<Counters>,
@@ -161,7 +163,7 @@ impl Reporter {
         self.looked_at = Some(now);
     }
 
-    /// Notes that the records below `next_record` are committed, and returns how many of the new
+    /// Records that the records below `next_record` are committed, and returns how many of the new
     /// ones are reports. Those that are only in memory are repeated after a crash.
     pub(super) fn note_committed(
         &mut self,

@@ -1,14 +1,14 @@
-//! The pipeline of a receiver that forwards: sealed batches go on as they are.
+//! The pipeline of a relay, which forwards sealed batches unchanged.
 //!
 //! ```text
-//! Relay::ingest -> [spool] -> Sender -> lanes          Relay::progress <- Gate, Losses
+//! Relay::ingest -> [spool] -> Sender -> connections   Relay::progress <- Gate, Losses
 //! ```
 //!
-//! * A body is neither decompressed nor changed. The sender binds the header anew.
-//! * The identity in the first record stays that of the application that logged it (I11). Our own
-//!   numbers only say which batches the next hop has answered for.
-//! * A full spool refuses the batch. So nothing that was taken is dropped for want of room.
-//! * What a relay leaves when it is killed is adopted by the next one of its name.
+//! * Bodies are never decompressed. The sender only rewrites the header's producer fields.
+//! * A batch keeps the identity of the application that logged it (I11). The relay's own numbers
+//!   only track which batches the next hop has acknowledged.
+//! * A full spool refuses new batches, so an accepted batch is never evicted.
+//! * If a relay is killed, the next one with the same name adopts its spool.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,58 +42,58 @@ use crate::spool::CommitError;
 use crate::spool::DropReason;
 use crate::stats::Counters;
 
-/// A sealed batch from somebody else.
+/// A sealed batch received from a producer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Incoming<'a> {
-    /// The topic it goes to.
+    /// The destination topic.
     pub topic: &'a str,
     /// The key of all its records, which selects the partition; `None` for any partition.
     pub key: Option<&'a [u8]>,
-    /// Its header, decoded and found good, the checksum included.
+    /// The decoded header. The caller has validated it, including the checksum.
     pub header: &'a Header,
-    /// Its compressed records.
+    /// The compressed records.
     pub body: &'a [u8],
 }
 
-/// Why a batch was not taken; nothing of it was.
+/// The reason why a batch was refused. No part of it was stored.
 #[derive(Debug, Error)]
 pub(crate) enum IngestError {
-    /// It is larger than a spool takes at once: to be sent in parts.
+    /// The batch exceeds the spool's limit, so the producer must split it.
     #[error("the batch is too large for a spool")]
     TooLarge,
-    /// The spool is full, or the disk refused: to be sent again later.
+    /// The spool is full or cannot be written, so the producer should retry later.
     #[error(transparent)]
     Unavailable(CommitError),
 }
 
-/// Why a batch was given up after it was taken.
+/// The reason why an accepted batch was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GivenUp {
-    /// The next hop takes no batch of this size.
+    /// The next hop rejected the batch as too large.
     TooLarge,
-    /// The next hop refused it for good.
+    /// The next hop rejected the batch permanently.
     Rejected,
-    /// It had to give way.
+    /// The batch was evicted to free space.
     NoRoom,
-    /// Our disk lost it.
+    /// The batch was lost to spool corruption.
     Damaged,
-    /// Too many were given up since to know of this one.
+    /// The outcome is unknown, because too many later losses have displaced it.
     Forgotten,
 }
 
-/// See the module's head. One thread's.
+/// Stores received batches in a spool and forwards them in the background.
 ///
-/// Dropping it leaves what is stored to the next relay of its name.
+/// Dropping it leaves the stored batches for the next relay with the same name.
 pub(crate) struct Relay {
     shared: Shared,
     roots: Roots,
     writer: spool::Writer,
-    /// The number of the last batch that was taken.
+    /// The number of the last accepted batch.
     taken: Option<u64>,
     threads: Threads,
 }
 
-/// What the next hop has answered for what was taken.
+/// A view of the outcomes of accepted batches.
 #[derive(Clone, Copy)]
 pub(crate) struct Progress<'a> {
     gate: &'a Gate,
@@ -101,14 +101,14 @@ pub(crate) struct Progress<'a> {
 }
 
 impl Progress<'_> {
-    /// What became of the batch with this number: nothing yet, taken by the next hop, or given up
-    /// for good; whatever became of those before it, since a batch that nobody takes is no reason
-    /// to withhold others' answers.
+    /// Returns the outcome of batch `number`, or `None` while it is pending.
+    ///
+    /// The result does not depend on earlier batches, so a blocked one delays no other response.
     pub(crate) fn of(&self, number: u64) -> Option<Result<(), GivenUp>> {
         if !self.gate.is_resolved(number) {
             return None;
         }
-        // Losses are noted before the numbers that they stand for count as answered.
+        // The sender records a loss before it marks the batch as resolved.
         let losses = self.handover.losses();
         Some(match losses.cause_of(number) {
             None if losses.remembers(number) => Ok(()),
@@ -140,15 +140,11 @@ impl Discarded {
 }
 
 impl Relay {
-    /// Makes a slot in `spool.dir` (or on the tmpfs) with a spool, and starts the threads.
+    /// Creates a slot with a spool, and starts the threads. On error, nothing is left running.
     ///
-    /// One of them calls `on_progress` whenever [`Relay::progress`] may have changed. With
-    /// [`Refusals::Returned`] a batch is given up as a whole or not at all. Batches of adopted
-    /// slots are divided, since nobody waits for the answer.
-    ///
-    /// # Errors
-    ///
-    /// See [`StartError`]; nothing is left running.
+    /// The sender thread calls `on_progress` whenever [`Relay::progress`] may have changed. With
+    /// [`Refusals::Returned`], a rejected batch is dropped as a whole. Adopted batches are split
+    /// instead, since no producer waits for their outcome.
     pub(crate) fn start(
         settings: Arc<Settings>,
         clock: Clock,
@@ -172,7 +168,7 @@ impl Relay {
         let threads = Threads::new(&shared, None, adoption, sender);
         let relay = Self { shared, roots, writer, taken: None, threads };
         relay.threads.start().map_err(|error| {
-            // One of them may run.
+            // One of the threads may have started.
             relay.end_threads();
             StartError::io("start the relay's threads")(error)
         })?;
@@ -186,13 +182,11 @@ impl Relay {
         self.shared.sender.wake();
     }
 
-    /// Takes a batch; the number under which [`Relay::progress`] knows it. It survives a crash of
-    /// this process from now on, and what `spool.sync` says; with `spool.memory_bytes_max` above
-    /// zero only while the disk takes files. Blocks only where a segment is allocated or synced.
+    /// Commits a batch to the spool, and returns its number for [`Relay::progress`].
     ///
-    /// # Errors
-    ///
-    /// See [`IngestError`].
+    /// The batch then survives a crash of this process, unless the spool has fallen back to memory.
+    /// `spool.sync` decides whether it survives a power failure. The call blocks only to allocate
+    /// or sync a segment.
     pub(crate) fn ingest(&mut self, batch: &Incoming<'_>) -> Result<u64, IngestError> {
         let number = self.writer.next_record();
         let header = unbound(batch.header);
@@ -230,9 +224,8 @@ impl Relay {
         }
     }
 
-    /// What is not urgent: the next segment, and the sync that `spool.sync` asks for.
-    ///
-    /// Blocks on the disk.
+    /// Preallocates the next segment and performs any sync that `spool.sync` requires. It may block
+    /// on the disk.
     pub(crate) fn maintain(&mut self, now: Moment) {
         if self.writer.will_allocate() {
             self.writer.set_other_bytes(self.roots.bytes_beside(self.shared.instance));
@@ -243,18 +236,19 @@ impl Relay {
         }
     }
 
-    /// What the next hop has answered.
+    /// Returns a view of the outcomes of accepted batches.
     pub(crate) fn progress(&self) -> Progress<'_> {
         Progress { gate: &self.shared.gate, handover: &self.shared.handover }
     }
 
-    /// Statistics, for whoever looks at them from another thread.
+    /// Returns the counters, which other threads may read.
     pub(crate) fn counters(&self) -> Arc<Counters> {
         self.shared.counters.clone()
     }
 
-    /// Waits until all that was taken is answered, `deadline` at most, and ends the threads. True
-    /// where nothing is left; otherwise the next relay of the name goes on with it.
+    /// Waits up to `deadline` for all accepted batches to be resolved, and stops the threads.
+    ///
+    /// Returns true if none remains. Otherwise the next relay with the same name delivers the rest.
     pub(crate) fn stop(self, deadline: Duration) -> bool {
         let is_answered =
             self.taken.is_none_or(|last| self.shared.gate.wait_through(last, deadline));
@@ -262,7 +256,7 @@ impl Relay {
         own.writer = Some(self.writer);
         match own.remove_drained() {
             Ok(is_gone) => is_gone && is_answered,
-            // Everything is answered; what could not be removed is removed by the next relay.
+            // The next relay removes the files that remain.
             Err(_kept) => is_answered,
         }
     }
@@ -288,7 +282,7 @@ impl Relay {
     }
 }
 
-/// The header as it was sealed, without producer, checksum and offset.
+/// Returns the header with its producer fields, checksum and offset reset.
 fn unbound(header: &Header) -> [u8; HEADER_BYTES] {
     let sealed = Header {
         base_offset: 0,

@@ -18,9 +18,8 @@ use crate::spool;
 use crate::stats::monitor::Check;
 use crate::sys::signals;
 
-/// How long a thread may take beyond the deadline to put down what it has in hand. One that hangs
-/// in a call, on a disk that does not answer, is left behind then, with its slot, which waits for
-/// the end of the process.
+/// The time beyond the deadline that a thread gets to finish its current work. A thread that is
+/// still blocked then, as on a hung disk, is abandoned, and keeps its slot until the process exits.
 const GRACE: Duration = Duration::from_secs(10);
 
 /// A pending flush.
@@ -55,7 +54,7 @@ impl FlushRequest {
     }
 }
 
-/// A pipeline that takes no more records.
+/// A pipeline that refuses new records and is about to shut down.
 pub(crate) struct Stopping {
     pub(super) destinations: Vec<StoppingDestination>,
     pub(super) main: Account,
@@ -90,7 +89,7 @@ impl Stopping {
     }
 
     fn end(mut self, deadline: Duration, awaits_recovery: bool) -> bool {
-        // The last ledger is stored on the host's thread.
+        // The final ledger is written on the application's thread, which must not get SIGXFSZ.
         let _held_back = signals::hold_back_file_size();
         let clock = self.main.shared.clock;
         let start = clock.moment();
@@ -129,7 +128,7 @@ impl Stopping {
         for destination in self.destinations.iter_mut().filter(|it| it.is_resolved) {
             if awaits_recovery && destination.runs() && !rest().is_zero() {
                 Recovery::wait_for(&destination.account.shared, rest());
-                // Losses during the flush are reported by records that it did not cover.
+                // Losses during recovery are reported in new records, which need another flush.
                 destination.is_resolved =
                     destination.request_flush().is_some_and(|it| it.wait(rest()));
             }
@@ -158,7 +157,8 @@ impl StoppingDestination {
         shared.sender.wake();
         let (writer, mut notice) = ended?;
         let sender = self.sender.join_within(rest() + GRACE);
-        // Unlocks orphans that the sender has not taken, however long a logger keeps us in memory.
+        // This unlocks orphans that the sender has not taken, even if a logger keeps this state
+        // alive.
         drop(shared.handover.take());
         let sender = sender?;
         if runs {
@@ -170,7 +170,8 @@ impl StoppingDestination {
             && own.reader.is_drained()
             && let Some(writer) = &writer
         {
-            // If the disk takes no ledger, only this tells recovery that nothing is missing.
+            // If the ledger cannot be written, only the arena tells recovery that nothing is
+            // missing.
             let progress = self.account.arena.current().progress(shared.destination);
             progress.store_ended(writer.next_record(), own.reader.ended_records().doubtful);
         }
@@ -191,7 +192,8 @@ fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
 
 /// Removes a slot if it is drained. Returns false if undelivered records keep it.
 fn remove_drained(own: Source) -> bool {
-    // These are counted as damaged and left for the next process: waiting would not help.
+    // Unreadable records are counted as damaged and left for the next process, since waiting would
+    // not help.
     let is_doubtful = own.reader.is_doubtful();
     // The next process removes the files that stay after an error.
     own.remove_drained().ok().is_none_or(|is_gone| is_gone || is_doubtful)

@@ -1,4 +1,4 @@
-//! What the records of one statement have in common: the attribute `template`.
+//! The `template` attribute, which identifies the statement that produced a record.
 
 use crate::common::names::TEMPLATE_NAME;
 use crate::config::Template;
@@ -7,12 +7,12 @@ use crate::record::value::Value;
 
 const HEX: &[u8; 16] = b"0123456789abcdef";
 
-/// An identity as digits.
+/// A template ID as hexadecimal digits.
 pub(crate) type Digits = [u8; 16];
 
-/// The attribute of a record that a statement made; none where the option asks for none.
+/// Returns the attribute's name and value, or `None` if it is disabled or the record has no format.
 ///
-/// The format of a statement whose text was made in the call is an attribute already.
+/// A statement that was formatted in the log call already carries its format as an attribute.
 #[inline]
 pub(crate) fn attribute<'a>(
     choice: Template,
@@ -38,7 +38,7 @@ pub(crate) fn value<'a>(choice: Template, format: &'a [u8], digits: &'a mut Digi
     digits
 }
 
-/// FNV-1a, 64 bits: the same in every process and version.
+/// Hashes `format` with 64-bit FNV-1a, which is stable across processes and versions.
 fn id(format: &[u8]) -> Digits {
     let add = |sum: u64, byte: &u8| (sum ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
     let sum = format.iter().fold(0xcbf2_9ce4_8422_2325, add);

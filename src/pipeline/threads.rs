@@ -1,10 +1,10 @@
-//! A pipeline's two threads: parked until they are started, once, and ended once.
+//! Starts a destination's batcher and sender threads lazily, and stops them once.
 //!
-//! A client that nobody logs to has no thread. So a server may open it, fork its workers, and close
-//! it again. Where the system refuses a thread, what it was to own stays here, and the next record
-//! tries again. No record that was accepted meanwhile is touched.
+//! A client has no threads until its first record, so a server can open it, fork its workers and
+//! close it again. If a thread cannot be created, its state stays here and a later record tries
+//! again. Records accepted meanwhile stay in the rings.
 //!
-//! Invariant: what a forked child inherits of this is never used or freed.
+//! Invariant: a forked child never uses or frees the state that it inherits.
 
 use std::io;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::sys::fork;
 use crate::sys::mutex::Mutex;
 use crate::sys::thread::Thread;
 
-/// Pause before threads that the system refused are tried again.
+/// The delay before thread creation is retried after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 const PARKED: u8 = 0;
@@ -34,9 +34,9 @@ const STARTING: u8 = 1;
 const RUNNING: u8 = 2;
 const STOPPED: u8 = 3;
 
-/// What the batcher's thread owns: the loop, and between its rounds the adoption of left slots.
+/// The state of the batcher thread, which alternates between batching and adopting orphans.
 pub(crate) struct BatcherThread {
-    /// With what others are told of it. None in a relay: it only adopts.
+    /// `None` in a relay, where the thread only adopts orphans.
     pub batcher: Option<(Batcher, Notice)>,
     adoption: Adoption,
 }
@@ -54,29 +54,29 @@ pub(crate) struct Threads {
     generation: u64,
 }
 
-/// What a thread owns, before and while it runs.
+/// A thread's state before it starts, and its handle afterwards.
 struct Parked<T> {
     parts: Arc<Mutex<Option<T>>>,
     handle: Mutex<Option<Thread<T>>>,
 }
 
-/// What a thread owns, to be had back.
+/// A thread that is being stopped, from which its state can be recovered.
 pub(crate) enum Ended<T> {
-    /// It never ran.
+    /// The thread was never started.
     Never(T),
-    /// It ends when it is told to.
+    /// The thread is running and must be told to stop.
     Running(Thread<T>),
 }
 
 impl<T> Ended<T> {
-    /// Ends a sleep of the thread.
+    /// Wakes the thread if it is sleeping.
     pub(crate) fn wake(&self) {
         if let Ended::Running(thread) = self {
             thread.unpark();
         }
     }
 
-    /// Waits for the thread's end, however long that takes.
+    /// Waits for the thread to exit, without a timeout.
     pub(crate) fn join(self) -> Option<T> {
         match self {
             Ended::Never(parts) => Some(parts),
@@ -84,18 +84,18 @@ impl<T> Ended<T> {
         }
     }
 
-    /// Waits for the thread's end; none where it has not come after `patience`: it hangs in a call.
+    /// Waits for the thread to exit. Returns `None` if it is still running after `patience`.
     pub(crate) fn join_within(self, patience: Duration) -> Option<T> {
         match self {
             Ended::Never(parts) => Some(parts),
-            // Caught panics never end our threads, so there is always a result.
+            // Panics are caught inside the thread, so `None` always means a timeout.
             Ended::Running(thread) => thread.join_within(patience),
         }
     }
 }
 
 impl Threads {
-    /// Nothing runs yet.
+    /// No thread runs until [`Threads::start`] is called.
     pub(crate) fn new(
         shared: &Shared,
         batcher: Option<(Batcher, Notice)>,
@@ -115,12 +115,12 @@ impl Threads {
         }
     }
 
-    /// Starts the threads unless they run, or are being started by another caller.
+    /// Starts the threads, unless they are running or another caller is starting them.
     ///
-    /// That one is not waited for, since the rings are there already. Fails where the system
-    /// refuses them, and for a second thereafter.
+    /// It does not wait for that caller, since the rings can already be used. After a failure to
+    /// create a thread, it fails for [`RETRY_AFTER`] without trying.
     pub(crate) fn start(&self) -> io::Result<()> {
-        // Acquire: partner is the release below.
+        // Acquire: pairs with the store below.
         if self.state.load(Ordering::Acquire) != PARKED {
             return Ok(());
         }
@@ -128,7 +128,7 @@ impl Threads {
         if self.clock.moment().0 < self.retry_at.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        // Acquire: as above. Relaxed: who comes second only learns that it did.
+        // Acquire: as above. Relaxed on failure: the loser reads no other state.
         let won =
             self.state.compare_exchange(PARKED, STARTING, Ordering::Acquire, Ordering::Relaxed);
         if won.is_err() {
@@ -137,15 +137,15 @@ impl Threads {
         let started = self.start_both();
         if started.is_err() {
             let retry_at = self.clock.moment().after(RETRY_AFTER);
-            // Relaxed: as above.
+            // Relaxed: a hint.
             self.retry_at.store(retry_at.0, Ordering::Relaxed);
         }
-        // Release: partner is the load above, and the exchange in `stop`.
+        // Release: pairs with the load above and the exchange in `stop`.
         self.state.store(if started.is_ok() { RUNNING } else { PARKED }, Ordering::Release);
         started
     }
 
-    /// Ends a sleep of the batcher: for a flush, never for a record.
+    /// Wakes the batcher for a flush or a stop. Log calls do not use this.
     pub(crate) fn wake_batcher(&self) {
         if let Some(thread) = &*self.batcher.handle.lock() {
             thread.unpark();
@@ -158,8 +158,8 @@ impl Threads {
         self.state.load(Ordering::Acquire) == PARKED
     }
 
-    /// What the threads own, the batcher's and the sender's; they still have to be told to end.
-    /// Waits while another caller starts them. None where it was called before.
+    /// Takes the batcher and sender threads, which the caller must then tell to stop. It waits if
+    /// another caller is starting them. Returns `None` if it was called before.
     pub(crate) fn stop(&self) -> Option<(Ended<BatcherThread>, Ended<Sender>)> {
         loop {
             // Acquire: as in `start`.
@@ -169,7 +169,7 @@ impl Threads {
                 STARTING => std::thread::yield_now(),
                 parked_or_running => {
                     let before = parked_or_running;
-                    // Acquire: as in `start`. Relaxed: then it is looked at again.
+                    // Acquire: as in `start`. Relaxed on failure: the loop loads the state again.
                     let (seen, other) = (Ordering::Acquire, Ordering::Relaxed);
                     if self.state.compare_exchange(before, STOPPED, seen, other).is_ok() {
                         return Some((self.batcher.end()?, self.sender.end()?));
@@ -191,8 +191,8 @@ impl Drop for Threads {
         if self.generation == fork::generation() {
             return;
         }
-        // A forked child's copy. What is in it is the parent's: mappings, descriptors, locks; and
-        // the handles are of threads whose stacks belong to threads of the child by now.
+        // This is a forked child's copy. The mappings, descriptors and locks belong to the parent,
+        // and the handles refer to stacks that the child may have reused for its own threads.
         std::mem::forget(self.sender.parts.clone());
         std::mem::forget(self.batcher.parts.clone());
         std::mem::forget(self.sender.handle.lock().take());

@@ -32,7 +32,7 @@ pub(crate) struct Warnings {
 
 struct State {
     sink: WarningSink,
-    /// By destination.
+    /// One monitor per destination.
     monitors: [Monitor; DESTINATIONS_MAX],
     pending: VecDeque<Warning>,
     is_dispatching: bool,

@@ -1,10 +1,10 @@
-//! Compression in parallel: slices go out with tickets, groups come back in ticket order.
+//! Encodes slices in parallel, and returns the resulting groups in ticket order.
 //!
-//! With one worker the batcher encodes by itself and no thread is added. With more, each worker has
-//! its own encoder, and what it finishes waits until its turn has come. Where records are only
-//! copied there is one, whatever `workers` says: others would move the bytes to another cache.
+//! With one worker, the batcher thread encodes inline. With more, each worker thread has its own
+//! encoder, and finished groups wait until the earlier ones are taken. Uncompressed text always
+//! uses one worker, since more would only move the bytes between caches.
 //!
-//! Bounded: at most two slices per worker are out.
+//! At most two slices per worker are in progress.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -30,30 +30,30 @@ use crate::stats::Counters;
 use crate::sys::mutex::Mutex;
 use crate::sys::thread::Thread;
 
-/// Slices that may be out at a time, per worker.
+/// The limit on slices in progress, per worker.
 const SLICES_PER_WORKER: usize = 2;
-/// How long an idle worker sleeps at most; it is woken for each slice.
+/// The maximum sleep of an idle worker. It is also woken for each slice.
 const IDLE: Duration = Duration::from_millis(500);
 /// Pause before a slice that could not even be encoded as placeholders is tried again.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
-/// How many encoders these settings are worth.
+/// Returns the number of encoders to use.
 pub(crate) fn encoder_count(settings: &BatchSettings) -> u32 {
     let only_copies = settings.codec == Codec::None && settings.format == Format::Text;
     if only_copies { 1 } else { settings.workers }
 }
 
-/// A slice on its way through the workers.
+/// A slice to be encoded.
 struct Job {
     slice: Slice,
     ticket: Ticket,
 }
 
-/// What became of it. The slice comes back for reuse.
+/// The result of a [`Job`].
 pub(crate) struct Done {
-    /// The slice that was encoded, to be reused.
+    /// The input, returned so that its buffer can be reused.
     pub slice: Slice,
-    /// Its batches.
+    /// The encoded batches.
     pub group: SealedGroup,
 }
 
@@ -66,13 +66,13 @@ struct Shared {
     counters: Arc<Counters>,
 }
 
-/// See the module's head.
+/// The batcher's handle to its encoders.
 pub(crate) struct Workers {
     shared: Arc<Shared>,
     threads: Vec<Thread<Encoder>>,
-    /// For threads that are not started yet.
+    /// The encoders of threads that have not been started yet.
     parked: Vec<Encoder>,
-    /// Encodes in the batcher's thread, where there is one worker, or no thread was to be had.
+    /// Used on the batcher thread if there is one worker, or if no thread could be created.
     inline: Option<Encoder>,
     next: u64,
     out: usize,
@@ -81,7 +81,7 @@ pub(crate) struct Workers {
 }
 
 impl Workers {
-    /// Workers for `encoders`, one each; their threads start with [`Workers::begin`].
+    /// Creates one worker per encoder. The threads start with [`Workers::begin`].
     pub(crate) fn new(mut encoders: Vec<Encoder>, counters: Arc<Counters>) -> Self {
         let slots = encoders.len().max(1) * SLICES_PER_WORKER;
         let slice_bytes = encoders.first().map_or(0, Encoder::slice_bytes);
@@ -105,11 +105,11 @@ impl Workers {
         &self.sites
     }
 
-    /// Starts the threads; to be called by the thread that is woken when a group is ready.
+    /// Starts the threads. The calling thread is the one that is woken when a group is ready.
     ///
-    /// Where the system refuses some the others do the work. Where it refuses all, the caller does.
+    /// If some threads cannot be created, the others do the work. If none can, the caller does.
     pub(crate) fn begin(&mut self) {
-        // The batcher restarts after a panic inside the same thread: a second call changes nothing.
+        // After a panic, the same thread calls this again, so the first value stays correct.
         let _same = self.shared.batcher.set(std::thread::current());
         for (index, encoder) in std::mem::take(&mut self.parked).into_iter().enumerate() {
             let shared = self.shared.clone();
@@ -128,22 +128,22 @@ impl Workers {
         }
     }
 
-    /// Raw bytes that a slice should have.
+    /// Returns the target size of the next slice, uncompressed.
     pub(crate) fn slice_bytes(&self) -> usize {
         self.inline.as_ref().map_or(self.slice_bytes, Encoder::slice_bytes)
     }
 
-    /// Whether another slice may go out.
+    /// Returns whether another slice may be submitted.
     pub(crate) fn has_room(&self) -> bool {
         if self.inline.is_some() { self.out == 0 } else { self.out < self.shared.jobs.capacity() }
     }
 
-    /// Whether every slice came back.
+    /// Returns whether the groups of all submitted slices have been taken.
     pub(crate) fn is_idle(&self) -> bool {
         self.out == 0
     }
 
-    /// Sends a slice out; [`Workers::has_room`] must hold. Tickets are numbered without holes.
+    /// Submits a slice. [`Workers::has_room`] must be true, and ticket numbers must be consecutive.
     pub(crate) fn submit(&mut self, slice: Slice, ticket: Ticket) {
         self.out += 1;
         if let Some(encoder) = &mut self.inline {
@@ -158,7 +158,7 @@ impl Workers {
         }
     }
 
-    /// The group whose turn it is, if it is ready.
+    /// Returns the next group in ticket order, if it is ready.
     pub(crate) fn take(&mut self) -> Option<Done> {
         let done = self.shared.done.lock().remove(&self.next)?;
         self.next += 1;
@@ -167,11 +167,11 @@ impl Workers {
         Some(done)
     }
 
-    /// Gives the memory of a committed group back.
+    /// Returns a committed group's buffers to an encoder.
     pub(crate) fn recycle(&mut self, group: SealedGroup) {
         match &mut self.inline {
             Some(encoder) => encoder.recycle(group),
-            // A full queue means enough spare memory; then this group's is freed.
+            // If the queue is full, there are enough spare buffers and these are freed.
             None => drop(self.shared.spare_groups.push(group)),
         }
     }
@@ -179,11 +179,11 @@ impl Workers {
 
 impl Drop for Workers {
     fn drop(&mut self) {
-        // Release: partner is the load in `work`.
+        // Release: pairs with the load in `work`.
         self.shared.is_stopping.store(true, Ordering::Release);
         for thread in self.threads.drain(..) {
             thread.unpark();
-            // A worker's own panics are caught and counted, so there is nothing to learn here.
+            // Panics are caught and counted inside the worker, so the result is not needed.
             let _encoder = thread.join();
         }
     }
@@ -196,7 +196,7 @@ impl Shared {
 }
 
 fn work(shared: &Shared, encoder: &mut Encoder) {
-    // Acquire: partner is the store in `drop`.
+    // Acquire: pairs with the store in `drop`.
     while !shared.is_stopping.load(Ordering::Acquire) {
         while let Some(group) = shared.spare_groups.pop() {
             encoder.recycle(group);
@@ -214,8 +214,9 @@ fn work(shared: &Shared, encoder: &mut Encoder) {
     }
 }
 
-/// Encodes a slice. Where that fails (a defect, or no memory for the codec) its records travel as
-/// placeholders, since their numbers are given already; where even that fails, it is tried again.
+/// Encodes a slice. If that fails because of a bug or lack of memory, the records become
+/// placeholders, since their numbers are already assigned. That fallback is retried until it
+/// succeeds.
 fn run(shared: &Shared, encoder: &mut Encoder, job: Job) -> Done {
     let Job { slice, ticket } = job;
     // Unwind safety: the encoder clears its builders at the start of each slice.

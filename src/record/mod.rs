@@ -5,12 +5,12 @@
 //!
 //! ```text
 //! 0   1  severity        1  1  flags: see the constants                          2  2  stream
-//! 4   4  attribute bytes 8  8  ticks; with flag 8 nanoseconds since 1970, in no ring
+//! 4   4  attribute bytes 8  8  ticks; with flag 8 nanoseconds since 1970, never in a ring
 //! 16 ..  [u32 key length, key]
 //!        [u16 length, context: see `record::context`]
 //!        [attributes: see `record::value`]
 //!        [with flag 32: u64 event time, in nanoseconds since 1970]
-//!        body: a text, or a statement of which the text is made later (`record::statement`)
+//!        body: the message, or a statement that is formatted later (`record::statement`)
 //! ```
 
 use std::fmt;
@@ -49,7 +49,7 @@ pub(crate) mod truncate;
 pub(crate) mod value;
 pub(crate) mod volume;
 
-/// Bytes in front of a record's variable part.
+/// The size of a record's fixed header.
 pub const HEAD_BYTES: usize = 16;
 
 const FLAG_KEY: u8 = 1;
@@ -64,7 +64,7 @@ const FLAGS: u8 =
 /// The first attribute of a summary of `site.rate_max`: the number of suppressed records.
 pub(crate) const SUPPRESSED_NAME: &str = "logdrive.suppressed";
 
-/// How serious a record is. The order is the order of the variants.
+/// The severity of a record. Variants are ordered from least to most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Severity {
@@ -74,16 +74,17 @@ pub enum Severity {
     Debug = 1,
     /// Normal operation.
     Info = 2,
-    /// Something that may need attention; from here on a reserve of the arena is kept.
+    /// Something that may need attention. This severity and higher ones may use the arena's
+    /// reserve.
     Warn = 3,
     /// Something failed.
     Error = 4,
-    /// The program cannot go on.
+    /// The program cannot continue.
     Fatal = 5,
 }
 
 impl Severity {
-    /// Every severity, mildest first.
+    /// All severities, from least to most severe.
     pub const ALL: [Severity; 6] = [
         Severity::Trace,
         Severity::Debug,
@@ -93,7 +94,7 @@ impl Severity {
         Severity::Fatal,
     ];
 
-    /// The upper-case name that travels with a record.
+    /// Returns the upper-case name that outputs use.
     pub const fn name(self) -> &'static str {
         match self {
             Severity::Trace => "TRACE",
@@ -136,23 +137,23 @@ impl FromStr for Severity {
     }
 }
 
-/// What other loggers call them.
+/// Names that other logging libraries use.
 const ALIASES: [(&str, Severity); 2] = [("warning", Severity::Warn), ("critical", Severity::Fatal)];
 
-/// A text that names no severity.
+/// The error for a string that is not a severity name.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("unknown severity '{0}': use trace, debug, info, warn, error or fatal")]
 pub struct UnknownSeverity(String);
 
-/// What a record says.
+/// The content of a record: a message, or a statement to be formatted later.
 pub trait Body: Copy {
-    /// Whether its text is still to be made.
+    /// Whether formatting is deferred to the batcher.
     const IS_STATEMENT: bool;
 
-    /// Bytes of it in a ring.
+    /// Returns the encoded size.
     fn encoded_bytes(&self) -> usize;
 
-    /// Hands these to `put`, piece by piece.
+    /// Passes the encoded bytes to `put`, in pieces.
     fn encode(&self, put: impl FnMut(&[u8]));
 
     /// The flags that it adds to the record, and how many of its first bytes are attributes.
@@ -223,22 +224,23 @@ impl<T: AsRef<[u8]> + ?Sized> Body for &T {
 /// A record about to be written. Borrowed, so that nothing is allocated on the call path.
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a, B = &'a [u8]> {
-    /// How serious.
+    /// The severity.
     pub severity: Severity,
-    /// Which stream.
+    /// The stream, which determines the topic.
     pub stream: StreamId,
-    /// Time stamp in ticks of the clock.
+    /// The timestamp, in clock ticks.
     pub ticks: u64,
-    /// Optional key: records of one key keep one partition and their order.
+    /// The partitioning key. Records with the same key stay in one partition and in order.
     pub key: Option<&'a [u8]>,
     /// Name and value pairs; names of at most 65,535 bytes.
     pub attributes: &'a [(&'a str, &'a [u8])],
-    /// The text as the application gave it, or a statement.
+    /// The message, or a statement to be formatted later.
     pub body: B,
 }
 
 impl<B: Body> Record<'_, B> {
-    /// Bytes of the encoded record; saturating, so that an absurd one is refused by its size.
+    /// Returns the encoded size. The sum saturates, so an absurdly large record is refused instead
+    /// of wrapping around.
     #[inline]
     pub fn encoded_bytes(&self) -> usize {
         let before_body = HEAD_BYTES + self.body.context().encoded_bytes();
@@ -252,7 +254,7 @@ impl<B: Body> Record<'_, B> {
         bytes
     }
 
-    /// Hands the encoded bytes to `put`, piece by piece, exactly [`Record::encoded_bytes`] of them.
+    /// Passes exactly [`Record::encoded_bytes`] bytes to `put`, in pieces.
     #[inline(always)]
     pub fn encode(&self, mut put: impl FnMut(&[u8])) {
         put(&self.head());
@@ -272,7 +274,8 @@ impl<B: Body> Record<'_, B> {
         self.body.encode(put);
     }
 
-    /// Whether every length fits its field; a caller refuses a record for which it does not hold.
+    /// Returns whether all attribute names fit their length field. The caller must refuse the
+    /// record otherwise.
     #[inline]
     pub fn fits_its_fields(&self) -> bool {
         self.attributes.iter().all(|(name, _)| name.len() <= usize::from(u16::MAX))
@@ -320,7 +323,8 @@ pub(crate) fn stream_and_key(encoded: &[u8]) -> Option<(StreamId, &[u8])> {
     Some((StreamId(u16::from_le_bytes([head[2], head[3]])), key))
 }
 
-/// Gives an encoded record a time of its own, in nanoseconds since 1970: it was written elsewhere.
+/// Replaces an encoded record's ticks with a Unix time in nanoseconds, for records from external
+/// sources.
 pub fn set_wall_time(encoded: &mut [u8], wall_nanos: u64) {
     if let Some(head) = encoded.first_chunk_mut::<HEAD_BYTES>() {
         head[1] |= FLAG_WALL_TIME;
@@ -340,9 +344,9 @@ pub enum Time {
 /// A record read back from a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordView<'a> {
-    /// How serious.
+    /// The severity.
     pub severity: Severity,
-    /// Which stream.
+    /// The stream, which determines the topic.
     pub stream: StreamId,
     /// The raw timestamp. [`RecordView::time`] adds its unit.
     pub ticks: u64,
@@ -350,31 +354,31 @@ pub struct RecordView<'a> {
     /// Optional key.
     pub key: Option<&'a [u8]>,
     attributes: &'a [u8],
-    /// The text as the application gave it.
+    /// The message.
     pub body: &'a [u8],
-    /// What the text was made of, where that was a statement.
+    /// The format string, if the record was a statement.
     pub format: Option<&'a [u8]>,
 }
 
 /// Why bytes are not a record.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum ParseError {
-    /// Fewer bytes than a head, or than a length inside asks for.
+    /// The input ends inside the named part of the record.
     #[error("the record ends before its {0}")]
     Truncated(&'static str),
-    /// A severity that no version knows.
+    /// The severity number is unknown.
     #[error("severity {0} is unknown")]
     Severity(u8),
-    /// A flag that no version knows.
+    /// A flag is unknown.
     #[error("flags {0:#04x} are unknown")]
     Flags(u8),
-    /// A statement that does not add up, or one that was read without a [`Reader`].
+    /// The statement is malformed, or was parsed without a [`Reader`].
     #[error("the statement has no text")]
     Statement,
 }
 
 impl<'a> RecordView<'a> {
-    /// A text of our own in the first stream, in place of a record that could not be read.
+    /// Creates a plain record in the first stream, such as the placeholder for an unreadable one.
     pub fn plain(severity: Severity, ticks: u64, body: &'a [u8]) -> Self {
         Self {
             severity,
@@ -452,7 +456,7 @@ impl<'a> RecordView<'a> {
         !self.attributes.is_empty()
     }
 
-    /// The attributes as they are encoded: equal ones are equal bytes.
+    /// Returns the encoded attributes. Equal attributes have equal encodings.
     pub fn encoded_attributes(&self) -> &'a [u8] {
         self.attributes
     }
@@ -495,7 +499,7 @@ impl Reader {
         &mut self.sites
     }
 
-    /// As [`RecordView::parse`], of any record.
+    /// Like [`RecordView::parse`], but also handles statements and context.
     #[inline]
     pub fn read<'a>(&'a mut self, bytes: &'a [u8]) -> Result<RecordView<'a>, ParseError> {
         let (view, is_statement, context) = RecordView::split(bytes)?;

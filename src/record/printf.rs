@@ -1,8 +1,8 @@
-//! Formats of C's `printf`, as far as their text is the same here, to the byte.
+//! Implements the subset of C's `printf` whose output can be reproduced byte for byte.
 //!
-//! That is whole numbers (`%d %i %u %x %X %c`), `%f`, `%s` and `%%`, with a width, `-` or `0`. All
-//! else is for the C library: what depends on its version, and what reads or writes more memory
-//! than the argument shows.
+//! That covers integers (`%d %i %u %x %X %c`), `%f`, `%s` and `%%`, with a width and the flags `-`
+//! and `0`. The C library formats everything else, since it depends on the library's version or
+//! accesses memory beyond the argument.
 
 use std::ffi::c_long;
 use std::fmt;
@@ -14,26 +14,26 @@ use crate::record::site::Kind;
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 
-/// Digits of a width or a precision.
+/// The maximum number of digits in a width or precision.
 const DIGITS_MAX: usize = 2;
-/// Decimals of `%f`.
+/// The default precision of `%f`.
 const PRECISION: usize = 6;
 
-/// One argument's place.
+/// A conversion specification, such as `%-8d`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Conversion {
     is_left: bool,
     has_zeros: bool,
     width: usize,
     precision: Option<usize>,
-    /// Bytes of a whole number.
+    /// The size of an integer argument.
     bytes: usize,
     letter: u8,
 }
 
-/// Appends what `printf` makes of `format` and its arguments.
+/// Appends the `printf` output for `format` and its arguments.
 ///
-/// From a place on that we do not know, or that has no argument, the format stands as it is.
+/// From the first unsupported conversion or missing argument on, the format is copied unchanged.
 pub(super) fn write(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Result {
     let mut positions = 0..out.arguments().len();
     while let Some(at) = format.iter().position(|byte| *byte == b'%') {
@@ -51,7 +51,7 @@ pub(super) fn write(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Result {
     Ok(())
 }
 
-/// The conversion that `format` begins with, behind its `%`.
+/// Parses the conversion at the start of `format`, which follows a `%`.
 fn read(format: &[u8]) -> Option<(Conversion, &[u8])> {
     let flags = format.iter().take_while(|byte| matches!(byte, b'-' | b'0')).count();
     let (flags, rest) = format.split_at(flags);
@@ -85,7 +85,7 @@ fn read(format: &[u8]) -> Option<(Conversion, &[u8])> {
     is_known.then_some((conversion, rest))
 }
 
-/// A number of few digits, 0 where there is none.
+/// Parses a width or precision, which is 0 if absent. Returns `None` if it has too many digits.
 fn read_number(format: &[u8]) -> Option<(usize, &[u8])> {
     let digits = format.iter().take_while(|byte| byte.is_ascii_digit()).count();
     if digits > DIGITS_MAX {
@@ -146,7 +146,8 @@ impl Conversion {
         Ok(())
     }
 
-    /// The argument may be wider or narrower than what the format says it is.
+    /// Appends an integer, truncated to the size in the format, which may differ from the
+    /// argument's.
     fn push_integer(&self, text: &mut Text, number: u64) -> fmt::Result {
         let unused = 64 - 8 * self.bytes as u32;
         let unsigned = number << unused >> unused;
@@ -164,7 +165,7 @@ impl Conversion {
         }
     }
 
-    /// Widens what stands in `text` from `start` on.
+    /// Pads the text from `start` on to the conversion's width.
     fn pad(&self, text: &mut Text, start: usize, has_zeros: bool) {
         let missing = self.width.saturating_sub(text.as_bytes().len() - start);
         if missing == 0 {
@@ -180,7 +181,7 @@ impl Conversion {
     }
 }
 
-/// A text in which numbers have another sign than `.` in front of their decimals.
+/// A writer that replaces `.` with the locale's decimal point.
 struct Pointed<'a> {
     text: &'a mut Text,
     point: &'a [u8],

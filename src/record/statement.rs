@@ -20,33 +20,33 @@ use crate::record::value::Fields;
 
 /// The most arguments of a statement that includes its format.
 const ARGUMENTS_MAX: usize = 16;
-/// A precision of more digits is not in our hands: a record could ask for any number of them.
+/// Longer precisions are not supported, since they would let a record expand without bound.
 const PRECISION_DIGITS_MAX: usize = 2;
 const HEAD_BYTES: usize = 8;
 const WORD_BYTES: usize = 8;
 
-/// A record with a statement has at most so many bytes.
+/// The maximum encoded size of a record with a statement.
 pub(crate) const RECORD_BYTES_MAX: usize = 4096;
 
-/// In front of decimals, in all locales that a reader need not know.
+/// The default decimal point.
 pub(crate) const POINT: &[u8] = b".";
 
 const KINDS: [Kind; 4] = [Kind::Unsigned, Kind::Signed, Kind::Float, Kind::Text];
 const KIND_BITS: usize = 2;
 
-/// The value of an argument.
+/// The value of a format argument or attribute.
 ///
-/// With a byte for the variant, statements take fewer instructions.
+/// A one-byte tag lets call sites use fewer instructions.
 #[derive(Clone, Copy)]
 #[repr(u8)]
 pub enum Argument<'a> {
-    /// A number.
+    /// An unsigned integer.
     Unsigned(u64),
-    /// A number.
+    /// A signed integer.
     Signed(i64),
-    /// A number.
+    /// A double-precision number.
     Float(f64),
-    /// A text.
+    /// A string.
     Text(&'a [u8]),
     /// No value.
     Null,
@@ -62,7 +62,7 @@ pub enum Argument<'a> {
     Array(Fields<'a>),
     /// Named values.
     Map(Fields<'a>),
-    /// Whatever else can be displayed: in the call, and nowhere else.
+    /// Any other displayable value. It must be formatted in the log call.
     Other(&'a dyn Display),
 }
 
@@ -125,7 +125,7 @@ pub(super) fn write_rust(out: &mut Writer<'_>, mut format: &str) -> fmt::Result 
     Ok(())
 }
 
-/// Reads `.2`.
+/// Parses a precision such as `.2`.
 fn read_precision(text: &str) -> Result<usize, fmt::Error> {
     let digits = text.strip_prefix('.').filter(|digits| digits.len() <= PRECISION_DIGITS_MAX);
     digits.and_then(|digits| digits.parse().ok()).ok_or(fmt::Error)

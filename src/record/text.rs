@@ -1,4 +1,4 @@
-//! A text that is put together piece by piece, in one place that is used again.
+//! A reusable byte buffer for formatting, with inline storage for short texts.
 
 use std::fmt;
 use std::fmt::Write as _;
@@ -6,19 +6,19 @@ use std::fmt::Write as _;
 use crate::record::statement::Argument;
 use crate::record::value::Value;
 
-/// Bytes of a text that need no allocation.
+/// The inline capacity.
 const SHORT_BYTES: usize = 1024;
 /// The most decimals of [`round_fixed`].
 pub(super) const FIXED_PRECISION_MAX: usize = 9;
 
-/// See the module's head.
+/// A growable buffer that allocates only beyond [`SHORT_BYTES`] and survives a failed allocation.
 #[derive(Debug)]
 pub(crate) struct Text {
     short: [u8; SHORT_BYTES],
     used: usize,
-    /// All of it, once it is not short any more.
+    /// Holds the whole text once it has outgrown `short`.
     long: Vec<u8>,
-    /// Whether the system had no memory for a part of it.
+    /// Whether an allocation failed, so that part of the text is missing.
     is_cut: bool,
 }
 
@@ -30,7 +30,7 @@ impl Default for Text {
 }
 
 impl Text {
-    /// The empty text again; it keeps its memory.
+    /// Empties the buffer and keeps its memory.
     pub(crate) fn clear(&mut self) {
         self.used = 0;
         self.long.clear();
@@ -44,22 +44,19 @@ impl Text {
         self.long.truncate(bytes);
     }
 
-    /// All that was appended.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         if self.long.is_empty() { &self.short[..self.used] } else { &self.long }
     }
 
-    /// Whether the system had memory for all of it.
+    /// Returns false if a failed allocation has cut the text.
     pub(crate) fn is_whole(&self) -> bool {
         !self.is_cut
     }
 
-    /// All that was appended, to be changed.
     pub(crate) fn as_mut_bytes(&mut self) -> &mut [u8] {
         if self.long.is_empty() { &mut self.short[..self.used] } else { &mut self.long }
     }
 
-    /// Appends `bytes`.
     #[inline]
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         let end = self.used + bytes.len();
@@ -87,7 +84,7 @@ impl Text {
 
     #[cold]
     fn push_long(&mut self, bytes: &[u8]) {
-        // The host may be short of memory, and has to go on.
+        // A failed allocation must not abort the host.
         if self.long.try_reserve(self.used + bytes.len()).is_err() {
             self.is_cut = true;
             return;
@@ -98,11 +95,7 @@ impl Text {
         self.long.extend_from_slice(bytes);
     }
 
-    /// Appends what `{}` makes of `argument`.
-    ///
-    /// # Errors
-    ///
-    /// Where a value of the application cannot be formatted.
+    /// Appends `argument` as `{}` would format it. Fails if the application's formatter fails.
     #[inline]
     pub(crate) fn push_argument(&mut self, argument: Argument<'_>) -> fmt::Result {
         match argument {
@@ -121,7 +114,7 @@ impl Text {
         Ok(())
     }
 
-    /// Appends what `{:.1$}` makes of `argument` and `precision`. Errors as above.
+    /// Like [`Text::push_argument`], with a precision as in `{:.2}`.
     pub(crate) fn push_precisely(
         &mut self,
         argument: Argument<'_>,
@@ -156,10 +149,11 @@ impl Text {
         Ok(())
     }
 
-    /// Numbers with at most three decimals, as measured ones mostly have, are quick to write.
+    /// Appends a float as `{}` would, with a fast path for the common case of at most three
+    /// decimals.
     ///
-    /// The standard library writes the fewest digits that give the number back. No two texts of up
-    /// to 15 digits give the same one: so where such a text gives it back, it is that one.
+    /// The standard library prints the shortest digits that round-trip. No two decimals of up to 15
+    /// digits give the same double, so such a decimal that round-trips is that shortest form.
     fn push_float(&mut self, number: f64) -> fmt::Result {
         let thousandths = (number * 1000.0).round();
         let is_short = thousandths != 0.0 && thousandths.abs() < 1e15;

@@ -1,8 +1,8 @@
-//! The arena: one mapping with the directories of streams and rings and all chunks.
+//! The arena: one mapping that holds the stream directory, the ring directory and all chunks.
 //!
-//! Owns who may touch which word (see `ring::layout`) and the pool of free chunks. Shared by all
-//! producers and the consumer through an `Arc`; what outlives a crash is in the mapping, the rest
-//! in private memory.
+//! All producers and the consumer share it through an `Arc`, and `ring::layout` says which of them
+//! writes each word. State that must survive a crash is in the mapping. The rest, such as the pool
+//! of free chunks, is in private memory.
 
 use std::io;
 use std::path::Path;
@@ -48,31 +48,31 @@ pub(crate) use crate::ring::arena::destinations::Route;
 use crate::ring::arena::growth::Prefix;
 pub(crate) use crate::ring::arena::streams::{StreamSet, Streams};
 
-/// How an arena is cut.
+/// The size and limits of an arena.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Bytes for records, rounded down to whole chunks; the rings' heads come on top.
+    /// The space for records, rounded down to whole chunks. The directories are additional.
     pub bytes: usize,
-    /// Threads that may hold a ring at the same time.
+    /// The number of threads that may hold a ring at the same time.
     pub threads_max: u32,
     /// Percent of the chunks kept for severity WARN and above.
     pub reserve_percent: u32,
-    /// Largest record, in bytes of it as it is encoded.
+    /// The maximum size of an encoded record.
     pub record_bytes_max: usize,
 }
 
-/// Why a mapping is not an arena that can be read.
+/// The reason why a mapping cannot be read as an arena.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum OpenError {
-    /// Too small, or not of this version: foreign, truncated, or its owner died while making it.
+    /// The header is incomplete, corrupt or of an unknown version.
     #[error("the arena's header is not of version {version}", version = layout::VERSION)]
     Header,
-    /// The header promises more than the file has.
+    /// The file is shorter than its header says.
     #[error("the arena says {expected} bytes but the file has {actual}")]
     Truncated {
-        /// Bytes by the header.
+        /// The size according to the header.
         expected: usize,
-        /// Bytes of the file.
+        /// The size of the file.
         actual: usize,
     },
 }
@@ -82,31 +82,33 @@ pub enum OpenError {
 /// The fields that every call reads come first. They share a cache line and rarely change.
 #[repr(C, align(64))]
 pub struct Arena {
-    /// Longer records go the slow way: `record_bytes_max`, or 0 while a stream is limited.
+    /// Longer records take the slow path. It is `record_bytes_max`, or 0 while any stream is
+    /// limited.
     unchecked_bytes_max: AtomicUsize,
-    /// Longer statements are formatted in the call: all of them, where it is 0.
+    /// Longer statements are formatted in the log call. A value of 0 disables deferred formatting.
     statement_bytes_max: AtomicUsize,
     is_closed: AtomicBool,
     memory: Memory,
     description: Description,
-    /// While more chunks are free, no floor applies and less than a quarter is used.
+    /// While more chunks than this are free, no ring is near its floor and usage is below a
+    /// quarter.
     plenty_chunks: u32,
     reserve_percent: u32,
     record_bytes_max: usize,
-    /// The [`StreamSet`] of which only `urgent_from` is admitted. The fast path never reads it.
+    /// The [`StreamSet`] that admits only `urgent_from` and above. The fast path never reads it.
     limited: AtomicU64,
     /// The lowest [`Severity`] that a limited stream admits.
     urgent_from: AtomicU8,
     pool: ChunkPool,
     /// Rings `0..rings_used` have been claimed at least once.
     rings_used: AtomicU32,
-    /// Rings that are not free.
+    /// The number of rings that are not free.
     rings_held: AtomicU32,
-    /// Goes up with each ring that is free again.
+    /// Incremented whenever a ring is freed.
     rings_freed: AtomicU32,
-    /// What took its place.
+    /// The arena that replaced this one.
     successor: SetOnce<Arc<Arena>>,
-    /// Those of an arena in whose place it is, too.
+    /// Shared with the arenas that this one has replaced.
     streams: Arc<Streams>,
     is_copy: bool,
     consumer_sleeps: AtomicBool,
@@ -125,9 +127,9 @@ struct Released {
     is_lost: bool,
 }
 
-/// A ring moves on only by linking a second chunk: with one it would stand still for ever.
+/// A chunk is freed only after its ring has moved to the next, so one chunk would never be reused.
 const CHUNKS_MIN: u32 = 2;
-/// One of so many chunks is no quiet thread's to keep.
+/// One in this many chunks is kept out of idle threads' hands, so that rings can always advance.
 const MOVING_CHUNKS: u32 = 8;
 /// Chunks are plentiful while less than one in this many is used.
 const PLENTY_USED_DIVISOR: u32 = 4;
@@ -140,14 +142,15 @@ const HEADROOM_PER_CHUNK: u32 = 8;
 /// rings with a smaller one.
 const HEADROOM_DIVISOR: u32 = 32;
 
-/// A time anchor as it lies in the header: ticks, wall nanoseconds, nanoseconds per tick (32.32).
+/// A clock calibration as stored in the header: ticks, Unix nanoseconds, and nanoseconds per tick
+/// in 32.32 fixed point.
 pub(crate) type TimeAnchor = [u64; 3];
 
 impl Arena {
-    /// Makes the arena of `instance` in what `map` gives for so many bytes: zeroed memory.
+    /// Creates the arena of `instance`. `map` must return zeroed memory of the requested size.
     ///
-    /// The rings' heads come on top of the bytes for records, so that the limit of threads never
-    /// eats the room for these.
+    /// The directories are added to `options.bytes`, so a high thread limit does not reduce the
+    /// space for records.
     pub fn create(
         instance: InstanceId,
         options: &Options,
@@ -168,7 +171,7 @@ impl Arena {
         let sections = if routes.len() > 1 { routes.len() as u16 } else { 0 };
         let chunks = u32::try_from(options.bytes / layout::CHUNK_BYTES).unwrap_or(u32::MAX);
         let chunk_count = chunks.clamp(CHUNKS_MIN, layout::CHUNKS_MAX);
-        // Each ring that is in use has a chunk.
+        // Each ring in use needs a chunk, so more rings than chunks would be useless.
         let ring_count = options.threads_max.min(chunk_count);
         let file = FileId::default();
         let description = Description { instance, ring_count, chunk_count, file, sections };
@@ -190,7 +193,7 @@ impl Arena {
         Ok(arena)
     }
 
-    /// Opens the arena of a left slot for reading. Nothing in it is trusted.
+    /// Opens an orphan's arena for recovery. Its content is untrusted.
     pub fn open(mapping: Mapping, options: &Options) -> Result<Self, OpenError> {
         let file = mapping.file_id();
         let memory = Memory::new(mapping);
@@ -261,13 +264,13 @@ impl Arena {
         arena
     }
 
-    /// Whose arena it is.
+    /// Returns the instance that created the arena.
     pub fn instance(&self) -> InstanceId {
         self.description.instance
     }
 
-    /// Whether it was opened in another file than its owner made: then the owner may have gone on
-    /// in that one.
+    /// Returns whether the file is a copy of the one that the owner created. The owner may have
+    /// kept using the original.
     pub fn is_copy(&self) -> bool {
         self.is_copy
     }
@@ -281,7 +284,7 @@ impl Arena {
         Recorder { arena: self, buffers: &self.buffers }
     }
 
-    /// Whether `path` is a name of its file.
+    /// Returns whether `path` refers to the arena's file.
     pub(crate) fn is_at(&self, path: &Path) -> bool {
         FileId::at(path) == Some(self.description.file)
     }
@@ -291,7 +294,7 @@ impl Arena {
         self.memory.len()
     }
 
-    /// Share of the chunks in use, 0.0 to 1.0; another thread may change it at once.
+    /// Returns the fraction of chunks in use, from 0 to 1. It may be stale immediately.
     pub fn used_share(&self) -> f64 {
         let count = self.pool.count().max(1);
         f64::from(self.pool.used().min(count)) / f64::from(count)
@@ -325,12 +328,12 @@ impl Arena {
         let without = self.memory.word(layout::REFUSED_WITHOUT_RING_AT + slot).load_acquire();
         (0..self.rings_used()).fold(without, |sum, ring| {
             let of_ring = self.ring_word(RingId(ring), layout::RING_REFUSED_AT + slot);
-            // A damaged arena may say anything.
+            // The counts in a corrupt arena could overflow.
             sum.saturating_add(of_ring.load_acquire())
         })
     }
 
-    /// Counts a refusal where no ring could be had.
+    /// Counts a refusal by a thread that has no ring.
     pub fn count_refused_without_ring(&self, reason: Refusal) {
         let slot = layout::REFUSED_WITHOUT_RING_AT + reason as usize * 8;
         let counter = if reason == Refusal::Closed {
@@ -343,27 +346,28 @@ impl Arena {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The consumer's thread says whether it sleeps. A producer wakes it once the arena is half
+    /// Announces whether the consumer is about to sleep. Producers wake it once the arena is half
     /// full.
     ///
-    /// Returns false where it should not go to sleep: the arena is half full and fuller than with
-    /// `free_before` free chunks. (Quiet threads hold a chunk each: that alone is no reason.)
+    /// Returns false if it should stay awake, because the arena is half full and has fewer than
+    /// `free_before` free chunks. Being half full is not enough, since each idle thread holds a
+    /// chunk.
     pub fn set_consumer_sleeps(&self, sleeps: bool, free_before: u32) -> bool {
         // Relaxed: ordered by the fence.
         self.consumer_sleeps.store(sleeps, Ordering::Relaxed);
-        // SeqCst: partner is the fence in `wake_consumer`. Either the pool's count below shows the
+        // SeqCst: pairs with the fence in `wake_consumer`. Either the pool's count below shows the
         // chunk that a producer took, or that producer sees the flag.
         fence(Ordering::SeqCst);
         !(sleeps && self.is_half_used() && self.pool.free() < free_before)
     }
 
-    /// How many chunks are free; another thread may change it at once.
+    /// Returns the number of free chunks. It may be stale immediately.
     pub fn free_chunks(&self) -> u32 {
         self.pool.free()
     }
 
-    /// Whether its file was taken away, or wiped: then its words are not to be believed any more,
-    /// and what is accepted may go nowhere.
+    /// Returns whether the file was truncated or wiped. The mapping's content is then invalid, and
+    /// records written to it are lost.
     pub fn is_lost(&self) -> bool {
         let is_lost = self.memory.is_dead() || !has_magic(&self.memory);
         self.released.get().map_or(is_lost, |saved| saved.is_lost)
@@ -372,7 +376,7 @@ impl Arena {
     /// Whether [`Arena::close`] was called.
     #[inline(always)]
     pub fn is_closed(&self) -> bool {
-        // Acquire: partner is `close`.
+        // Acquire: pairs with `close`.
         self.is_closed.load(Ordering::Acquire)
     }
 
@@ -385,7 +389,7 @@ impl Arena {
 
     /// Wakes the consumer if it sleeps: at most one futex call per sleep.
     pub fn wake_consumer(&self) {
-        // SeqCst: partner is the fence in `set_consumer_sleeps`.
+        // SeqCst: pairs with the fence in `set_consumer_sleeps`.
         fence(Ordering::SeqCst);
         // Relaxed, both: ordered by the fence. The load keeps the cache line shared.
         if self.consumer_sleeps.load(Ordering::Relaxed)
@@ -399,12 +403,12 @@ impl Arena {
         self.pool.free() < self.pool.count() / 2
     }
 
-    /// Whether so many chunks are free that no backlog could raise a floor above them.
+    /// Returns whether so many chunks are free that no ring is limited, whatever its backlog.
     pub(super) fn is_roomy(&self) -> bool {
         self.pool.free() > self.floor(Severity::Info, self.pool.count())
     }
 
-    /// Takes a chunk that has memory, if so many are free that any ring may have it.
+    /// Takes an allocated chunk, but only if enough are free that every ring may have one.
     #[inline(always)]
     pub(super) fn take_plentiful_chunk(&self) -> Option<u32> {
         self.pool.take_warm(self.plenty_chunks)
@@ -435,12 +439,16 @@ impl Arena {
         self.pool.count() * self.reserve_percent / 100
     }
 
-    /// The free chunks that a ring must leave when it takes one for a record of `severity`, while
-    /// `backlog` of its chunks wait for the consumer.
+    /// Returns how many chunks must stay free when a ring with `backlog` unreleased chunks takes
+    /// one for a record of `severity`.
     ///
-    /// The floor rises with the backlog, so the ring that overloads the arena is refused first.
-    /// From the last free chunk up, these may take one: WARN and above of a quiet ring (half of the
-    /// reserve), any record of a quiet ring, WARN and above of a busy ring (the other half), all.
+    /// The floor rises with the backlog, so the ring that overloads the arena is refused first. As
+    /// chunks run out, records are refused in this order:
+    ///
+    /// * below WARN from a busy ring,
+    /// * WARN and above from a busy ring, after using half of the reserve,
+    /// * below WARN from a quiet ring,
+    /// * WARN and above from a quiet ring, after using the other half.
     pub(super) fn floor(&self, severity: Severity, backlog: u32) -> u32 {
         let reserve = self.reserve_chunks();
         let for_urgent = if severity >= Severity::Warn { 0 } else { reserve - reserve / 2 };
@@ -458,7 +466,7 @@ impl Arena {
     /// in progress may not notice.
     pub(crate) fn admit_only_urgent(&self, limited: StreamSet, from: Severity) {
         let bytes_max = if limited == StreamSet::NONE { self.record_bytes_max } else { 0 };
-        // Every call loads it: a store that changes nothing would cost them a cache miss.
+        // Every log call loads this cache line, so a redundant store would cost each a cache miss.
         if limited != self.limited() {
             // Relaxed: a threshold that publishes nothing.
             self.urgent_from.store(from as u8, Ordering::Relaxed);
@@ -468,7 +476,7 @@ impl Arena {
         }
     }
 
-    /// Largest encoded record that needs no look at anything else.
+    /// Returns the size up to which a record needs no further admission check.
     #[inline(always)]
     pub(super) fn unchecked_bytes_max(&self) -> usize {
         // Relaxed: see `admit_only_urgent`.
@@ -479,7 +487,7 @@ impl Arena {
     pub fn accept_statements(&self, accepts: bool) {
         let accepts = accepts && self.may_defer(statement::RECORD_BYTES_MAX);
         let bytes_max = if accepts { statement::RECORD_BYTES_MAX } else { 0 };
-        // Every call loads it: a store that changes nothing would cost them a cache miss.
+        // Every log call loads this cache line, so a redundant store would cost each a cache miss.
         if bytes_max != self.statement_bytes_max() {
             // Relaxed: a threshold that publishes nothing.
             self.statement_bytes_max.store(bytes_max, Ordering::Relaxed);
@@ -491,7 +499,7 @@ impl Arena {
         site::expanded_bytes_max(bytes) <= self.record_bytes_max
     }
 
-    /// Largest encoded record with a statement.
+    /// Returns the maximum encoded size of a record whose formatting is deferred.
     #[inline(always)]
     pub(super) fn statement_bytes_max(&self) -> usize {
         // Relaxed: see `accept_statements`.
@@ -521,34 +529,35 @@ impl Arena {
         self.memory.word(self.description.chunk_at(chunk) + at)
     }
 
-    /// Whether a thread ever had a ring of it.
+    /// Returns whether any thread has ever claimed a ring.
     pub fn has_rings(&self) -> bool {
         self.rings_used() > 0
     }
 
     pub(super) fn rings_used(&self) -> u32 {
-        // Acquire: partner is the release in `claim_ring`; the entry of each ring below is valid.
+        // Acquire: pairs with the release in `claim_entry`, so the entries of these rings are
+        // valid.
         self.rings_used.load(Ordering::Acquire)
     }
 
-    /// How many rings threads may keep, each with a chunk however quiet it is: the others are what
-    /// all move on with.
+    /// Returns the limit on private rings. Each holds a chunk even while idle, and some chunks must
+    /// remain for rings to advance into.
     fn kept_rings_max(&self) -> u32 {
         let chunks = self.pool.count().saturating_sub(self.reserve_chunks());
         // A sparse arena is sized so that idle threads leave half of it for bursts.
         let divisor = if self.is_sparse() { 2 } else { MOVING_CHUNKS };
-        // One for the shared ring, and one for whoever moves on.
+        // At least one chunk is for the shared ring and one for a ring that advances.
         let moving = (chunks / divisor).max(2);
         chunks.saturating_sub(moving).clamp(1, self.description.ring_count)
     }
 
-    /// Another number whenever a ring was freed, or another arena is in this one's place.
+    /// Returns a counter that changes whenever a ring is freed or the arena is replaced.
     pub(super) fn rings_freed(&self) -> u32 {
-        // Acquire: partner is `note_freed_ring`; the free entry is seen behind it.
+        // Acquire: pairs with `note_freed_ring`, so the caller sees the free entry.
         self.rings_freed.load(Ordering::Acquire)
     }
 
-    /// The consumer's, behind the release of the entry.
+    /// Counts a freed ring. The consumer calls it after marking the entry as free.
     pub(super) fn note_freed_ring(&self) {
         // Relaxed: a count.
         self.rings_held.fetch_sub(1, Ordering::Relaxed);
@@ -557,11 +566,12 @@ impl Arena {
 
     /// Makes threads without a ring or buffer look for one again.
     pub(super) fn note_freed_buffer(&self) {
-        // Release: partner is `rings_freed`.
+        // Release: pairs with `rings_freed`.
         self.rings_freed.fetch_add(1, Ordering::Release);
     }
 
-    /// Claims a free entry of the directory for the calling thread to keep, or for the shared ring.
+    /// Claims a free directory entry, for a private ring if `is_kept` and otherwise for the shared
+    /// ring.
     pub(super) fn claim_ring(&self, is_kept: bool) -> Option<RingId> {
         // Relaxed: a count. Raised first, so that concurrent claims allocate for each other.
         let rings = self.rings_held.fetch_add(1, Ordering::Relaxed) + 1;
@@ -578,19 +588,20 @@ impl Arena {
         let (used, ring_count) = (self.rings_used(), self.description.ring_count);
         for index in 0..if is_kept { self.kept_rings_max() } else { ring_count } {
             if index >= used {
-                // One more entry stays allocated, so that a full tmpfs leaves the shared ring.
+                // One more entry is allocated, so that the shared ring is available even on a full
+                // tmpfs.
                 let entries = (index + 1 + u32::from(is_kept)).min(ring_count);
                 self.extend(Prefix::Rings, entries as usize * layout::RING_BYTES).ok()?;
             }
             let entry = self.ring_word(RingId(index), layout::RING_STATE_AT);
-            // Acquire: partner is the consumer's release-store of FREE, after which all words are
-            // quiet. Relaxed on failure: nothing of a ring that is not ours is read.
+            // Acquire: pairs with the consumer's release store of FREE, its last write to the
+            // entry. Relaxed on failure: nothing else of that ring is read.
             let won = entry
                 .compare_exchange(state::FREE, state::LIVE, Ordering::AcqRel, Ordering::Relaxed)
                 .is_ok();
             if won {
                 if index >= used {
-                    // Release: partner is `rings_used`.
+                    // Release: pairs with `rings_used`.
                     self.rings_used.fetch_max(index + 1, Ordering::Release);
                 }
                 return Some(RingId(index));
@@ -614,7 +625,7 @@ impl Arena {
         word(older, 0).store_release(generations[0].max(generations[1]) + 1);
     }
 
-    /// The newest time anchor; all zero where none was stored.
+    /// Returns the newest time anchor, or zeros if none was stored.
     pub fn time_anchor(&self) -> TimeAnchor {
         let word = |slot: usize, index: usize| {
             self.memory

@@ -28,33 +28,33 @@ use crate::ring::slice::Slice;
 const PAYLOAD: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
 /// Bytes taken from one ring before the next one has its turn.
 const TURN_BYTES: usize = 256 * 1024;
-/// After so many looks that found nothing the memory is given back: no call takes as long.
+/// A replaced arena's memory is returned after this many empty polls, which outlast any log call.
 const QUIET_LOOKS: u32 = 1_000;
 
 /// How far one ring was read.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReadState {
     position: u64,
-    /// The chunk last read from, with its ordinal; none before the first.
+    /// The index and ordinal of the chunk last read, or `None` before the first read.
     chunk: Option<(u32, u64)>,
-    /// What the last sealed slice said of `position`.
+    /// The value of `position` when the last slice was sealed.
     sealed: u64,
 }
 
-/// How far the records of one ring were counted that are published and not drained.
+/// A count of one ring's published but undrained records.
 ///
-/// They are accepted, so the account includes them while a full spool keeps them where they are
-/// (I2). Each is looked at once: what was counted is remembered until the ring is drained again.
+/// These records are accepted, so the statistics must include them while a full spool keeps them in
+/// the ring (I2). Counting resumes where it stopped, so each frame is visited once.
 #[derive(Clone, Copy, Debug, Default)]
 struct Ahead {
     /// The read position from which `records` were counted.
     from: u64,
-    /// Where the next frame begins, and its chunk.
+    /// The position and chunk at which counting resumes.
     next: ReadState,
     records: u64,
 }
 
-/// An arena that nobody begins to log to any more.
+/// A replaced arena. New log calls do not use it, but calls in progress may.
 struct Former {
     consumer: Consumer,
     quiet_looks: u32,
@@ -64,11 +64,11 @@ struct Former {
 #[derive(Clone, Default)]
 struct Reader {
     reads: Vec<ReadState>,
-    /// What was counted ahead of the read positions.
+    /// The count of undrained records in each ring.
     ahead: Vec<Ahead>,
     /// The ring that is drained first next time.
     turn: u32,
-    /// How far each ring was published at the last mark.
+    /// The tail of each ring at the last [`Consumer::mark`].
     mark: Vec<u64>,
     dumps: Dumps,
 }
@@ -91,7 +91,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// The consumer of a living arena. There must be only one.
+    /// Creates the consumer of this process's own arena. There must be only one.
     pub fn new(arena: Arc<Arena>) -> Self {
         let (reader, others) = (Reader::default(), vec![Reader::default(); arena.routes().len()]);
         Self {
@@ -154,14 +154,15 @@ impl Consumer {
         self.arena.routes().get(self.destination).filter(|_| self.arena.is_shared())
     }
 
-    /// The arena that it reads.
+    /// Returns the arena that is being read.
     pub fn arena(&self) -> &Arc<Arena> {
         &self.arena
     }
 
-    /// Appends published records to `slice` until it is full; true where more is waiting.
+    /// Appends published records to `slice` up to `limits`. Returns true if more are waiting.
     pub fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
-        // Replaced arenas come first, because their threads may log to this one already.
+        // Replaced arenas are drained first, and this one only up to its current tails, so that
+        // each thread's records stay in order.
         let tails = (!self.former.is_empty()).then(|| self.tails());
         // Dumps come before the rings, so that a backlog does not keep their buffers from threads.
         self.former.iter_mut().any(|former| former.drain(slice, limits))
@@ -169,7 +170,7 @@ impl Consumer {
             || self.drain_below(slice, limits, tails.as_deref())
     }
 
-    /// As [`Consumer::drain`], of each ring what lies below its one of `tails`.
+    /// Like [`Consumer::drain`], but reads each ring only up to its entry in `tails`.
     fn drain_below(&mut self, slice: &mut Slice, limits: Limits, tails: Option<&[u64]>) -> bool {
         self.grow();
         let rings = self.reader.reads.len() as u32;
@@ -200,7 +201,7 @@ impl Consumer {
                 let known = slice.begin_run(Some(ring));
                 let mut drained = self.drain_ring(ring, tail, slice, room);
                 if self.arena.is_lost() {
-                    // Some of what was copied may be zeros by now.
+                    // The file was truncated, so the copy may contain zeros instead of records.
                     slice.truncate(known);
                     drained = Err(Damaged);
                 }
@@ -224,8 +225,8 @@ impl Consumer {
         }
     }
 
-    /// Notes in `slice` how far each ring was read since the last seal: the group that holds the
-    /// slice's records names these positions in its commit.
+    /// Adds to `slice` the read positions that have advanced since the last call. They are
+    /// committed together with its records.
     pub fn seal(&mut self, slice: &mut Slice) {
         self.reader.dumps.seal(slice);
         for (index, read) in self.reader.reads.iter_mut().enumerate() {
@@ -244,7 +245,7 @@ impl Consumer {
         self.release(read.positions());
     }
 
-    /// Notes that `positions` are committed, and frees what no destination needs any more.
+    /// Records that `positions` are committed, and frees what no destination needs any more.
     pub fn release(&mut self, positions: &[SourcePosition]) {
         self.arena.recorder().release(self.destination, positions);
         for (ring, mut position) in SourcePosition::of_source(positions, SourceId::RINGS) {
@@ -260,7 +261,7 @@ impl Consumer {
                 position = all.min().unwrap_or(0);
             }
             let released = self.arena.ring_word(ring, layout::RING_RELEASED_AT);
-            // A position below it is one of an arena that was replaced.
+            // A lower position belongs to an arena that was replaced.
             if position > released.load_own() {
                 released.store_release(position);
                 self.free_chunks_below(ring, position);
@@ -268,10 +269,10 @@ impl Consumer {
         }
     }
 
-    /// Frees the rings of threads that are gone and whose records are all released.
+    /// Frees the rings of exited threads whose records are all released.
     ///
-    /// To be called also where nothing was committed since. A thread may end behind the last
-    /// commit, and without its ring there may never be another one.
+    /// Call it even if nothing was committed. A thread can exit after the last commit, and other
+    /// threads may be unable to log until its ring is freed.
     pub fn reclaim_closed(&mut self) {
         self.arena.recorder().reclaim();
         for index in 0..self.reader.reads.len() {
@@ -282,14 +283,15 @@ impl Consumer {
             }
             let tail = self.arena.ring_word(ring, layout::RING_TAIL_AT).load_acquire();
             let released = self.arena.ring_word(ring, layout::RING_RELEASED_AT).load_own();
-            // Of a lost arena these may be zeros: its ring would begin below what the spool names.
+            // In a lost arena both words may read as zero, and the ring would restart below the
+            // positions in the spool.
             if tail == released && !self.arena.is_lost() {
                 self.free_ring(ring, tail);
             }
         }
     }
 
-    /// Remembers how far each ring is published now.
+    /// Saves the current tail of each ring for [`Consumer::has_reached_mark`].
     pub fn mark(&mut self) {
         self.reader.mark = self.tails();
         self.reader.dumps.mark(self.arena.recorder());
@@ -310,18 +312,20 @@ impl Consumer {
         self.has_reached_mark()
     }
 
-    /// Records that are published and not drained. In a damaged ring those before the damage.
+    /// Counts the published records that are not drained. In a corrupt ring, it stops at the
+    /// damage.
     pub fn waiting_records(&mut self) -> u64 {
         self.grow();
         self.reader.ahead.resize(self.reader.reads.len(), Ahead::default());
         let mut waiting = 0;
         for index in 0..self.reader.reads.len() {
             let (read, mut ahead) = (self.reader.reads[index], self.reader.ahead[index]);
-            // Where nothing was counted the ring may have changed hands meanwhile.
+            // With no records counted, the ring may have been freed and reused, so the count
+            // restarts.
             if ahead.from != read.position || ahead.records == 0 {
                 ahead = Ahead { from: read.position, next: read, records: 0 };
             }
-            // What is damaged is counted as such when it is drained; here it only ends the count.
+            // Damage only ends the count here. It is reported when the ring is drained.
             let _ends_there = self.count_on(RingId(index as u32), &mut ahead);
             self.reader.ahead[index] = ahead;
             waiting += ahead.records;
@@ -329,7 +333,7 @@ impl Consumer {
         waiting
     }
 
-    /// Goes on with `next`, which is new, in the place of an arena whose bytes are lost.
+    /// Switches to the empty arena `next` after the current arena's content was lost.
     pub fn replace_lost_arena(&mut self, next: Arena) {
         let mut starts = vec![ReadState::default(); self.reader.reads.len()];
         for reader in self.readers() {
@@ -347,15 +351,13 @@ impl Consumer {
         self.arena = self.arena.replace(next, starts.iter().map(|start| start.position));
     }
 
-    /// Goes on with `next`, which is new, in the place of an arena that is whole, but has no file.
+    /// Switches to the empty arena `next` after the current arena's file was deleted.
     ///
-    /// What is in that one is drained first, each time before this one, and of this one only what
-    /// was published before.
+    /// The old mapping is intact, so every drain empties it before reading from `next`.
     pub fn replace_nameless_arena(&mut self, next: Arena) {
         self.grow();
-        // All that was read is released there at the first look, whatever became of it, and none of
-        // it has a number. So whoever finds the file, where only its name is out of our reach,
-        // finds it empty.
+        // The next drain releases everything already read, and the record numbers are reset. If the
+        // file was only moved and is recovered later, it then yields no duplicates or false losses.
         let (destination, reader, others) =
             (self.destination, self.reader.clone(), self.others.clone());
         let mut consumer = Self { destination, reader, others, ..Self::new(self.arena.clone()) };
@@ -473,7 +475,8 @@ impl Consumer {
         Ok(found.0)
     }
 
-    /// As [`Consumer::chunk_of`], from a chunk `known` to lie before; with the chunk's ordinal.
+    /// Like [`Consumer::chunk_of`], starting from the earlier chunk `known`. Also returns the
+    /// ordinal.
     fn find_chunk(
         &self,
         ring: RingId,
@@ -498,14 +501,14 @@ impl Consumer {
         Err(Damaged)
     }
 
-    /// The oldest chunk of this ring that was not given back.
+    /// Returns the ring's oldest chunk that has not been freed.
     fn first_chunk(&self, ring: RingId) -> Result<(u32, u64), Damaged> {
         let head = self.arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT).load_own();
         let first = self.arena.ring_word(ring, layout::RING_FIRST_CHUNK_AT);
         self.checked_chunk(ring, if head == 0 { first.load_acquire() } else { head })
     }
 
-    /// The chunk that one of this ring links to; with ordinals that rise no chain leads back.
+    /// Returns the next chunk in the ring. Ordinals must increase by one, which rules out cycles.
     fn chunk_behind(
         &self,
         ring: RingId,
@@ -516,7 +519,8 @@ impl Consumer {
         if ordinal.checked_add(1) == Some(behind.1) { Ok(behind) } else { Err(Damaged) }
     }
 
-    /// A link (index + 1) as a chunk of this ring, with its ordinal.
+    /// Validates that `link` (index + 1) is a chunk of this ring, and returns its index and
+    /// ordinal.
     fn checked_chunk(&self, ring: RingId, link: u64) -> Result<(u32, u64), Damaged> {
         let index =
             link.checked_sub(1).and_then(|index| u32::try_from(index).ok()).ok_or(Damaged)?;
@@ -555,17 +559,15 @@ impl Consumer {
         Ok(())
     }
 
-    /// Gives back every chunk whose bytes all lie below `position`, but the last of the chain: that
-    /// one is the producer's.
+    /// Frees the chunks that lie entirely below `position`, except for the producer's current one.
     fn free_chunks_below(&mut self, ring: RingId, position: u64) {
         let Ok(mut first) = self.first_chunk(ring) else { return };
         let store_head = |arena: &Arena, chunk: u32| {
             arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT).store_release(u64::from(chunk) + 1);
         };
         store_head(&self.arena, first.0);
-        // A link alone does not say that the producer has left: it may have linked ahead, and a
-        // chunk may be full to its last byte. A position beyond the end does: those bytes lie in
-        // the next one.
+        // A link does not prove that the producer has left a chunk, since it may link ahead. Nor
+        // does a position at the chunk's very end. Only a position inside a later chunk does.
         while position.div_ceil(PAYLOAD) > first.1.saturating_add(1)
             && let Ok(next) = self.chunk_behind(ring, first)
         {
@@ -578,9 +580,9 @@ impl Consumer {
         }
     }
 
-    /// Gives back all chunks of a closed, empty ring and frees its entry.
+    /// Frees all chunks of a closed, empty ring, and then its entry.
     ///
-    /// Its position is then one where a chunk starts.
+    /// The position is rounded up to a chunk boundary for the entry's next user.
     fn free_ring(&mut self, ring: RingId, tail: u64) {
         let word = |at| self.arena.ring_word(ring, at);
         let mut first = self.first_chunk(ring);
@@ -591,10 +593,10 @@ impl Consumer {
         let position = tail.next_multiple_of(PAYLOAD);
         word(layout::RING_HEAD_CHUNK_AT).store_release(0);
         word(layout::RING_FIRST_CHUNK_AT).store_release(0);
-        // Released first: a tail that lies behind it means an empty ring to whoever adopts it.
+        // `released` is stored first, because recovery treats a tail below it as an empty ring.
         word(layout::RING_RELEASED_AT).store_release(position);
         word(layout::RING_TAIL_AT).store_release(position);
-        // Last: from here on a thread may claim the entry.
+        // This comes last, because a thread may claim the entry immediately.
         word(layout::RING_STATE_AT).store_release(state::FREE);
         self.arena.note_freed_ring();
         for read in self.readers().filter_map(|it| it.reads.get_mut(ring.0 as usize)) {
@@ -604,11 +606,12 @@ impl Consumer {
 }
 
 impl Former {
-    /// Appends published records to `slice` until it is full; true where more is waiting.
+    /// Appends published records to `slice` up to `limits`. Returns true if more are waiting.
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
         let before = slice.records();
         let more = self.consumer.drain(slice, limits);
-        // No group names positions of this arena: nobody will ever adopt it.
+        // A replaced arena is never recovered, so its space is released without waiting for a
+        // commit.
         self.consumer.release_read();
         self.consumer.reclaim_closed();
         self.quiet_looks =
@@ -628,7 +631,7 @@ impl Former {
     }
 }
 
-/// Up to where a ring is drained.
+/// Returns the position up to which `ring` may be drained.
 fn bound_of(ring: RingId, tails: Option<&[u64]>) -> u64 {
     tails.map_or(u64::MAX, |tails| tails.get(ring.0 as usize).copied().unwrap_or(0))
 }

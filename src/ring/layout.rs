@@ -1,4 +1,4 @@
-//! Every byte of an arena: offsets as a chain of constants. A change here changes [`VERSION`], the
+//! The arena's file format, as constants. A change here must update [`VERSION`], the
 //! golden test and docs/file-formats.md together.
 //!
 //! ```text
@@ -17,7 +17,7 @@ use crate::sys::file_id::FileId;
 
 /// First eight bytes of an arena. A version that does not know them sets the arena aside unchanged.
 pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"LDRING04");
-/// The same without context sections in its records.
+/// The previous format, whose records have no context sections.
 pub(crate) const PREVIOUS_MAGIC: u64 = u64::from_le_bytes(*b"LDRING03");
 /// Earlier formats, which have neither descriptors nor typed attributes and are read the same way.
 pub(crate) const OLDER_MAGICS: [u64; 2] =
@@ -38,25 +38,24 @@ pub(crate) const CALIBRATION_AT: usize = 128;
 /// Words of a calibration slot: generation (0 = being written), ticks, wall nanoseconds,
 /// nanoseconds per tick.
 pub(crate) const CALIBRATION_WORDS: usize = 4;
-/// Records refused where no ring could be had, by reason. Any thread adds to them atomically.
+/// Counters of refusals by threads without a ring, by reason. Any thread adds to them atomically.
 pub(crate) const REFUSED_WITHOUT_RING_AT: usize = 256;
 /// How many of the refused records need no further report, by reason. Zeros in earlier versions.
 pub(crate) const REPORTED_REFUSALS_AT: usize = 320;
-/// Number of streams in the directory; published by release after the name.
+/// The number of streams. It is stored with release ordering after the new stream's name.
 pub(crate) const STREAM_COUNT_AT: usize = 384;
-/// Number of the record that the next group starts with; the consumer's. 0 before the first.
+/// The next record number to be assigned, or 0 before the first commit. The consumer writes it.
 pub(crate) const NUMBERED_AT: usize = 448;
 /// 1 once recovery has committed the record that reports the owner's crash.
 pub(crate) const CRASH_REPORTED_AT: usize = 456;
-/// Records below this have ended; the sender's, on a cache line of its own. 0 where none has.
+/// All records below this number are resolved. The sender writes it, on its own cache line.
 pub(crate) const ENDED_AT: usize = 512;
-/// First record, and the one behind the last, of what the disk did not give back to the sender;
-/// both 0 where it did.
+/// The start and end of the record range that the sender could not read from disk, or two zeros.
 pub(crate) const DOUBTFUL_AT: usize = 520;
 /// Bytes at the start of the ring directory that are allocated, or 0 if all are. Reading a hole
 /// through a mapping allocates it, so recovery on a full tmpfs must not read further.
 pub(crate) const RINGS_ALLOCATED_AT: usize = 1984;
-/// The same for the descriptor table.
+/// Like [`RINGS_ALLOCATED_AT`], for the descriptor table.
 pub(crate) const SITES_ALLOCATED_AT: usize = 1992;
 /// The owner's `redact` option, padded with zeros, so that recovery can apply it. All zeros if it
 /// is unset. Written before the first record.
@@ -73,7 +72,7 @@ pub(crate) const SECTION_LEVEL_AT: usize = 16;
 pub(crate) const SECTION_NAME_AT: usize = 1024;
 /// The topic of its first stream, padded with zeros.
 pub(crate) const SECTION_TOPIC_AT: usize = 1280;
-/// Bytes of each of these two.
+/// The size of the name field and of the topic field.
 pub(crate) const SECTION_TEXT_BYTES: usize = 256;
 /// One word per ring: the position below which the destination has committed it.
 pub(crate) const SECTION_COMMITTED_AT: usize = HEADER_BYTES;
@@ -87,30 +86,32 @@ const _: () =
 
 /// Bytes of a ring's entry in the directory.
 pub(crate) const RING_BYTES: usize = 256;
-/// Producer's words: on cache lines of their own.
+/// The position up to which records are published. The producer's words start here, on their own
+/// cache lines.
 pub(crate) const RING_TAIL_AT: usize = 0;
-/// Index + 1 of the first chunk after the entry was free; the producer's.
+/// Index + 1 of the first chunk since the ring was claimed. The producer writes it.
 pub(crate) const RING_FIRST_CHUNK_AT: usize = 8;
-/// Records refused, by reason; the producer's.
+/// Counters of refusals, by reason. The producer writes them.
 pub(crate) const RING_REFUSED_AT: usize = 16;
-/// How many reasons there is room for.
+/// The number of refusal counters that the format has room for.
 pub(crate) const REFUSAL_REASONS_MAX: usize = 8;
 const _: () = assert!(RING_REFUSED_AT + REFUSAL_REASONS_MAX * 8 <= RING_RELEASED_AT);
-/// Consumer's words, two cache lines further (adjacent lines are prefetched in pairs).
+/// The position below which records are committed. The consumer's words start here, two cache lines
+/// after the producer's, because adjacent lines are prefetched in pairs.
 pub(crate) const RING_RELEASED_AT: usize = 128;
-/// Index + 1 of the chunk that holds `released`; the consumer's.
+/// Index + 1 of the chunk that holds `released`. The consumer writes it.
 pub(crate) const RING_HEAD_CHUNK_AT: usize = 136;
-/// [`state`] of the entry; moves Free -> Live by a thread, Live -> Closed by the same, Closed ->
-/// Free by the consumer.
+/// The entry's [`state`]. A thread moves it from free to live to closed, and the consumer back to
+/// free.
 pub(crate) const RING_STATE_AT: usize = 192;
 
 /// States of a ring's entry.
 pub(crate) mod state {
-    /// Nobody's; all words quiescent, no chunk.
+    /// The entry is unused and has no chunks.
     pub(crate) const FREE: u64 = 0;
-    /// Owned by a living thread.
+    /// A running thread owns the ring.
     pub(crate) const LIVE: u64 = 1;
-    /// Its thread is gone; the consumer drains it and frees it.
+    /// The thread has exited. The consumer drains the ring and frees it.
     pub(crate) const CLOSED: u64 = 2;
 }
 
@@ -143,13 +144,13 @@ pub(crate) mod recorder {
 
 /// Bytes of a chunk.
 pub(crate) const CHUNK_BYTES: usize = 16 * 1024;
-/// An arena has no more chunks than these 4 GiB.
+/// The chunk limit, which caps an arena at 4 GiB.
 pub(crate) const CHUNKS_MAX: u32 = ((4 << 30) / CHUNK_BYTES) as u32;
 /// The descriptor table has this many bytes per chunk: 512 KiB for the default arena.
 const SITE_BYTES_PER_CHUNK: usize = 512;
 /// Bytes of a chunk's header: u64 ring, u64 ordinal, u64 next (index + 1).
 pub(crate) const CHUNK_HEADER_BYTES: usize = 64;
-/// Offset of the owner in a chunk.
+/// Offset of the owning ring's index in a chunk.
 pub(crate) const CHUNK_RING_AT: usize = 0;
 /// Offset of the ordinal within the ring.
 pub(crate) const CHUNK_ORDINAL_AT: usize = 8;
@@ -158,7 +159,8 @@ pub(crate) const CHUNK_NEXT_AT: usize = 16;
 /// Bytes of frames in a chunk.
 pub(crate) const CHUNK_PAYLOAD_BYTES: usize = CHUNK_BYTES - CHUNK_HEADER_BYTES;
 
-/// A frame: one u64 head (kind above, payload bytes below), the payload, zero to 8 bytes.
+/// A frame is a u64 head (kind in the high half, payload length in the low half), the payload, and
+/// padding to a multiple of 8 bytes.
 pub(crate) const FRAME_HEAD_BYTES: usize = 8;
 /// Frames start at multiples of this.
 pub(crate) const FRAME_ALIGN: usize = 8;
@@ -195,16 +197,16 @@ pub(crate) const fn frame_parts(head: u64) -> (u32, usize) {
     ((head >> 32) as u32, (head & 0xffff_ffff) as usize)
 }
 
-/// What an arena's header says of it.
+/// The immutable part of an arena's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Description {
-    /// Whose arena.
+    /// The instance that created the arena.
     pub instance: InstanceId,
     /// Entries of the ring directory.
     pub ring_count: u32,
-    /// Chunks behind the directory.
+    /// The number of chunks.
     pub chunk_count: u32,
-    /// The file that it was made in: in any other one it is a copy.
+    /// The identity of the original file, which reveals whether a file is a copy.
     pub file: FileId,
     /// The number of destinations, or 0 if there is only one. Stored in the upper half of the
     /// version, so that a release without sections sets the arena aside.
@@ -212,7 +214,7 @@ pub(crate) struct Description {
 }
 
 impl Description {
-    /// The description as it lies in the header: checksum, version, instance, counts, file.
+    /// Encodes the checksum, version, instance, counts and file ID.
     pub(crate) fn encode(&self) -> [u8; DESCRIPTION_BYTES] {
         let mut bytes = [0; DESCRIPTION_BYTES];
         bytes[4..8].copy_from_slice(&VERSION.to_le_bytes());
@@ -226,8 +228,7 @@ impl Description {
         bytes
     }
 
-    /// Reads a description back; `None` where its checksum or version is not ours, or it has more
-    /// chunks than any arena.
+    /// Returns `None` if the checksum or version is wrong, or if a count exceeds its limit.
     pub(crate) fn decode(bytes: &[u8; DESCRIPTION_BYTES]) -> Option<Self> {
         let word = |at: usize| {
             u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
@@ -291,8 +292,8 @@ impl Description {
     }
 }
 
-/// FNV-1a, 32 bits: enough to tell a half-written description from a whole one. The ring must not
-/// use the checksum of the wire formats, and the bytes are ours alone.
+/// Computes 32-bit FNV-1a, which is enough to detect a half-written description. It is part of the
+/// stored format.
 fn fold(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, |sum, byte| (sum ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }

@@ -16,12 +16,12 @@ const COUNT_BITS: u32 = 19;
 const COUNT_MASK: u64 = (1 << COUNT_BITS) - 1;
 const _: () = assert!(layout::CHUNKS_MAX as u64 <= COUNT_MASK);
 
-/// A free chunk is in exactly one of the stacks. All that a take reads shares a cache line.
+/// Each free chunk is in exactly one of the stacks. The fields share a cache line.
 #[repr(C, align(64))]
 pub(crate) struct ChunkPool {
-    /// A [`Top`].
+    /// The [`Top`] of the stack of allocated chunks.
     warm: AtomicU64,
-    /// A [`Top`].
+    /// The [`Top`] of the stack of chunks that may not be allocated.
     cold: AtomicU64,
     /// Non-zero while no memory can be allocated. Cold chunks then do not count.
     exhausted: AtomicU32,
@@ -29,8 +29,8 @@ pub(crate) struct ChunkPool {
     below: Box<[AtomicU32]>,
 }
 
-/// From the lowest bit: index + 1 of the top chunk, 0 for none; how many are free; and a tag that
-/// changes whenever the others do, so that nobody takes an old top for the present one.
+/// The head of a stack. From the lowest bit, it holds the top chunk's index + 1 (0 if empty), the
+/// stack's length, and a tag. The tag changes with every update, which prevents the ABA problem.
 #[derive(Clone, Copy)]
 struct Top(u64);
 
@@ -44,7 +44,7 @@ impl Top {
         (self.0 >> COUNT_BITS & COUNT_MASK) as u32
     }
 
-    /// What follows, with the chunk of index `link` - 1 on top.
+    /// Returns the next head, with `link` (index + 1) on top, `free` chunks and a new tag.
     fn followed_by(self, link: u32, free: u32) -> Self {
         let tag = (self.0 >> (2 * COUNT_BITS)).wrapping_add(1);
         Self(tag << (2 * COUNT_BITS) | u64::from(free) << COUNT_BITS | u64::from(link))
@@ -63,22 +63,22 @@ impl ChunkPool {
         }
     }
 
-    /// The chunks that are in use or free.
+    /// Returns the number of usable chunks, in use or free.
     pub(crate) fn count(&self) -> u32 {
         self.below.len() as u32 - if self.is_exhausted() { len(&self.cold) } else { 0 }
     }
 
-    /// The chunks that can be taken. Like all counts here, it may be outdated at once.
+    /// Returns the number of chunks that can be taken. Like all counts here, it may be stale.
     pub(crate) fn free(&self) -> u32 {
         self.warm() + self.usable_cold()
     }
 
-    /// The chunks that rings hold.
+    /// Returns the number of chunks that rings hold.
     pub(crate) fn used(&self) -> u32 {
         (self.below.len() as u32).saturating_sub(self.warm() + len(&self.cold))
     }
 
-    /// The free chunks that have memory.
+    /// Returns the number of free chunks that are allocated.
     pub(crate) fn warm(&self) -> u32 {
         len(&self.warm)
     }
@@ -125,7 +125,8 @@ impl ChunkPool {
         Some(chunk)
     }
 
-    /// Takes a cold chunk. If `allocate` fails, the pool is exhausted until told otherwise.
+    /// Takes a cold chunk. If `allocate` fails, the pool is marked as exhausted until that is
+    /// reset.
     #[cold]
     pub(crate) fn take_cold(&self, floor: u32, allocate: impl FnOnce(u32) -> bool) -> Option<u32> {
         if self.is_exhausted() {
@@ -140,7 +141,7 @@ impl ChunkPool {
         None
     }
 
-    /// Returns a chunk that has memory.
+    /// Puts an allocated chunk back into the pool.
     pub(crate) fn give(&self, chunk: u32) {
         self.push(&self.warm, chunk);
     }
@@ -155,14 +156,15 @@ impl ChunkPool {
 
     #[inline(always)]
     fn pop(&self, stack: &AtomicU64, floor: u32) -> Option<u32> {
-        // Acquire: partner is the release in `push`; the taker sees that the consumer is done.
+        // Acquire: pairs with the release in `push`, so the consumer's reads of the chunk are
+        // finished.
         let mut top = Top(stack.load(Ordering::Acquire));
         loop {
             let chunk = top.chunk().filter(|_| top.free() > floor)?;
             // Relaxed: published by the `push` whose `top` was acquired; a stale one fails below.
             let below = self.below[chunk as usize].load(Ordering::Relaxed);
             let next = top.followed_by(below, top.free() - 1);
-            // AcqRel/Acquire: as above, and hands the rest of the stack on.
+            // AcqRel/Acquire: as above, and publishes the rest of the stack to the next taker.
             match stack.compare_exchange_weak(top.0, next.0, Ordering::AcqRel, Ordering::Acquire) {
                 Ok(_) => return Some(chunk),
                 Err(changed) => top = Top(changed),
@@ -178,7 +180,7 @@ impl ChunkPool {
             // Relaxed: published by the release of the exchange below.
             self.below[chunk as usize].store(link, Ordering::Relaxed);
             let next = top.followed_by(chunk + 1, top.free() + 1);
-            // Release: partner is the acquire in `pop`. AcqRel keeps the release sequence.
+            // Release: pairs with the acquire in `pop`. AcqRel keeps the release sequence.
             match stack.compare_exchange_weak(top.0, next.0, Ordering::AcqRel, Ordering::Relaxed) {
                 Ok(_) => return,
                 Err(changed) => top = Top(changed),

@@ -1,13 +1,13 @@
-//! The position protocol: one release-store publishes, one acquire-load observes.
+//! The memory ordering of ring positions: a release store publishes, and an acquire load observes.
 //!
-//! Generic over its word, so that loom can check on heap memory what the arena does in a mapping.
+//! It is a trait so that loom can check the protocol on heap memory.
 
 use std::sync::atomic;
 
 #[cfg(all(test, loom))]
 use crate::common::sync;
 
-/// An atomic u64, std's (in a mapping) or loom's (in its tests).
+/// An atomic `u64`, from std in a mapping or from loom in tests.
 pub(crate) trait Word {
     /// Loads with acquire ordering.
     fn load_acquire(&self) -> u64;
@@ -22,7 +22,7 @@ macro_rules! word {
         impl Word for $atomic {
             #[inline(always)]
             fn load_acquire(&self) -> u64 {
-                // Partner: the release-store in `store_release` by the word's only writer.
+                // Pairs with `store_release` by the word's only writer.
                 self.load(<$ordering>::Acquire)
             }
 
@@ -34,7 +34,7 @@ macro_rules! word {
 
             #[inline(always)]
             fn store_release(&self, value: u64) {
-                // Partner: `load_acquire` by the other side, which then sees the bytes before this.
+                // Pairs with the other side's `load_acquire`, which then sees all earlier writes.
                 self.store(value, <$ordering>::Release)
             }
         }

@@ -1,9 +1,10 @@
-//! The producer's half of a ring: claim, fill, commit. One thread's, and never blocks.
+//! The writing half of a ring. It is used by one thread at a time and never blocks.
 //!
-//! Owns the write cursor and the ring's producer words. The fast path is: does the record fit the
-//! chunk? Write it, then one release-store. All else, as a new chunk, is off that path.
+//! If a record fits the current chunk, the fast path writes it and publishes it with one release
+//! store. Everything else, such as taking a new chunk, is on a slow path.
 //!
-//! Invariant: a call either publishes one whole record, or leaves `tail` as it was and says why.
+//! Invariant: a call either publishes one whole record, or leaves `tail` unchanged and returns the
+//! reason.
 
 use std::mem;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ use crate::ring::producer::claim::OpenClaim;
 use crate::ring::producer::recording::Recording;
 use crate::ring::producer::switch::NEAR_END_BYTES;
 
-/// Why a record was not accepted; each has its counter in the mapping.
+/// The reason why a record was refused. The arena has a counter for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(usize)]
 pub enum Refusal {
@@ -54,7 +55,7 @@ pub enum Refusal {
     Invalid = 5,
     /// The spool is nearly full, and the record is not severe enough for the rest.
     SpoolFull = 6,
-    /// Whoever drains the rings could not be started.
+    /// The background threads could not be started.
     Starting = 7,
 }
 
@@ -99,12 +100,13 @@ pub struct Producer {
     sites: Words,
     /// The process that claimed the ring: a forked child must not touch it.
     generation: u64,
-    /// Logical position of the cursor; at most one padding or aborted claim above the tail.
+    /// The cursor's logical position. It exceeds the tail by at most one padding frame or aborted
+    /// claim.
     position: u64,
     chunk: Option<u32>,
     open: Option<OpenClaim>,
     reserve: Reserve,
-    /// Whether a thread keeps it between calls: only then may the application fill a claim.
+    /// Whether this is a private ring. Only those support claims that the application fills.
     is_kept: bool,
     pub(super) binding: Option<Binding>,
     /// Set if it writes to a buffer of the flight recorder instead of a ring.
@@ -112,13 +114,14 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// Claims a ring of `arena` for the calling thread to keep; `None` where too many are taken.
+    /// Claims a private ring for the calling thread. Returns `None` if none is available.
     pub fn claim(arena: Arc<Arena>) -> Option<Self> {
         let ring = arena.claim_ring(true)?;
         Some(Self::over(arena, ring, true))
     }
 
-    /// Claims a ring for calls of threads that keep none; `None` where all are taken.
+    /// Claims the ring that is shared by threads without a private one. Returns `None` if none is
+    /// free.
     pub(super) fn claim_for_calls(arena: Arc<Arena>) -> Option<Self> {
         let ring = arena.claim_ring(false)?;
         Some(Self::over(arena, ring, false))
@@ -149,7 +152,7 @@ impl Producer {
         }
     }
 
-    /// Whether this process claimed the ring, and not the parent that it was forked from.
+    /// Returns whether this process claimed the ring, rather than inheriting it through fork.
     #[inline(always)]
     pub(super) fn is_ours(&self) -> bool {
         fork::is_current(self.generation)
@@ -161,12 +164,12 @@ impl Producer {
         self.arena.is_closed()
     }
 
-    /// Behind the last record.
+    /// Returns the position after the last record.
     pub(super) fn position(&self) -> u64 {
         self.position
     }
 
-    /// Whether all below `position` is committed.
+    /// Returns whether all records below `position` are committed.
     pub(super) fn is_released(&self, position: u64) -> bool {
         self.word(layout::RING_RELEASED_AT).load_acquire() >= position
     }
@@ -179,7 +182,7 @@ impl Producer {
     /// Writes and publishes one record. There is no lock or heap allocation, and no system call
     /// unless the arena must grow or its consumer be woken.
     ///
-    /// That is two memory copies for a plain text.
+    /// A plain message takes two memory copies.
     #[inline]
     pub fn push<B: Body>(&mut self, record: &Record<'_, B>) -> Result<(), Refusal> {
         match self.push_at_once(record) {
@@ -260,13 +263,14 @@ impl Producer {
         Some(())
     }
 
-    /// As [`Producer::push`]. False, and nothing is done, where the record does not fit the chunk,
-    /// or is to be checked.
+    /// The fast path of [`Producer::push`]. Returns false without writing if the record needs the
+    /// slow path.
     #[inline(always)]
     pub(super) fn push_at_once<B: Body>(&mut self, record: &Record<'_, B>) -> bool {
         let bytes = record.encoded_bytes();
         let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
-        // While the spool is nearly full no record is short enough: one load decides both.
+        // The limit is 0 while the spool is nearly full, so one load checks both size and
+        // admission.
         let bytes_max = match B::IS_STATEMENT {
             true => self.arena.statement_bytes_max(),
             false => self.arena.unchecked_bytes_max(),
@@ -280,8 +284,8 @@ impl Producer {
         fits
     }
 
-    /// Goes on in a new chunk, if that has room for a frame of `frame_bytes` bytes, and anybody may
-    /// have it. False, and nothing is done, where there is more to decide.
+    /// Moves to a new chunk if a frame of `frame_bytes` fits one and no reserve is needed.
+    /// Otherwise it changes nothing and returns false.
     #[inline(always)]
     fn begin_chunk(&mut self, frame_bytes: usize) -> bool {
         std::hint::cold_path();
@@ -304,11 +308,12 @@ impl Producer {
         reason
     }
 
-    /// The answer for a record that was published while its client's first arena was closed.
+    /// Returns the result of a call that published its record while the original arena was being
+    /// closed.
     #[cold]
     pub(super) fn end_late(&mut self) -> Result<(), Refusal> {
-        // In an arena that was replaced it shares the fate of those before it; logged once more it
-        // might come twice.
+        // If the arena was replaced, the record is treated like the earlier ones in it. Refusing it
+        // could make the caller log a duplicate.
         let is_refused = self.arena.is_closed() && !self.arena.is_replaced();
         if !is_refused {
             return Ok(());
@@ -366,8 +371,8 @@ impl Producer {
         outcome
     }
 
-    /// Brings the cursor to where a frame of `frame_bytes` bytes fits, at most a chunk's. As after
-    /// [`Producer::open_reserve`], [`Producer::close_reserve`] must follow.
+    /// Ensures that a frame of `frame_bytes`, at most one chunk, fits at the cursor.
+    /// [`Producer::close_reserve`] must follow.
     #[cold]
     fn make_room(&mut self, severity: Severity, frame_bytes: usize) -> Result<(), Refusal> {
         self.open_reserve(severity)?;
@@ -377,8 +382,8 @@ impl Producer {
         Ok(())
     }
 
-    /// Writes a record that spans chunks: all chunks first, then the parts, then one publication.
-    /// [`Producer::close_reserve`] must follow.
+    /// Writes a record that spans chunks. It takes all chunks first, then writes the parts, and
+    /// publishes them together. [`Producer::close_reserve`] must follow.
     fn push_fragments<B: Body>(
         &mut self,
         record: &Record<'_, B>,
@@ -393,7 +398,7 @@ impl Producer {
             let ever = chunks.saturating_sub(self.arena.floor(record.severity, 0));
             return Err(if needed > ever { Refusal::TooLarge } else { Refusal::RingFull });
         }
-        // A first part needs room for its head and something behind it.
+        // The first part needs room for its head and some payload.
         self.make_room(record.severity, 2 * layout::FRAME_HEAD_BYTES)?;
         self.link_ahead(record.severity, bytes)?;
         let mut rest = bytes;
@@ -420,7 +425,8 @@ impl Producer {
         Ok(())
     }
 
-    /// Writes the head of a part that takes what is left of the chunk, or of the record.
+    /// Writes the head of the next part, and returns its size: the rest of the chunk or of the
+    /// record, whichever is less.
     fn begin_part(&mut self, kind: u32, rest: usize) -> usize {
         let room = self.cursor.remaining() - layout::FRAME_HEAD_BYTES;
         let part = rest.min(room);
@@ -428,7 +434,7 @@ impl Producer {
         part
     }
 
-    /// Links as many chunks behind the current one as a record of `bytes` will need.
+    /// Links as many chunks after the current one as a record of `bytes` will need.
     fn link_ahead(&mut self, severity: Severity, bytes: usize) -> Result<(), Refusal> {
         let part_bytes = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
         let first = self.cursor.remaining() - layout::FRAME_HEAD_BYTES;
@@ -440,13 +446,13 @@ impl Producer {
         Ok(())
     }
 
-    /// Gives back what was linked behind the current chunk: others took the rest, and a quiet
-    /// thread keeps but one.
+    /// Frees the chunks linked after the current one, when too few were available for a record. An
+    /// idle thread may hold only one.
     fn unlink_ahead(&self) {
         let Some(chunk) = self.chunk else { return };
         let link = self.arena.chunk_word(chunk, layout::CHUNK_NEXT_AT);
         let mut next = link.load_own();
-        // First, or the link would lead to another ring's.
+        // The link is cleared first, or it could lead to a chunk that another ring has taken.
         link.store_release(0);
         while let Some(chunk) = next.checked_sub(1) {
             next = self.arena.chunk_word(chunk as u32, layout::CHUNK_NEXT_AT).load_own();
@@ -454,7 +460,7 @@ impl Producer {
         }
     }
 
-    /// The chunk behind `chunk`: the one linked already, or a new one, linked now.
+    /// Returns the chunk after `chunk`, taking and linking a new one if necessary.
     fn next_chunk_of(&mut self, chunk: Option<u32>, severity: Severity) -> Result<u32, Refusal> {
         let (link, ordinal) = match chunk {
             Some(chunk) => (
@@ -468,7 +474,8 @@ impl Producer {
         };
         let backlog = self.backlog();
         let found = match (link.load_own() as u32).checked_sub(1) {
-            // Perhaps out of the reserve, for an urgent record that found too few chunks.
+            // An existing link may lead to a reserve chunk that was taken for a refused urgent
+            // record.
             Some(linked) if self.reserve.admits(&self.arena, backlog, ordinal, severity) => {
                 return Ok(linked);
             }
@@ -489,7 +496,7 @@ impl Producer {
         self.arena.chunk_word(next, layout::CHUNK_RING_AT).store_release(u64::from(self.ring.0));
         self.arena.chunk_word(next, layout::CHUNK_ORDINAL_AT).store_release(ordinal);
         self.arena.chunk_word(next, layout::CHUNK_NEXT_AT).store_release(0);
-        // Last, so that whoever follows the link finds the chunk's header whole.
+        // The link is stored last, so that a reader that follows it sees a complete chunk header.
         link.store_release(u64::from(next) + 1);
     }
 
@@ -520,9 +527,8 @@ impl Producer {
         self.position += rest as u64;
     }
 
-    /// Goes on in the chunk that was linked behind the current one. Where the link is gone, because
-    /// somebody truncated the arena's file, all of it is lost, and our own chunk is as good as any
-    /// to write to.
+    /// Moves to the chunk linked after the current one. If the file was truncated, the link reads
+    /// as zero. The data is lost anyway then, so the current chunk is reused.
     fn enter_linked_chunk(&mut self) {
         let chunk = self.chunk.expect("a record that spans chunks begins in one");
         let link = self.arena.chunk_word(chunk, layout::CHUNK_NEXT_AT).load_own() as u32;
@@ -542,8 +548,8 @@ impl Producer {
             .map_or(0, |chunk| self.arena.chunk_word(chunk, layout::CHUNK_ORDINAL_AT).load_own())
     }
 
-    /// Gets the cursor back for a record of `severity` where it was put away; or says why not, and
-    /// changes nothing. [`Producer::close_reserve`] must follow, whatever becomes of the record.
+    /// Restores the cursor that [`Producer::close_reserve`] has hidden, if a record of `severity`
+    /// may use the reserve. [`Producer::close_reserve`] must follow, even if the record is refused.
     fn open_reserve(&mut self, severity: Severity) -> Result<(), Refusal> {
         if self.reserve.cursor.is_none() {
             return Ok(());
@@ -559,7 +565,7 @@ impl Producer {
         Ok(())
     }
 
-    /// Puts the cursor away where the open chunk came out of the reserve.
+    /// Hides the cursor if the current chunk is from the reserve, which disables the fast path.
     #[inline]
     pub(super) fn close_reserve(&mut self) {
         if self.reserve.from.is_some() {
@@ -574,9 +580,11 @@ impl Producer {
         }
     }
 
-    /// The whole chunks of this ring that wait for the consumer, or 0 while that does not matter.
+    /// Returns the number of whole unreleased chunks in this ring, or 0 while the arena has ample
+    /// room.
     fn backlog(&self) -> u32 {
-        // Reading the consumer's word is a cache miss, which only a crowded arena is worth.
+        // Reading the consumer's word costs a cache miss, so it is avoided unless chunks are
+        // scarce.
         if self.arena.is_roomy() {
             return 0;
         }
@@ -600,7 +608,7 @@ impl Producer {
 impl Drop for Producer {
     fn drop(&mut self) {
         if self.generation != fork::generation() {
-            // A forked child's copy: the ring is its parent's, who goes on with it.
+            // This is a forked child's copy, and the parent still uses the ring.
             return;
         }
         if let Some(recording) = self.recording {
@@ -611,25 +619,23 @@ impl Drop for Producer {
     }
 }
 
-/// What a ring has of the reserve (`ring.reserve`): chunks for WARN and above, to their last byte.
+/// Tracks which of a ring's chunks came from the reserve (`ring.reserve`) for WARN and above.
 ///
-/// Invariant: a record below WARN gets nothing of them while fewer chunks are free than its floor
-/// (`Arena::floor`). Once that many are free, the reserve is whole without what the ring holds, and
-/// any record may use that.
+/// Invariant: a record below WARN cannot use these chunks while fewer chunks are free than its
+/// floor (`Arena::floor`). Once that many are free, the reserve is complete again and they become
+/// ordinary chunks.
 #[derive(Default)]
 struct Reserve {
-    /// Ordinal of the first chunk that came out of it. So did all behind that one: a ring gets
-    /// others only while the reserve is whole, and then has nothing of it any more.
+    /// The ordinal of the first reserve chunk. All later ones are reserve chunks too, because a
+    /// ring gets ordinary chunks only while the reserve is complete, which resets this field.
     from: Option<u64>,
-    /// The real cursor while the open chunk is one of them. Meanwhile the producer's own has no
-    /// room, as with an open claim: the fast path needs no check, since all records go the slow
-    /// way, which looks at the severity.
+    /// The real cursor while the current chunk is from the reserve. The producer's own cursor is
+    /// empty meanwhile, so every record takes the slow path, which checks its severity.
     cursor: Option<Cursor>,
 }
 
 impl Reserve {
-    /// Takes a free chunk, to be the ring's one with `ordinal`: out of the reserve only where there
-    /// is no other, and only for WARN and above.
+    /// Takes a chunk for `ordinal`. It uses the reserve only as a last resort, for WARN and above.
     fn take_chunk(
         &mut self,
         arena: &Arena,
@@ -649,7 +655,7 @@ impl Reserve {
         Some(chunk)
     }
 
-    /// Whether a record of `severity` may lie in the ring's chunk with `ordinal`.
+    /// Returns whether a record of `severity` may be written to the ring's chunk with `ordinal`.
     fn admits(&mut self, arena: &Arena, backlog: u32, ordinal: u64, severity: Severity) -> bool {
         if arena.pool().free() >= arena.floor(Severity::Info, backlog) {
             self.from = None;

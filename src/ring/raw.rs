@@ -1,10 +1,8 @@
-//! The bytes of an arena: the only place of the rings with `unsafe`.
+//! Raw access to an arena's bytes. All of the rings' `unsafe` code is here.
 //!
-//! Owns copies into and out of chunks and access to the atomic words. Promises: it never makes a
-//! `&[u8]` over bytes that another thread or process may write, reads through raw pointers only,
-//! and bounds every offset against the mapping whatever the caller says. What it cannot know, its
-//! callers keep: only the owner of a chunk writes it, only above the ring's published tail, and
-//! readers stay below that tail.
+//! This module never creates a `&[u8]` over bytes that another thread or process may write, and it
+//! checks every offset against the mapping. Its callers must guarantee the rest: only a chunk's
+//! owner writes to it, only above the ring's published tail, and readers stay below that tail.
 
 #![allow(unsafe_code)]
 
@@ -14,7 +12,7 @@ use std::sync::atomic::AtomicU64;
 
 use crate::sys::mapping::Mapping;
 
-/// The memory of an arena; in this order, so that calls find what they need at its beginning.
+/// An arena's mapping. The fields that log calls read come first.
 #[repr(C)]
 pub(super) struct Memory {
     base: *mut u8,
@@ -42,7 +40,7 @@ impl Memory {
         self.bytes
     }
 
-    /// Whether parts of it are zeros now, behind which there is no file any more.
+    /// Returns whether the file was truncated, so that parts of the mapping now read as zeros.
     pub(super) fn is_dead(&self) -> bool {
         self.mapping.is_dead()
     }
@@ -80,7 +78,7 @@ impl Memory {
         Words(ptr::slice_from_raw_parts(self.cursor(at, bytes).next.cast(), bytes / 8))
     }
 
-    /// Copies `bytes` to `at`. The caller owns that range (see the head of this file).
+    /// Copies `bytes` to offset `at`. The caller must have exclusive access to that range.
     pub(super) fn write(&self, at: usize, bytes: &[u8]) {
         assert!(at <= self.bytes && bytes.len() <= self.bytes - at, "write outside of the arena");
         // SAFETY: in bounds by the assertion; source and target cannot overlap, since the only
@@ -88,7 +86,7 @@ impl Memory {
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), self.base.add(at), bytes.len()) }
     }
 
-    /// Appends `bytes` bytes from `at` to `target`. The caller has seen them published.
+    /// Appends `bytes` bytes from offset `at` to `target`. They must already be published.
     #[inline]
     pub(super) fn read(&self, at: usize, bytes: usize, target: &mut Vec<u8>) {
         assert!(at <= self.bytes && bytes <= self.bytes - at, "read outside of the arena");
@@ -136,8 +134,8 @@ pub(super) struct Cursor {
     end: *mut u8,
 }
 
-// SAFETY: it writes through `&mut self` alone, to memory that is mapped for all threads; a ring
-// that several threads share is behind a lock, which orders what they write.
+// SAFETY: it writes only through `&mut self`, to memory that is mapped for all threads. The shared
+// ring is behind a lock, which orders the writes of different threads.
 unsafe impl Send for Cursor {}
 
 impl Cursor {
@@ -152,8 +150,8 @@ impl Cursor {
         self.end.addr() - self.next.addr()
     }
 
-    /// The next `bytes` bytes, to be written by themselves: it is a value of the call alone, which
-    /// the compiler keeps in registers.
+    /// Splits off the next `bytes` bytes as a local cursor, which the compiler can keep in
+    /// registers.
     #[inline(always)]
     pub(super) fn split(&mut self, bytes: usize) -> Cursor {
         let next = self.next;
@@ -174,8 +172,8 @@ impl Cursor {
     pub(super) fn put(&mut self, bytes: &[u8]) {
         assert!(bytes.len() <= self.remaining(), "a record outgrew its claim");
         // SAFETY: the range is inside the chunk by the assertion. The chunk is this ring's alone
-        // and the bytes are not published yet, so nobody reads them. The source is no part of the
-        // mapping.
+        // and the bytes are not published yet, so no other thread reads them. The source is not
+        // part of the mapping.
         unsafe {
             ptr::copy_nonoverlapping(bytes.as_ptr(), self.next, bytes.len());
             self.next = self.next.add(bytes.len());
@@ -190,8 +188,8 @@ impl Cursor {
         self.next = unsafe { self.next.add(bytes) };
     }
 
-    /// Where the next byte goes, for somebody who fills bytes in place: at most
-    /// [`Cursor::remaining`] of them, before they are published.
+    /// Returns the write position. The caller may write up to [`Cursor::remaining`] bytes there
+    /// before they are published.
     #[inline(always)]
     pub(super) fn as_ptr(&self) -> *mut u8 {
         self.next
@@ -203,7 +201,7 @@ impl Cursor {
         Mark(self.next)
     }
 
-    /// Returns to a mark taken from this cursor in the same chunk, and forgets what came since.
+    /// Returns to a mark from the same cursor and chunk, discarding what was written since.
     #[inline(always)]
     pub(super) fn rewind(&mut self, mark: Mark) {
         debug_assert!(mark.0.addr() <= self.next.addr(), "a mark lies behind the cursor");
@@ -214,5 +212,5 @@ impl Cursor {
 /// A place in a chunk that a [`Cursor`] has passed.
 pub(super) struct Mark(*mut u8);
 
-// SAFETY: an address, through which only the cursor writes that it came from.
+// SAFETY: it is only an address, and only the cursor that created it writes through it.
 unsafe impl Send for Mark {}

@@ -1,10 +1,10 @@
-//! Threads and their rings: a thread gets its ring on first use, and its exit only marks it closed.
+//! Assigns rings to threads. A thread claims its ring on first use and closes it when it exits.
 //!
-//! Owns the thread-local table. The registry, and through it the arena, outlives the threads. A
-//! thread that exits drops its producers; the consumer drains and frees their rings later.
+//! A thread-local table holds each thread's producers, which keep their arenas alive. The consumer
+//! drains and frees closed rings later.
 //!
-//! That is not before the destructors of its thread-locals have run: what they log goes behind what
-//! the thread had logged.
+//! Rings are closed only after the thread's other thread-local destructors have run, so that
+//! records logged by those stay in order.
 
 use std::cell::RefCell;
 use std::mem::ManuallyDrop;
@@ -40,26 +40,26 @@ pub(crate) mod scope;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
-/// Clients of one process whose rings a thread may hold at once; older ones are closed beyond that.
+/// The number of clients in which a thread may hold a ring. Beyond it, the oldest ring is closed.
 const CLIENTS_PER_THREAD_MAX: usize = 64;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    /// Emptied by [`leave_all`]: it has no destructor of its own.
+    /// The thread's ring for each registry ID. It has no destructor, and [`leave_all`] empties it.
     static SEATS: ManuallyDrop<RefCell<Vec<(u64, Seat)>>> =
         const { ManuallyDrop::new(RefCell::new(Vec::new())) };
 }
 
-/// At the end of a thread.
+/// Closes the thread's rings. Runs when the thread exits.
 fn leave_all() {
     scope::clear();
-    // Dropped behind the borrow.
+    // The rings are dropped after the borrow has ended.
     let _left =
         SEATS.with(|seats| seats.try_borrow_mut().map(|mut seats| std::mem::take(&mut *seats)));
 }
 
-/// What [`with_bound`] needs to know about a ring's client.
+/// The client data that [`with_bound`] needs, cached in the thread's producer.
 pub(super) struct Binding {
     client: u64,
     /// A bit per stream. The first call for each takes the slow path, which validates its handle.
@@ -129,8 +129,9 @@ pub(crate) fn push_site_in_context(
     )
 }
 
-/// Calls `push` with the ring that this thread has bound to `client`, and the time. Declines while
-/// the thread has a scope, unless `push` writes the context.
+/// The fast path of a log call: calls `push` with the ring that this thread has bound to `client`,
+/// and the current ticks. It declines while the thread has a scope, unless `push` writes the
+/// context.
 ///
 /// Returns `None` if nothing was published, and `false` if the client was closed meanwhile.
 #[inline(always)]
@@ -173,12 +174,12 @@ fn find_bound(seats: &mut [(u64, Seat)], client: u64) -> Option<&mut Producer> {
     seats.iter_mut().find_map(|(_, seat)| seat.bound_to(client))
 }
 
-/// Where a thread writes.
+/// The ring that a thread writes to.
 #[allow(clippy::large_enum_variant, reason = "a box would add a load to every log call")]
 enum Seat {
-    /// To a ring of its own.
+    /// The thread has a private ring.
     Own(Producer),
-    /// To the one that is shared.
+    /// The thread uses the shared ring.
     Guest(Guest),
 }
 
@@ -198,43 +199,43 @@ impl Seat {
     }
 }
 
-/// What a call does with a ring.
+/// An operation on the calling thread's ring.
 type Call<'a> = &'a mut dyn FnMut(&mut Producer) -> Result<(), Refusal>;
 
-/// A thread that writes to the shared ring.
+/// The state of a thread that writes to the shared ring.
 struct Guest {
-    /// The position behind its last record there.
+    /// The position after the thread's last record in the shared ring.
     position: u64,
-    /// What the arena said of freed rings when it found none for the thread.
+    /// The value of `Arena::rings_freed` when the thread last failed to claim a ring.
     freed: u32,
 }
 
 impl Guest {
-    /// To be made before the search for a ring, which may be in vain.
+    /// Call this before trying to claim a ring, so that one freed meanwhile is noticed.
     fn of(arena: &Arena) -> Self {
         Self { position: 0, freed: arena.rings_freed() }
     }
 }
 
-/// The ring that threads without one of their own share, behind a lock.
+/// The ring shared by threads without a private one, behind a lock.
 ///
-/// A ring keeps a chunk however quiet its thread is, so an arena has room for so many of them
-/// (`Arena::kept_rings_max`). Whoever comes later logs here, until another thread ends.
+/// Each private ring holds a chunk even while idle, so their number is limited
+/// (`Arena::kept_rings_max`). Further threads log here until a ring is freed.
 ///
-/// Invariant: a thread's records keep their order, also when it gets a ring of its own at last. So
-/// one that never rests for a few `linger` stays.
+/// Invariant: a thread's records stay in order. It moves to a private ring only once its records
+/// here are committed, so a thread that logs continuously stays.
 #[derive(Default)]
 struct Guests(Mutex<Option<Producer>>);
 
-/// Starts whoever drains the rings; false where that is not possible now.
+/// Starts the background threads. Returns false if that is not possible now.
 pub(crate) type Starter = Box<dyn Fn() -> bool + Send + Sync + UnwindSafe + RefUnwindSafe>;
 
 /// Hands each thread its producer.
 pub(crate) struct Registry {
     id: u64,
-    /// The first one: another may have taken its place.
+    /// The original arena. Use [`Arena::current`], since it may have been replaced.
     arena: Arc<Arena>,
-    /// Called before a thread gets a ring: a client that nobody logs to has no threads.
+    /// Called before a thread gets a ring, because the background threads start lazily.
     starter: Option<Starter>,
     guests: Guests,
     /// Created by the first call that has a limit, with the clock for its summaries.
@@ -242,7 +243,6 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
-    /// A registry over `arena`.
     pub(crate) fn new(arena: Arc<Arena>) -> Self {
         // Relaxed: only uniqueness matters.
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
@@ -254,19 +254,20 @@ impl Registry {
         Self { starter: Some(starter), ..Self::new(arena) }
     }
 
-    /// The arena that takes records now.
+    /// Returns the arena that accepts records now.
     pub(crate) fn arena(&self) -> &Arc<Arena> {
         self.arena.current()
     }
 
-    /// From now on every call is refused as closed. Calls under way may still finish.
+    /// Refuses all further calls as closed. Calls in progress may still succeed.
     pub(crate) fn close(&self) {
         self.summarize_suppressed(true);
         self.arena.close();
     }
 
     /// Counts a call of the site with the hash `site`, and returns whether it is among the first
-    /// `rate_max` of this window. After closing, calls go on to be refused.
+    /// `rate_max` of this window. After closing it returns true, so that the call is refused
+    /// instead of suppressed.
     #[inline(always)]
     pub(crate) fn is_within_rate<'a>(
         &self,
@@ -331,7 +332,8 @@ impl Registry {
         });
     }
 
-    /// Forgets the thread's claim `room` in a ring of a closed client, kept in memory for it.
+    /// Discards the thread's open claim at `room` after the client was closed, so that the arena
+    /// can be freed.
     #[cold]
     pub(crate) fn forget_claim(&self, room: *const u8) {
         SEATS.with(|seats| {
@@ -340,18 +342,18 @@ impl Registry {
                 if *id == self.id
                     && let Seat::Own(producer) = seat
                 {
-                    // It may be another one's, which stays.
+                    // If `room` is not this ring's claim, the claim stays open.
                     let _kept = producer.finish(room, None);
                 }
             }
         });
     }
 
-    /// Runs `use_producer` with the calling thread's producer. Counts what it refuses.
+    /// Runs `use_producer` with the calling thread's producer, and counts a refusal.
     ///
-    /// Never blocks, but a thread that has no ring of its own, since there are too many: it waits
-    /// while another one of those writes its record. From inside another call of the same thread (a
-    /// signal handler, a formatter that logs) it is refused as reentrant.
+    /// It blocks only on the shared ring's lock, while another thread writes a record. A call
+    /// nested in another log call, as from a signal handler or a formatter, is refused as
+    /// reentrant.
     #[inline]
     pub(crate) fn with(
         &self,
@@ -391,13 +393,14 @@ impl Registry {
             .unwrap_or_else(|| self.refuse(Refusal::TooManyThreads))
     }
 
-    /// Lets the thread claim another ring where a closed arena was replaced.
+    /// Fails if the client is closed. If the arena was only replaced, drops the thread's old ring
+    /// so that it claims a new one.
     #[cold]
     fn leave_closed_ring(&self) -> Result<(), Refusal> {
         if self.arena().is_closed() {
             return self.refuse(Refusal::Closed);
         }
-        // Not from inside another call of the thread, nor while the application writes to a claim.
+        // The ring is kept during a nested call, and while the application writes to a claim.
         let _left = SEATS.with(|seats| {
             let is_left = |(id, seat): &(u64, Seat)| {
                 *id == self.id && seat.is_closed() && !seat.has_open_claim()
@@ -426,11 +429,11 @@ impl Registry {
     /// Returns the index of the new entry.
     fn add_seat(seats: &mut Vec<(u64, Seat)>, seat: (u64, Seat)) -> usize {
         thread_end::call_at_end(leave_all);
-        // A closed client's arena is kept in memory by nothing but producers like these; it must
-        // stay there while somebody holds a pointer into it.
+        // Only such producers keep a closed client's arena mapped. It must stay mapped while the
+        // application holds a pointer into it.
         seats.retain(|(_, seat)| !seat.is_closed() || seat.has_open_claim());
         if seats.len() >= CLIENTS_PER_THREAD_MAX {
-            // Never one into which somebody holds a pointer, unless it is so with all.
+            // A ring with an open claim is evicted only if all rings have one.
             let oldest = seats.iter().position(|(_, seat)| !seat.has_open_claim());
             seats.remove(oldest.unwrap_or(0));
         }
@@ -460,18 +463,18 @@ impl Registry {
         }
     }
 
-    /// The answer for a record that was published.
+    /// Returns the result of a call that has published its record.
     ///
-    /// Closing drains the rings some time after it has said so, and a record that came behind that
-    /// drain must not be called accepted. (It may have come before it and be delivered all the
-    /// same.)
+    /// Closing sets the flag and later drains the rings one last time. A record published after
+    /// that drain must not count as accepted, so a call that sees the flag is refused. Its record
+    /// may still be delivered.
     #[inline(always)]
     fn end_call(&self, producer: &mut Producer) -> Result<(), Refusal> {
         if self.arena.is_closed() { producer.end_late() } else { Ok(()) }
     }
 }
 
-/// `call` for those who do not know its type: they are rare, and one of them does for all.
+/// Adapts `call` to [`Call`], so that the rare paths are compiled once instead of per closure type.
 fn once(
     call: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
 ) -> impl FnMut(&mut Producer) -> Result<(), Refusal> {
@@ -480,8 +483,8 @@ fn once(
 }
 
 impl Guests {
-    /// A ring of its own for `guest`, once one was freed, and all that it logged here is committed:
-    /// what it logs elsewhere cannot overtake that.
+    /// Tries to claim a private ring for `guest`. A ring must have been freed, and the thread's
+    /// records in the shared ring must be committed, so that later ones cannot overtake them.
     fn leave(&self, arena: &Arc<Arena>, guest: &mut Guest) -> Option<Producer> {
         // Waiting for a contended lock can set errno.
         let _errno = errno::save();
@@ -494,7 +497,7 @@ impl Guests {
         Producer::claim(arena.clone())
     }
 
-    /// Runs `call` with the shared ring of `arena`; `None` where there is none to be had.
+    /// Runs `call` with the shared ring of `arena`. Returns `None` if that ring cannot be claimed.
     fn with(
         &self,
         arena: &Arc<Arena>,

@@ -1,8 +1,8 @@
-//! What one drain took out of the sources: whole records in private memory, and their positions.
+//! A slice holds the records of one drain in private memory, with the source positions they cover.
 //!
-//! Owns a reusable buffer of frames in the ring's own form (head, payload, zero to 8 bytes), all
-//! whole. They lie ring by ring and are given out by time, so that what moves from thread to
-//! thread, as a task does, stays in its order.
+//! Its reusable buffer contains whole frames in the ring's format. They are stored ring by ring but
+//! iterated in timestamp order, so that the records of a task that moves between threads stay in
+//! order.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -23,15 +23,15 @@ use crate::ring::layout::kind;
 /// The attribute that says why a record of the flight recorder was shipped.
 const RECORDER_NAME: &str = "flight_recorder";
 
-/// What was read from a ring does not add up.
+/// A ring's frames or chunk links are corrupt.
 pub(super) struct Damaged;
 
-/// When a slice is full.
+/// The limits at which a slice is full.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Bytes of frames; exceeded by at most one record.
+    /// The total size of the frames. The last record may exceed it.
     pub bytes: usize,
-    /// Records.
+    /// The number of records.
     pub records: u32,
 }
 
@@ -46,7 +46,8 @@ pub(super) struct Walked {
 #[derive(Debug, Default)]
 pub struct Slice {
     pub(super) bytes: Vec<u8>,
-    /// Where frames of another ring begin than those before; none for records of our own.
+    /// The start offset and ring of each run of frames. The ring is `None` for records from
+    /// elsewhere.
     runs: Vec<(usize, Option<RingId>)>,
     pub(super) records: u32,
     pub(super) oldest_ticks: Option<u64>,
@@ -55,7 +56,7 @@ pub struct Slice {
 }
 
 impl Slice {
-    /// Forgets everything but the memory.
+    /// Empties the slice and keeps its memory.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.runs.clear();
@@ -65,11 +66,10 @@ impl Slice {
         self.damaged_bytes = 0;
     }
 
-    /// To be called before frames of `ring` are appended.
-    ///
-    /// Returns what there is, for [`Slice::truncate`].
+    /// Starts a run of frames from `ring`. Returns the current size and record count, for
+    /// [`Slice::truncate`].
     pub(super) fn begin_run(&mut self, ring: Option<RingId>) -> (usize, u32) {
-        // Nothing was appended to such a one.
+        // An empty previous run is dropped.
         self.runs.pop_if(|(start, _)| *start == self.bytes.len());
         if self.runs.last().is_none_or(|(_, last)| *last != ring) {
             self.runs.push((self.bytes.len(), ring));
@@ -77,7 +77,8 @@ impl Slice {
         (self.bytes.len(), self.records)
     }
 
-    /// Forgets what was appended since; the positions stay.
+    /// Removes the frames appended since [`Slice::begin_run`] returned this size and count.
+    /// Positions are kept.
     pub(super) fn truncate(&mut self, (bytes, records): (usize, u32)) {
         self.bytes.truncate(bytes);
         self.runs.retain(|(start, _)| *start < bytes);
@@ -111,9 +112,10 @@ impl Slice {
         self.truncate((end, records));
     }
 
-    /// Walks the frames copied to `bytes[start..]`, keeps whole ones, cuts off the rest.
+    /// Validates the frames copied to `bytes[start..]`. It keeps whole records up to `limits` and
+    /// removes the rest.
     ///
-    /// They are hostile until checked: a frame that does not fit is damage.
+    /// The bytes are untrusted, and a frame that does not fit counts as damage.
     pub(super) fn walk(&mut self, start: usize, limits: Limits) -> Result<Walked, Damaged> {
         let mut at = start;
         loop {
@@ -196,7 +198,7 @@ impl Slice {
         }
     }
 
-    /// Appends a record of our own, that came through no ring.
+    /// Appends a record that did not come from a ring, such as a loss report.
     pub fn push(&mut self, record: &Record<'_, impl record::Body>) {
         self.begin_run(None);
         let bytes = record.encoded_bytes();
@@ -207,9 +209,9 @@ impl Slice {
         self.oldest_ticks.get_or_insert(record.ticks);
     }
 
-    /// Appends a record that was written elsewhere, at `wall_nanos` since 1970 where that is known.
+    /// Appends a record from an external source, with `wall_nanos` as its Unix time if known.
     ///
-    /// Its `ticks` say when it was read: from then on it may wait for others.
+    /// The record's `ticks` say when it was read, which is when its linger starts.
     pub fn push_read(&mut self, record: &Record<'_, impl record::Body>, wall_nanos: Option<u64>) {
         let start = self.bytes.len() + layout::FRAME_HEAD_BYTES;
         self.push(record);
@@ -218,8 +220,7 @@ impl Slice {
         }
     }
 
-    /// Appends the records of another slice that came through no ring either, and were read at
-    /// `ticks`.
+    /// Appends the records of `other`, which must not come from rings. They were read at `ticks`.
     pub fn append(&mut self, other: &Slice, ticks: u64) {
         self.begin_run(None);
         self.bytes.extend_from_slice(&other.bytes);
@@ -227,7 +228,7 @@ impl Slice {
         self.oldest_ticks.get_or_insert(ticks);
     }
 
-    /// Notes how far a part of a source was read, for the group that is made of this slice.
+    /// Adds a source position, to be committed with this slice's records.
     pub fn note(&mut self, position: SourcePosition) {
         self.positions.push(position);
     }
@@ -247,24 +248,24 @@ impl Slice {
         self.records == 0
     }
 
-    /// The time of the first record, about the oldest one, in ticks.
+    /// Returns the ticks of the first record, which is approximately the oldest.
     pub fn oldest_ticks(&self) -> Option<u64> {
         self.oldest_ticks
     }
 
-    /// How far each source was read, once sealed; to be released when the group is committed.
+    /// Returns the source positions of a sealed slice, which are released after its commit.
     pub fn positions(&self) -> &[SourcePosition] {
         &self.positions
     }
 
-    /// Bytes that could not be read as frames; always 0 but in an arena that was damaged.
+    /// Returns the number of bytes that were skipped as corrupt.
     pub fn damaged_bytes(&self) -> u64 {
         self.damaged_bytes
     }
 
-    /// The encoded records by time, each ring's in its order.
+    /// Iterates over the encoded records in timestamp order, preserving the order within each ring.
     pub fn encoded_records(&self) -> impl Iterator<Item = &[u8]> {
-        // One ring's lie in their order. So it is wherever much is logged, and that must be cheap.
+        // A single run needs no merge. That is the usual case under load, so it must be cheap.
         let mut as_they_lie = records_in(&self.bytes);
         let mut merged = (self.runs.len() > 1).then(|| self.merged_records());
         std::iter::from_fn(move || match &mut merged {
@@ -309,7 +310,7 @@ impl Slice {
     }
 }
 
-/// The records in whole frames.
+/// Iterates over the records in a sequence of whole frames.
 fn records_in(mut frames: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (head, tail) = frames.split_first_chunk::<{ layout::FRAME_HEAD_BYTES }>()?;
@@ -320,13 +321,13 @@ fn records_in(mut frames: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// What a record is given out by: its time, then its place in the slice, for a thread may have gone
-/// on in another ring.
+/// Returns the merge key: the timestamp, then the offset in the slice. The offset keeps a thread's
+/// order if it has changed rings.
 fn turn_of(record: &&[u8]) -> (u64, usize) {
     (ticks_of(record).unwrap_or_default(), record.as_ptr().addr())
 }
 
-/// When an encoded record was logged, unless it is too short to say so.
+/// Returns the ticks of an encoded record, or `None` if it is too short.
 pub(crate) fn ticks_of(record: &[u8]) -> Option<u64> {
     let ticks = record.get(record::HEAD_BYTES - 8..)?.first_chunk::<8>()?;
     Some(u64::from_le_bytes(*ticks))

@@ -20,7 +20,7 @@ use crate::common::checksum::crc32c;
 use crate::slots::Roots;
 use crate::sys::{file, uptime};
 
-/// In the directory of a name, beside the slots. It outlives them, for processes that start later.
+/// Located in the application directory. It outlives the slots, so later processes see it too.
 pub(crate) const CONTROL_FILE: &str = "@control";
 const HEADER: &str = "logdrive-control 1";
 const UNKNOWN_BOOT: &str = "-";
@@ -33,12 +33,12 @@ pub(crate) struct Request {
     pub key: String,
     pub from: Duration,
     pub until: Duration,
-    /// Has no line break.
+    /// Must not contain a line break.
     pub value: String,
 }
 
 impl Request {
-    /// The identifier with which processes confirm it.
+    /// Returns the ID with which processes confirm that they have applied the request.
     pub(crate) fn id(&self) -> String {
         format!("{}@{}", self.key, self.from.as_nanos())
     }
@@ -66,7 +66,7 @@ impl Roots {
 ///
 /// # Errors
 ///
-/// The file is damaged, or someone other than `user` and root could have written it.
+/// Fails if the file is damaged, or if a user other than `user` and root could have written it.
 pub(crate) fn read(path: &Path, user: u32) -> io::Result<Vec<Request>> {
     // Without a file, a lack of descriptors or of permissions is not worth a warning.
     if path.symlink_metadata().is_err() {

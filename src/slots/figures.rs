@@ -1,16 +1,15 @@
-//! What a process says of itself, for others on this host: a file beside the slots of its name.
+//! The statistics file, in which a process publishes its state for tools on the same host.
 //!
-//! It is there as long as the slot is. Older versions, which know nothing of it, leave it alone.
+//! The file exists as long as the slot does. Releases that predate it ignore it.
 //!
 //! ```text
-//! 0      one half: u64 how often it was written, u32 bytes of text, u32 CRC-32C of both others,
-//!        text
-//! 65536  the other half
+//! 0      first half: u64 write count, u32 text length, u32 CRC-32C of count and text, text
+//! 65536  second half
 //! ```
 //!
-//! The halves are written in turn, each by one `pwrite`. So a reader needs no lock, and finds a
-//! whole text also after a kill in the middle. Nothing is mapped: a file that somebody truncates
-//! costs nobody a signal.
+//! The halves are written alternately, each with one `pwrite`. A reader therefore needs no lock and
+//! finds a complete text even if the writer was killed. The file is not mapped, so truncating it
+//! cannot cause a SIGBUS.
 
 use std::fs::File;
 use std::fs::OpenOptions;
@@ -27,18 +26,18 @@ use crate::sys::descriptor::Descriptor;
 use crate::sys::file;
 use crate::sys::file::open_private;
 
-/// Beside the directory of the slots, with a file for each of them.
+/// A subdirectory of the application directory, with one file per slot.
 pub(super) const FIGURES_DIR: &str = "@figures";
-/// In the ring directory, if `logdrive metrics` has created it: the files of exited processes.
+/// Holds the files of exited processes. `logdrive metrics` creates it in the ring root.
 pub(crate) const ENDED_DIR: &str = "@ended";
-/// Files that may wait there, about 2 MiB.
+/// The maximum number of files in [`ENDED_DIR`], about 2 MiB in all.
 pub(crate) const ENDED_MAX: usize = 256;
 const HALF_BYTES: u64 = 64 << 10;
 const HEAD_BYTES: usize = 16;
-/// Longest text; a longer one is not written.
+/// A longer text is not written.
 const TEXT_BYTES_MAX: usize = HALF_BYTES as usize - HEAD_BYTES;
 
-/// The file, for its process. One thread's.
+/// Writes this process's statistics file.
 #[derive(Debug)]
 pub(crate) struct FiguresWriter {
     path: PathBuf,
@@ -47,16 +46,13 @@ pub(crate) struct FiguresWriter {
 }
 
 impl FiguresWriter {
-    /// That of a slot below `roots`; it is made when it is first written.
+    /// The file is created by the first write.
     pub(crate) fn new(roots: &Roots, instance: InstanceId) -> Self {
         Self { path: path_of(&roots.ring.join(&roots.name), instance), file: None, writes: 0 }
     }
 
-    /// Replaces the text; makes the file where it is gone.
-    ///
-    /// # Errors
-    ///
-    /// What the system says; the earlier text stays then.
+    /// Replaces the text, and recreates the file if it was deleted. On error, readers keep seeing
+    /// the previous text.
     pub(crate) fn write(&mut self, text: &str) -> io::Result<()> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
@@ -76,31 +72,28 @@ impl FiguresWriter {
     }
 }
 
-/// The file, for others. What it says is hostile until checked.
+/// Reads another process's statistics file. Its content is untrusted.
 #[derive(Debug)]
 pub(crate) struct FiguresReader(File);
 
 impl FiguresReader {
-    /// Opens that of a slot whose rings are in `ring_dir`. It can be read on when it is removed.
+    /// Opens the file of the slot with `ring_dir`. It stays readable after it is removed.
     ///
-    /// # Errors
-    ///
-    /// What the system says; `NotFound` where the process has not said anything.
+    /// Fails with `NotFound` if the process has not published statistics yet.
     pub(crate) fn open(ring_dir: &Path, instance: InstanceId) -> io::Result<Self> {
         Self::open_path(&path_of(super::files::application_dir(ring_dir), instance))
     }
 
-    /// Opens the file at `path`.
     pub(crate) fn open_path(path: &Path) -> io::Result<Self> {
         open_private(path, OpenOptions::new().read(true)).map(Self)
     }
 
-    /// Whether the slot is gone, and the file with it.
+    /// Returns whether the file was deleted, which happens when its slot is removed.
     pub(crate) fn is_removed(&self) -> bool {
         self.0.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
-    /// The newest text that is whole; none where neither half has one.
+    /// Returns the newer of the halves that have a valid checksum, if any.
     pub(crate) fn read(&self) -> Option<String> {
         let halves = [0, HALF_BYTES].into_iter().filter_map(|offset| self.read_half(offset));
         halves.max_by_key(|(writes, _)| *writes).map(|(_, text)| text)
@@ -122,14 +115,14 @@ impl FiguresReader {
     }
 }
 
-/// Removes the file of a slot that is gone, and the directory behind the last one.
+/// Removes the statistics file of a removed slot, and the directory if it is then empty.
 pub(super) fn remove(application_dir: &Path, instance: InstanceId) {
     let path = path_of(application_dir, instance);
     if let Some(ended) = ended_path(application_dir, instance) {
         // On failure the file is removed below.
         let _ = std::fs::rename(&path, ended);
     }
-    // What cannot be removed is as old as it says, and belongs to no slot.
+    // A leftover file is harmless, since it belongs to no slot.
     let _left = file::remove_if_there(&path);
     if let Some(dir) = path.parent() {
         let _has_others = std::fs::remove_dir(dir);

@@ -1,7 +1,7 @@
-//! The small files of a slot and its directories.
+//! The names, formats and removal of a slot's small files and directories.
 //!
-//! Invariants: they are read as hostile, written whole, and removed only when their names are
-//! known.
+//! File contents are untrusted and are read with a size limit. Only files with known names are ever
+//! removed.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -24,50 +24,49 @@ use crate::sys::file;
 use crate::sys::file::remove_if_there;
 use crate::sys::lock::LOCK_FILE;
 
-/// Below the directory of an application's name, with the slots that name their destination.
+/// The subdirectory of an application directory that holds its slots.
 ///
-/// No application has this name, and no slot.
+/// The name is valid neither as an application name nor as an instance ID.
 pub(crate) const SLOTS_DIR: &str = "@slots";
-/// How the files beside the slots begin whose times say when somebody looked for left slots.
+/// The prefix of marker files whose modification time records the last scan for orphans.
 pub(crate) const LOOKED_PREFIX: &str = "looked-";
-/// Followed by a client's `name`: an empty file beside the slots of each of its destinations, if it
-/// has several.
+/// The prefix of an empty marker file, followed by a client's `name`. A client with several
+/// destinations creates one next to the slots of each.
 const CLIENT_PREFIX: &str = "client-";
-/// One line: where the slot's records are meant to go (see `config::Destination`).
+/// Holds one line with the destination of the slot's records (see `config::Destination`).
 ///
 /// Written once, in both directories.
 pub(crate) const DESTINATION_FILE: &str = "destination";
-/// Longest such line that is read: a URL has at most 64 KiB.
+/// The read limit for [`DESTINATION_FILE`]. A URL has at most 64 KiB.
 const DESTINATION_BYTES_MAX: u64 = 128 << 10;
 /// The arena's file in a slot's ring directory.
 pub(crate) const ARENA_FILE: &str = "arena";
-/// An arena whose header this version cannot read: it waits for one that can.
+/// An arena whose header this version cannot read. It is kept for a version that can.
 pub(crate) const UNREADABLE_ARENA_FILE: &str = "arena.unreadable";
-/// An arena that was read, and had places that were no records: kept for whoever wants to see it.
+/// A recovered arena that had corrupt ranges. It is kept for diagnosis.
 pub(crate) const DAMAGED_ARENA_FILE: &str = "arena.damaged";
-/// In a ring directory that is not its spool's, two lines: where that is, and the owner's name for
-/// itself.
+/// Marks a ring directory whose spool is elsewhere. Its two lines are the spool directory and the
+/// owner's process token.
 ///
-/// The rings count as a slot of their own only if that place is one of ours, and gone although its
-/// neighbours are there.
+/// The rings become a slot of their own only if that directory is under our spool root and is
+/// missing while its parent exists.
 pub(crate) const SPOOL_DIR_FILE: &str = "spool";
-/// Beside an arena that cannot be read, a line for each ring: its number, and up to where it was
-/// read.
+/// Accompanies an unreadable arena. Each line has a ring number and that ring's read position.
 pub(crate) const POSITIONS_FILE: &str = "positions";
-/// Longest such file that is read: 32 bytes for each of as many rings as there can be.
+/// The read limit for [`POSITIONS_FILE`]: 32 bytes for each possible ring.
 const POSITIONS_BYTES_MAX: u64 = 32 * 65_536;
-/// Two lines: the slot's ring directory, and its owner's name for itself (see `sys::process`).
+/// Holds two lines: the slot's ring directory and the owner's process token (see `sys::process`).
 pub(crate) const SLOT_FILE: &str = "slot";
-/// The same while it is written.
+/// The temporary name of [`SLOT_FILE`] while it is written.
 const NEW_SLOT_FILE: &str = "slot.new";
-/// Stands for the owner in the file of a slot that was given up by a living process.
+/// Replaces the owner's token when a running process releases a slot.
 pub(crate) const NOBODY: &str = "-";
-/// Longest file of two names that is read.
+/// The read limit for [`SLOT_FILE`] and [`SPOOL_DIR_FILE`].
 const NAMES_BYTES_MAX: u64 = 2 * libc::PATH_MAX as u64;
 
-/// Removes a directory of a slot that never came to be.
+/// Removes a directory of a slot whose creation failed.
 ///
-/// The reason may have been a lack of descriptors, so this needs none.
+/// The cause may have been a lack of file descriptors, so the removal needs none.
 pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
     let files = [ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE, DESTINATION_FILE, LOCK_FILE];
     for name in files {
@@ -82,8 +81,7 @@ pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Removes what was said of a slot that is gone, and what holds the slots of a name, where
-/// `slot_dir` was the last one.
+/// Removes the statistics file of a removed slot, and its parent directories if they are empty.
 fn remove_unused_above(slot_dir: &Path) {
     let application_dir = application_dir(slot_dir);
     if let Some(instance) = instance_of(slot_dir) {
@@ -91,7 +89,7 @@ fn remove_unused_above(slot_dir: &Path) {
     }
     for dir in slot_dir.ancestors().skip(1).take_while(|dir| dir.starts_with(application_dir)) {
         remove_last_marks(dir);
-        // Others keep it.
+        // This fails while other slots exist.
         let _other_slots = fs::remove_dir(dir);
     }
 }
@@ -101,7 +99,7 @@ pub(super) fn client_mark(folder: &Path, client: &str) -> PathBuf {
     folder.join(format!("{CLIENT_PREFIX}{client}"))
 }
 
-/// The client that the slots in `folder` are marked with.
+/// Returns the client name from the marker file in `folder`, if there is one.
 pub(super) fn marked_client(folder: &Path) -> Option<String> {
     let mut entries = fs::read_dir(folder).ok()?.flatten();
     entries.find_map(|it| Some(it.file_name().to_str()?.strip_prefix(CLIENT_PREFIX)?.to_owned()))
@@ -116,19 +114,19 @@ fn remove_last_marks(dir: &Path) {
         [LOOKED_PREFIX, CLIENT_PREFIX].iter().any(has_prefix)
     };
     if entries().all(is_mark) {
-        // One that somebody has just written keeps the directory for the next one who closes.
+        // A marker that is created concurrently keeps the directory until the next cleanup.
         entries().for_each(|mark| drop(fs::remove_file(mark.path())));
     }
 }
 
-/// The directory of an application's name, in which this slot's directory lies.
+/// Returns the application directory, `<root>/<name>`, that contains `slot_dir`.
 pub(crate) fn application_dir(slot_dir: &Path) -> &Path {
     let above = |dir: &Path| dir.parent().filter(|dir| dir.ends_with(SLOTS_DIR)).is_some();
     let levels = if above(slot_dir) { 2 } else { 1 };
     slot_dir.ancestors().nth(levels).unwrap_or(slot_dir)
 }
 
-/// Whether a directory holds nothing that anybody could miss.
+/// Returns whether `dir` holds only files that carry no records, such as its lock.
 pub(crate) fn is_empty_but_for_the_lock(dir: &Path) -> bool {
     let is_known =
         |name: &OsStr| name == LOCK_FILE || name == DESTINATION_FILE || is_pending_delete(name);
@@ -143,8 +141,7 @@ fn is_pending_delete(name: &OsStr) -> bool {
     name.to_str().is_some_and(|name| name.starts_with(".fuse_hidden") || name.starts_with(".nfs"))
 }
 
-/// Whether a directory holds a file that is a slot's, or a spool's: something to deliver or to
-/// remove.
+/// Returns whether `dir` holds a slot or spool file, which must be delivered or removed.
 pub(crate) fn holds_slot_files(dir: &Path) -> bool {
     let slot_files =
         [ARENA_FILE, UNREADABLE_ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE, LOSSES_FILE];
@@ -153,13 +150,13 @@ pub(crate) fn holds_slot_files(dir: &Path) -> bool {
     entries.any(|entry| is_known(&entry.file_name()) || spool::is_own_file(&entry.path()))
 }
 
-/// Removes a directory that holds nothing but its lock, which goes last.
+/// Removes a directory that holds no data. The lock file is removed last.
 pub(crate) fn remove_empty(dir: &Path) -> io::Result<()> {
     if is_empty_but_for_the_lock(dir) {
         remove_if_there(&dir.join(DESTINATION_FILE))?;
         remove_if_there(&dir.join(LOCK_FILE))?;
         match fs::remove_dir(dir) {
-            // Somebody who clears up was faster, or is at it.
+            // Another process may be removing the directory at the same time.
             Err(error) if !is_gone_or_in_other_hands(&error) => return Err(error),
             _removed_or_not_ours => {}
         }
@@ -168,10 +165,10 @@ pub(crate) fn remove_empty(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes a directory whose lock was removed while it was open.
+/// Removes a directory whose lock file was deleted while open and has now been closed.
 ///
-/// On NFS and FUSE a hidden name is left until then, and sometimes for an instant longer. Then the
-/// next look finds it empty.
+/// NFS and FUSE keep such a file under a hidden name until shortly after the close. If it is still
+/// there, the next scan removes the directory.
 pub(crate) fn remove_emptied(dir: &Path) {
     if fs::remove_dir(dir).is_ok() {
         remove_unused_above(dir);
@@ -186,14 +183,14 @@ fn instance_of(slot_dir: &Path) -> Option<InstanceId> {
     InstanceId::parse(slot_dir.file_name()?.to_str()?)
 }
 
-/// The instances whose directories lie in `dir`.
+/// Lists the instances that have a directory in `dir`.
 pub(crate) fn instances_in(dir: &Path) -> Vec<InstanceId> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     names.filter_map(|name| InstanceId::parse(&name)).collect()
 }
 
-/// The text of a small file; hostile until checked, so a bounded part of a regular file only.
+/// Reads at most `bytes_max` bytes of an untrusted file, which must be a regular file.
 pub(crate) fn read_bounded(path: &Path, bytes_max: u64) -> io::Result<String> {
     let file = file::open_private(path, OpenOptions::new().read(true))?;
     let mut text = String::new();
@@ -201,7 +198,7 @@ pub(crate) fn read_bounded(path: &Path, bytes_max: u64) -> io::Result<String> {
     Ok(text)
 }
 
-/// The two lines of a file that names the slot's other directory, and its owner.
+/// Reads [`SLOT_FILE`] or [`SPOOL_DIR_FILE`]: the slot's other directory and the owner's token.
 pub(crate) fn read_names(path: &Path) -> io::Result<(PathBuf, String)> {
     let text = read_bounded(path, NAMES_BYTES_MAX)?;
     let mut lines = text.split_terminator('\n');
@@ -211,14 +208,14 @@ pub(crate) fn read_names(path: &Path) -> io::Result<(PathBuf, String)> {
     }
 }
 
-/// Says how far an arena was read.
+/// Saves the read position of each ring.
 pub(crate) fn write_positions(ring_dir: &Path, positions: &[SourcePosition]) -> io::Result<()> {
     let rings = SourcePosition::of_source(positions, SourceId::RINGS);
     let lines = rings.map(|(ring, place)| format!("{ring} {place}\n")).collect::<String>();
     fs::write(ring_dir.join(POSITIONS_FILE), lines)
 }
 
-/// How far an arena was read, as far as somebody said so.
+/// Returns the saved ring positions. Missing or malformed entries are skipped.
 pub(crate) fn read_positions(ring_dir: &Path) -> Vec<SourcePosition> {
     let text = read_bounded(&ring_dir.join(POSITIONS_FILE), POSITIONS_BYTES_MAX);
     let position = |line: &str| {
@@ -228,7 +225,7 @@ pub(crate) fn read_positions(ring_dir: &Path) -> Vec<SourcePosition> {
     text.unwrap_or_default().lines().filter_map(position).collect()
 }
 
-/// Says what the records of a slot in the making are meant for.
+/// Writes the destination file of a new slot.
 pub(crate) fn write_destination(
     slot_dir: &Path,
     destination: Option<&Destination>,
@@ -237,38 +234,38 @@ pub(crate) fn write_destination(
     fs::write(slot_dir.join(DESTINATION_FILE), destination.stored() + "\n")
 }
 
-/// Has a disk keep that across a power cut.
+/// Syncs the destination file, so that it survives a power failure.
 pub(crate) fn sync_destination(slot_dir: &Path) -> io::Result<()> {
     fs::File::open(slot_dir.join(DESTINATION_FILE))?.sync_all()
 }
 
-/// What the records of a slot are meant for; none where that is missing or spoiled.
+/// Returns the slot's destination, or `None` if the file is missing or corrupt.
 pub(crate) fn read_destination(slot_dir: &Path) -> Option<Destination> {
     let text = read_bounded(&slot_dir.join(DESTINATION_FILE), DESTINATION_BYTES_MAX).ok()?;
     Destination::parse(text.strip_suffix('\n')?)
 }
 
-/// The text of a file that [`read_names`] reads.
+/// Formats the content that [`read_names`] parses.
 pub(crate) fn names(other_dir: &Path, owner: &str) -> String {
     format!("{}\n{owner}\n", other_dir.display())
 }
 
-/// Says where the slot's rings are, and whose it is.
+/// Records the slot's ring directory and owner.
 pub(crate) fn write_slot_file(spool_dir: &Path, ring_dir: &Path, owner: &str) -> io::Result<()> {
     let text = names(ring_dir, owner);
     let (fresh, path) = (spool_dir.join(NEW_SLOT_FILE), spool_dir.join(SLOT_FILE));
-    // Renamed into place: killed in the middle, the old one stays whole.
+    // The rename is atomic, so a crash leaves the old file intact.
     let written = fs::write(&fresh, &text).and_then(|()| fs::rename(&fresh, &path));
     let Err(error) = written else { return Ok(()) };
     let _in_the_way_of_nothing = remove_if_there(&fresh);
-    // A full disk still takes what is written over a file's own block.
+    // Overwriting an allocated block works even on a full disk.
     overwrite(&path, &text).map_err(|_as_before| error)
 }
 
-/// Writes over a file that is there.
+/// Overwrites an existing file in place.
 ///
-/// Killed in the middle, the first line is as it was, since it rarely changes. Half an owner's name
-/// is nobody's.
+/// A torn write is tolerable: the first line rarely changes, and a partial token matches no
+/// process.
 pub(crate) fn overwrite(path: &Path, text: &str) -> io::Result<()> {
     let mut file = file::open_private(path, OpenOptions::new().write(true))?;
     file.write_all(text.as_bytes())?;

@@ -1,7 +1,4 @@
-//! Slots that others own, for whoever wants to see them: what is there, and whether its process
-//! runs.
-//!
-//! Only looks: takes no lock, changes nothing.
+//! Lists slots and the state of their owners for tools, without locking or changing anything.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -25,52 +22,48 @@ use crate::slots::files::read_names;
 use crate::sys::lock::SlotLock;
 use crate::sys::process;
 
-/// Whether the process whose slot it is runs.
+/// Whether the process that owns a slot is running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Owner {
-    /// It holds the slot's lock, or runs without it.
+    /// The process holds the slot's lock, or is running although it has lost the lock.
     Alive,
-    /// Its process is gone: the slot is left.
+    /// The process has exited, so the slot is an orphan.
     Dead,
-    /// The lock could not be looked at, and why.
+    /// The lock could not be checked, for the given reason.
     Unknown(String),
 }
 
-/// A slot that was found, whoever owns it.
+/// A description of a slot on disk, which any process may own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FoundSlot {
     /// The application's name.
     pub name: String,
     /// The name of the client, if this is one of its several destinations.
     pub client: Option<String>,
-    /// Whose slot it is, or was.
+    /// The instance that created the slot.
     pub instance: InstanceId,
     /// The directory of the spool.
     pub spool_dir: PathBuf,
     /// The directory of the rings.
     pub ring_dir: PathBuf,
-    /// How its owner names itself, which begins with its pid; none where nobody knows. Who adopts a
-    /// slot owns it.
+    /// The owner's process token, which starts with its PID, if known. Adoption changes the owner.
     pub owner_name: Option<String>,
-    /// What its records are meant for; none where nobody knows.
+    /// The destination of the slot's records, if known.
     pub destination: Option<Destination>,
-    /// Bytes of the arena; none where it is gone or out of reach.
+    /// The arena's size, or `None` if it is missing or inaccessible.
     pub arena_bytes: Option<u64>,
-    /// Bytes of an arena whose header nobody could read so far.
+    /// The size of an arena that was set aside because its header is unreadable.
     pub unreadable_arena_bytes: Option<u64>,
-    /// Its process.
+    /// Whether the owning process is running.
     pub owner: Owner,
 }
 
-/// Every slot below the spool root `root`, by name and instance. Passes over all that is no slot.
-///
-/// # Errors
-///
-/// When `root` cannot be listed.
+/// Lists the slots under the spool root `root`, sorted by name and instance. Other entries are
+/// ignored. Fails if `root` cannot be listed.
 pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
     let names = fs::read_dir(root)?.flatten().filter_map(|e| e.file_name().into_string().ok());
     let mut found = Vec::new();
-    // Whoever gives the directory of a name has none in mind that is called so.
+    // If `root` is really an application directory, `@slots` is not an application's name.
     for name in names.filter(|name| name != SLOTS_DIR) {
         for roots in roots_of(root, root, name).searched() {
             found.extend(roots.instances().into_iter().map(|instance| look_at(&roots, instance)));
@@ -80,14 +73,10 @@ pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
     Ok(found)
 }
 
-/// Every slot whose rings are below `root`, also where its spool is elsewhere; and what [`find`]
-/// finds there.
+/// Like [`find`], but also lists slots that have only their rings under `root`.
 ///
-/// Its process sees the directory `seen_as_root` as `/`, which is another one for a container.
-///
-/// # Errors
-///
-/// When `root` cannot be listed.
+/// Recorded spool paths are resolved against `seen_as_root`, the directory that the owning process
+/// sees as `/`. It differs from ours if that process runs in a container.
 pub(crate) fn find_by_rings(root: &Path, seen_as_root: &Path) -> io::Result<Vec<FoundSlot>> {
     let mut found = find(root)?;
     for name in fs::read_dir(root)?.flatten().filter_map(|e| e.file_name().into_string().ok()) {
@@ -111,7 +100,7 @@ fn roots_of(ring: &Path, spool: &Path, name: String) -> Roots {
     Roots { ring, spool, name, adopter: None, is_addressed: true, client: None }
 }
 
-/// The spool root of which `dir` is a part: the directory of a name, of its slots, or of a slot.
+/// Returns the spool root above `dir`, if `dir` is an application, `@slots` or slot directory.
 pub(crate) fn root_above(dir: &Path) -> Option<&Path> {
     let is_part = |name: &OsStr| {
         name == SLOTS_DIR || name.to_str().is_some_and(|name| InstanceId::parse(name).is_some())
@@ -129,7 +118,7 @@ fn look_at(roots: &Roots, instance: InstanceId) -> FoundSlot {
     let bytes = |file: &str| fs::symlink_metadata(ring_dir.join(file)).ok().map(|m| m.len());
     let owner_name = read_names(&spool_dir.join(SLOT_FILE)).ok().map(|(_, owner)| owner);
     let owner_runs = || owner_name.as_deref().is_some_and(process::runs);
-    // The rings of a spool that is out of reach have a lock of their own.
+    // If the spool directory is inaccessible, the ring directory's lock is checked instead.
     let locked = if spool_dir.is_dir() { &spool_dir } else { &ring_dir };
     let owner = match SlotLock::probe(locked) {
         Ok(true) => Owner::Alive,

@@ -1,4 +1,4 @@
-//! The `losses` file of an orphan: the losses of other orphans, which were removed to save space.
+//! The `losses` file of an orphan: the losses of other orphans that were removed to save space.
 //!
 //! Entries are only appended, and each has a checksum, so a torn write costs no earlier entry.
 
@@ -13,11 +13,12 @@ use crate::common::loss::{HEADER_BYTES, Loss};
 use crate::sys::file;
 
 pub(super) const LOSSES_FILE: &str = "losses";
-/// A file with this many entries takes no further orphan.
+/// A file with this many entries does not take the losses of further orphans.
 pub(crate) const LOSSES_FULL: usize = 256;
-/// More than a writer ever produces: an almost full file, and another orphan with a full one.
+/// The hard limit. It exceeds what a writer can produce by appending a full file's entries to an
+/// almost full file.
 const ENTRIES_MAX: usize = 4 * LOSSES_FULL;
-/// The value of a loss report's header, then its CRC-32C.
+/// An entry is the value of a loss report's header, followed by its CRC-32C.
 const ENTRY_BYTES: usize = HEADER_BYTES + 4;
 
 /// The number of entries in the file in `dir`, judged by its length.
@@ -38,7 +39,7 @@ pub(super) fn read(dir: &Path) -> io::Result<Vec<Loss>> {
     Ok(valid.filter_map(|(value, _)| Loss::from_header(value, InstanceId([0; 16]))).collect())
 }
 
-/// Appends `losses`, over the torn entry that an earlier attempt may have left.
+/// Appends `losses`, overwriting a torn entry that an earlier attempt may have left.
 pub(super) fn append(dir: &Path, losses: &[Loss], is_durable: bool) -> io::Result<()> {
     let mut bytes = Vec::new();
     for value in losses.iter().map(Loss::to_header) {

@@ -1,9 +1,8 @@
-//! One look for many: of the processes that would find the same left slots, one looks in each
-//! interval.
+//! Limits orphan scans to about one per interval among processes that would find the same orphans.
 //!
-//! Owns a file beside the rings whose time says when somebody looked last. Whoever finds it as it
-//! was an interval ago looks. So a process that ends, is stopped or slow holds up no other. Where
-//! there is no such file everybody looks.
+//! A marker file's modification time records the last scan. A process scans if that time has not
+//! changed since its previous check, so a stopped or dead process never blocks the others. If the
+//! file is missing, every process scans.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,15 +12,15 @@ use crate::common::checksum;
 use crate::slots::Roots;
 use crate::slots::files::LOOKED_PREFIX;
 
-/// See the module's head.
+/// Decides whether this process performs the next periodic scan.
 pub(crate) struct Lookout {
     mark: PathBuf,
-    /// When somebody had looked, at our last turn.
+    /// The marker's modification time at the previous check.
     seen: Option<SystemTime>,
 }
 
 impl Roots {
-    /// For those that look in the same places and take the same slots.
+    /// Returns a throttle shared by all processes with the same directories and adoption rules.
     pub(crate) fn lookout(&self) -> Lookout {
         let key =
             checksum::crc32c(format!("{} {:?}", self.spool.display(), self.adopter).as_bytes());
@@ -31,8 +30,7 @@ impl Roots {
 }
 
 impl Lookout {
-    /// Whether it is our turn: nobody has looked since the last call. To be called once in an
-    /// interval.
+    /// Returns true if no other process has scanned since the last call. Call it once per interval.
     pub(crate) fn is_our_turn(&mut self) -> bool {
         let looked_at = self.looked_at();
         let is_news = looked_at.is_some() && looked_at != self.seen;
@@ -40,10 +38,10 @@ impl Lookout {
         !is_news
     }
 
-    /// Lets the others skip their next turn.
+    /// Records a scan, so that the other processes skip their next one.
     pub(crate) fn note(&mut self) {
-        // Where it cannot be written others look too. Never empty, so that the file system notes a
-        // change.
+        // If the write fails, the others merely scan too. The content is not empty, so that the
+        // file system updates the modification time.
         let _everybody_looks = fs::write(&self.mark, "looked\n");
         self.seen = self.looked_at();
     }

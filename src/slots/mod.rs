@@ -8,7 +8,7 @@
 //! Both are the same directory unless `spool.dir` is set. `@slots` hides them from the first
 //! release, which takes over every slot directly under `<name>`.
 //!
-//! A slot is orphaned (*left*) when its lock is free and its owner has exited; no timeout is
+//! A slot is an *orphan* when its lock is free and its owner has exited; no timeout is
 //! involved. The next process with the same name *adopts* it: it delivers the records and removes
 //! the slot. Only files with known names are ever removed.
 
@@ -48,30 +48,30 @@ pub(crate) use slot::is_made;
 pub(crate) use sources::SourcesDir;
 pub(crate) use sources::keep_positions;
 
-/// Why no slot could be made.
+/// The reason why a slot could not be created.
 #[derive(Debug, Error)]
 pub enum SlotError {
-    /// A directory or file of the slot.
+    /// An operation on one of the slot's files or directories failed.
     #[error("cannot make the slot {}: {source}", path.display())]
     Io {
-        /// Which.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A directory of the user's choice in which we can never have one.
+    /// A configured directory can never hold a slot, for example because of its permissions.
     #[error(
         "{option}={}: no directory can be made there: {source}. Name one that user {user} may write to",
         path.display()
     )]
     Unusable {
-        /// Which option names it.
+        /// The option that sets the directory.
         option: &'static str,
-        /// What it names.
+        /// The configured directory.
         path: PathBuf,
-        /// What is in the way.
+        /// The underlying error.
         source: io::Error,
-        /// Who we are.
+        /// The effective user ID of this process.
         user: u32,
     },
 }

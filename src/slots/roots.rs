@@ -1,8 +1,8 @@
-//! Where the slots of a name lie, which of them are left, and how one is made or adopted.
+//! Creates slots, finds orphans and adopts them.
 //!
-//! Owns the layout of directories, this release's and the first one's. Also clears up what is no
-//! slot: directories that were never finished, and rings whose spool is gone, which become slots of
-//! their own. What a slot is afterwards is [`Slot`]'s.
+//! This module knows the directory layout of both the current and the first release. It also
+//! removes directories whose creation never finished, and turns rings that have lost their spool
+//! into slots of their own. [`Slot`] manages a slot once it is owned.
 
 use std::fs;
 use std::io;
@@ -53,10 +53,10 @@ use crate::sys::lock::LOCK_FILE;
 use crate::sys::lock::SlotLock;
 use crate::sys::process;
 
-/// Tries to find an instance id whose directory is ours.
+/// How often creation is attempted, since another process's cleanup can interfere with it.
 const CREATE_TRIES_MAX: u32 = 16;
 
-/// What may lie in a ring directory that is not its spool's.
+/// The files that a separate ring directory may contain.
 const RING_FILES: [&str; 7] = [
     LOCK_FILE,
     DESTINATION_FILE,
@@ -67,7 +67,7 @@ const RING_FILES: [&str; 7] = [
     POSITIONS_FILE,
 ];
 
-/// Where slots of one name live.
+/// The directories that hold the slots of one application name.
 #[derive(Clone, Debug)]
 pub(crate) struct Roots {
     /// Directory of arenas; on tmpfs unless the user chose otherwise.
@@ -76,28 +76,27 @@ pub(crate) struct Roots {
     pub spool: PathBuf,
     /// The application's name: a directory below each root.
     pub name: String,
-    /// Where we send to, which our slots name, and what is ours to adopt. None for whoever only
-    /// looks.
+    /// The destination of new slots, and the rule for which orphans to adopt. `None` for tools that
+    /// only inspect slots.
     pub(super) adopter: Option<Arc<Adopter>>,
-    /// Whether slots lie where they name their destination, and not where the first release put
-    /// them.
+    /// True for the current layout, in which slots are under `@slots` and record their destination.
+    /// False for the first release's layout.
     pub(super) is_addressed: bool,
     /// The client's name, if these are the roots of one of several destinations.
     pub(super) client: Option<String>,
 }
 
 impl Roots {
-    /// The roots for these settings; `None` stands for the default.
+    /// A directory of `None` selects the default.
     pub(crate) fn new(ring_dir: Option<&Path>, spool_dir: Option<&Path>, name: &str) -> Self {
-        // Absolute, for hosts that change their directory later; as it is where that cannot be
-        // told.
+        // The host may change its working directory later, so paths are made absolute if possible.
         let absolute = |dir: &Path| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
         let ring = ring_dir.map_or_else(default_root, absolute);
         let spool = spool_dir.map_or_else(|| ring.clone(), absolute);
         Self { ring, spool, name: name.to_owned(), adopter: None, is_addressed: true, client: None }
     }
 
-    /// Those of a client with these settings.
+    /// Returns the directories of a client with `settings`.
     pub(crate) fn of(settings: &Settings) -> Self {
         let (ring, spool) = (&settings.ring, &settings.spool);
         let roots = Self::new(ring.dir.as_deref(), spool.dir.as_deref(), &settings.client.name);
@@ -105,16 +104,16 @@ impl Roots {
         Self { client, ..roots }.of_adopter(Adopter::new(settings))
     }
 
-    /// The same for a client that sends somewhere.
+    /// Sets the destination and the rule for which orphans to adopt.
     pub(crate) fn of_adopter(self, adopter: Adopter) -> Self {
         Self { adopter: Some(Arc::new(adopter)), ..self }
     }
 
-    /// All roots to search for left slots of the name.
+    /// Returns all locations to search for orphans.
     ///
-    /// These are our own, and those beside the rings where that is another directory. There is what
-    /// processes without `spool.dir` left, and what a disk had no room for. Behind each comes where
-    /// the first release had them.
+    /// If `spool.dir` is set, the ring root is searched too. It holds the slots of processes that
+    /// ran without `spool.dir` or found the disk full. Each location is followed by its equivalent
+    /// in the first release's layout.
     pub(crate) fn searched(&self) -> Vec<Roots> {
         let beside_rings = Roots { spool: self.ring.clone(), ..self.clone() };
         let others = (self.ring != self.spool).then_some(beside_rings);
@@ -126,15 +125,15 @@ impl Roots {
         Roots { is_addressed: false, ..self.clone() }
     }
 
-    /// Makes a slot under a fresh random id and locks it.
+    /// Creates and locks a slot with a new random ID.
     ///
-    /// A directory that cannot be made (a full disk, a read-only one) is no error: the host must
-    /// start. [`Slot::tend`] makes it later.
+    /// Failing to create a directory, as on a full or read-only disk, is not an error, because the
+    /// host must still start. [`Slot::tend`] tries again later.
     pub(crate) fn create(&self) -> Result<Slot, SlotError> {
         self.create_for(self.adopter.as_ref().map(|adopter| adopter.destination()))
     }
 
-    /// Makes a slot under a given ID, so that a simulation can be repeated.
+    /// Creates a slot with a given ID, so that a simulation is reproducible.
     #[cfg(test)]
     pub(crate) fn create_as(&self, instance: InstanceId) -> Slot {
         self.try_create(instance, self.adopter.as_ref().map(|adopter| adopter.destination())).0
@@ -146,19 +145,19 @@ impl Roots {
                 (slot, true) => slot.discard(),
                 (slot, false) => {
                     if self.adopter.as_ref().is_some_and(|adopter| adopter.outlives_power_cuts()) {
-                        // What a disk refuses now it refuses later, where that counts.
+                        // If the disk fails, the spool's own syncs will fail too and are reported.
                         let _unsynced = sync_destination(&slot.spool_dir);
                     }
                     return Ok(slot);
                 }
             }
         }
-        // A place that is never found can never be made, such as one below /proc.
+        // A persistent `NotFound` is no race: the path is unusable, like one under /proc.
         Ok(self.try_create(random_instance()?, destination).0)
     }
 
-    /// As [`Roots::create`], with the destination of `other` and its rings on the same file system,
-    /// so that an arena can move.
+    /// Like [`Roots::create`], but with the destination and ring root of `other`, so that its arena
+    /// can be renamed into the new slot.
     pub(crate) fn create_beside_rings_of(&self, other: &Slot) -> Result<Slot, SlotError> {
         let ring = application_dir(&other.ring_dir).parent().unwrap_or(&self.ring);
         let roots = Roots { ring: ring.to_owned(), ..self.clone() };
@@ -168,8 +167,8 @@ impl Roots {
         }
     }
 
-    /// The slot as far as it could be made; true where another process was in the way, so that
-    /// another try helps.
+    /// Creates as much of the slot as possible. The flag is true if another process interfered, so
+    /// that a retry may succeed.
     fn try_create(&self, instance: InstanceId, destination: Option<&Destination>) -> (Slot, bool) {
         let mut slot = Slot {
             instance,
@@ -187,13 +186,14 @@ impl Roots {
             false => slot.make_ring_dir(),
         };
         crash_point(Point::SlotMade);
-        // A sibling that clears up, or that closes and takes the name's empty directory along.
+        // `NotFound` means that another process removed the new directory or its empty parent.
         let is_disturbance = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
         let was_disturbed = [spool, ring].into_iter().any(|made| made.is_err_and(is_disturbance));
         (slot, was_disturbed)
     }
 
-    /// Adopts a left slot. None where its owner lives; what cannot be read is left as it is.
+    /// Locks an orphan and becomes its owner. Returns `None` if its owner is running, another
+    /// process has adopted it, or its files are inaccessible.
     pub(crate) fn adopt(&self, instance: InstanceId) -> Option<Slot> {
         if !self.may_be_adopted(instance) {
             return None;
@@ -219,16 +219,16 @@ impl Roots {
         })
     }
 
-    /// Whether a slot is neither this process's own nor one that is being made.
+    /// Returns whether the slot has something to recover and its recorded owner is not running.
     fn may_be_adopted(&self, instance: InstanceId) -> bool {
-        // The kernel gives a process every record lock that the process itself holds, so another
-        // copy of this library in it would not be stopped by ours. And it takes a lock from a
-        // process that closes the lock's file, as one does that copies its own state directory.
-        // Both are known by their owner's name.
+        // The lock alone is not enough. POSIX record locks do not exclude a second copy of this
+        // library in the same process. A process also loses its lock if it closes any descriptor of
+        // the file, for example while copying its state directory.
         let spool_dir = self.spool_dir(instance);
         match read_names(&spool_dir.join(SLOT_FILE)) {
             Ok((_, owner)) => !process::runs(&owner),
-            // What others left there, and the quarantine, keep the directory, and wait for nobody.
+            // Without a slot file, only known files count. Unrelated files and the quarantine need
+            // no recovery.
             Err(_) => {
                 is_gone(&spool_dir)
                     || holds_slot_files(&spool_dir)
@@ -237,12 +237,12 @@ impl Roots {
         }
     }
 
-    /// Every slot of the name, whoever owns it.
+    /// Lists all slots of the application, including those of running processes.
     pub(crate) fn instances(&self) -> Vec<InstanceId> {
         self.instances_where(|_any| true)
     }
 
-    /// The left slots of the name. Most slots are not left, so their locks are looked at first.
+    /// Lists the application's orphans. Locks are checked first, since that rules out most slots.
     pub(crate) fn left_slots(&self) -> Vec<InstanceId> {
         let is_free = |dir: &Path| !SlotLock::probe(dir).unwrap_or(false);
         let mut instances = self.instances_where(is_free);
@@ -250,7 +250,7 @@ impl Roots {
         instances
     }
 
-    /// Whether a left slot is ours to adopt, below any of the [searched](Self::searched) roots.
+    /// Returns whether any [searched](Self::searched) location has an orphan for this client.
     pub(crate) fn has_left_slots(&self) -> bool {
         self.searched().iter().any(|roots| {
             let is_ours = |instance| roots.may_be_adopted(instance) && roots.is_ours(instance);
@@ -260,7 +260,8 @@ impl Roots {
         })
     }
 
-    /// The names with orphans of additional destinations that `client` once had and has no more.
+    /// Returns the names of additional destinations that `client` no longer has but that left
+    /// orphans.
     pub(crate) fn removed_destinations(&self, client: &Settings) -> Vec<String> {
         let (prefix, mut removed) = (format!("{}-", self.name), Vec::new());
         let is_orphan = |dir: &Path| {
@@ -289,7 +290,7 @@ impl Roots {
         removed
     }
 
-    /// Whether a slot still has its arena, where we would put it.
+    /// Returns whether the slot has an arena under our ring root.
     pub(crate) fn has_arena(&self, instance: InstanceId) -> bool {
         self.ring_dir(instance).join(ARENA_FILE).exists()
     }
@@ -301,8 +302,8 @@ impl Roots {
         instances
     }
 
-    /// The sealed orphans of our destination with the bytes of their segments, oldest first. Empty
-    /// unless there are more than `count_min` slots.
+    /// Lists our destination's orphans that have no arena left, oldest first, with the size of
+    /// their segments. Returns nothing unless there are more than `count_min` slots.
     pub(crate) fn sealed_orphans(&self, count_min: usize) -> Vec<(InstanceId, u64)> {
         let mut instances = instances_in(&self.folder(&self.spool));
         if instances.len() <= count_min {
@@ -316,12 +317,13 @@ impl Roots {
         instances.into_iter().map(|it| (it, spool::occupied_bytes(&self.spool_dir(it)))).collect()
     }
 
-    /// How many losses of removed orphans a slot holds.
+    /// Returns how many losses the slot has inherited from removed orphans.
     pub(crate) fn inherited_loss_count(&self, instance: InstanceId) -> usize {
         inherited::count(&self.spool_dir(instance))
     }
 
-    /// Includes the orphans of other standard streams, which no process may ever deliver.
+    /// Returns whether the slot is an orphan whose space this client may reclaim. That includes
+    /// orphans written for another standard stream, which no process may ever deliver.
     fn is_reclaimable(&self, instance: InstanceId) -> bool {
         let is_of_our_url = || {
             let both = self.adopter.as_ref().zip(self.destination(instance));
@@ -350,13 +352,13 @@ impl Roots {
         instances
     }
 
-    /// Makes slots of rings whose spool was deleted or never came to be, unless their owner lives.
+    /// Turns the rings of dead processes into slots if their spool was deleted or never created.
     ///
-    /// They are beside the rings then, since the disk may have no room for a directory.
+    /// The new slot stays in the ring directory, since the spool's disk may be full.
     pub(crate) fn make_slots_of_lost_rings(&self) {
         for roots in [self.clone(), self.of_first_release()] {
             for instance in roots.lost_rings() {
-                // Tried again at the next look.
+                // The next scan retries after a failure.
                 let _kept = roots.make_slot_of_rings(instance);
             }
         }
@@ -366,11 +368,11 @@ impl Roots {
         let dir = &self.ring_dir(instance);
         let Some(_lock) = SlotLock::acquire(dir)? else { return Ok(()) };
         if !self.has_lost_its_spool(instance) {
-            // Its owner has made it meanwhile, and died.
+            // The owner created the spool after the first check and then died.
             return Ok(());
         }
         write_slot_file(dir, dir, NOBODY)?;
-        // Last: by one of the two files somebody finds them.
+        // This file is removed last, so that one of the two always makes the rings discoverable.
         remove_if_there(&dir.join(SPOOL_DIR_FILE))
     }
 
@@ -383,8 +385,8 @@ impl Roots {
         rings
     }
 
-    /// Whether the spool of these rings was deleted. Ours lies beside where it was, so that file
-    /// system is there.
+    /// Returns whether the spool of these rings was deleted. Its parent directory must exist, which
+    /// rules out a file system that is merely not mounted.
     fn has_lost_its_spool(&self, instance: InstanceId) -> bool {
         let spool_dir = self.spool_dir(instance);
         let recorded = || read_names(&self.ring_dir(instance).join(SPOOL_DIR_FILE));
@@ -394,10 +396,9 @@ impl Roots {
             && spool_dir.parent().is_some_and(Path::is_dir)
     }
 
-    /// Removes directories whose makers died before others could see them, and those whose adopters
-    /// died before they were gone.
+    /// Removes directories left by a process that died while creating or removing a slot.
     ///
-    /// Neither has a file that says whose it is, and nothing is in them.
+    /// Such directories hold no records.
     pub(crate) fn remove_unfinished(&self) {
         let Ok(entries) = fs::read_dir(self.folder(&self.spool)) else { return };
         let ours = unfinished_extension(&process::token());
@@ -406,12 +407,13 @@ impl Roots {
             let is_in_the_making = path.extension().is_some_and(|e| e == UNFINISHED_EXTENSION)
                 && name.is_some_and(|name| !name.ends_with(&ours));
             let is_slot = name.is_some_and(|name| InstanceId::parse(name).is_some());
-            // Most are alive, which the lock alone tells.
+            // Checking the lock first cheaply rules out the slots of running processes.
             let is_free = || !SlotLock::probe(&path).unwrap_or(false);
             let is_empty = || is_free() && is_empty_but_for_the_lock(&path);
             let is_unused = || is_in_the_making || is_slot && is_empty();
-            // A living maker that has not come to lock it yet is refused the lock, and makes
-            // another one. One that had it may have died since the first look, and left something.
+            // A running creator that has not locked the directory yet fails to and starts over. The
+            // content is checked again under the lock, because an owner may have written to it and
+            // died since the first check.
             if is_unused()
                 && fs::remove_dir(&path).is_err()
                 && let Ok(Some(lock)) = SlotLock::acquire(&path)
@@ -424,7 +426,7 @@ impl Roots {
         }
     }
 
-    /// Bytes of spools that other slots of our destination occupy, by their files.
+    /// Returns the total size of the spool files in our destination's other slots.
     pub(crate) fn bytes_beside(&self, own: InstanceId) -> u64 {
         let bytes_in = |roots: Roots| -> u64 {
             let others = instances_in(&roots.folder(&roots.spool)).into_iter();
@@ -440,25 +442,25 @@ impl Roots {
         orphans.retain(|instance| self.is_our_orphan(*instance));
         let files = [ARENA_FILE, LEDGER_FILE, SLOT_FILE, DESTINATION_FILE];
         let paths = orphans.into_iter().flat_map(|it| files.map(|f| self.spool_dir(it).join(f)));
-        // An arena is sparse, so its length says nothing.
+        // An arena is a sparse file, so allocated blocks are counted instead of lengths.
         paths.filter_map(|path| path.metadata().ok()).map(|it| it.blocks() * BLOCK_BYTES).sum()
     }
 
-    /// Whether what a slot holds may go where we send to. It may where nobody knows what it was
-    /// meant for.
+    /// Returns whether this client may deliver the slot's records. It may if their destination is
+    /// unknown.
     pub(crate) fn is_ours(&self, instance: InstanceId) -> bool {
         let Some(adopter) = &self.adopter else { return true };
         self.destination(instance).is_none_or(|destination| adopter.takes(&destination))
     }
 
     pub(super) fn destination(&self, instance: InstanceId) -> Option<Destination> {
-        // Of rings whose spool is gone only they themselves tell.
+        // If the spool is gone, only the ring directory still has the destination.
         let dirs = [self.spool_dir(instance), self.ring_dir(instance)];
         self.is_addressed.then(|| dirs.iter().find_map(|dir| read_destination(dir))).flatten()
     }
 
-    /// The ring directory that the slot's file names. Where the file is missing or spoiled, the
-    /// rings are most likely where we would put them.
+    /// Returns the ring directory recorded in the slot file. If that is missing or invalid, it
+    /// falls back to the directory under our ring root.
     pub(super) fn recorded_ring_dir(&self, instance: InstanceId) -> PathBuf {
         let recorded = read_names(&self.spool_dir(instance).join(SLOT_FILE));
         let recorded = recorded.map(|(ring_dir, _)| ring_dir);
@@ -474,7 +476,7 @@ impl Roots {
         self.folder(&self.spool).join(instance.to_string())
     }
 
-    /// The directory of the name's slots below `root`.
+    /// Returns the directory under `root` that contains the application's slots.
     pub(super) fn folder(&self, root: &Path) -> PathBuf {
         let application_dir = root.join(&self.name);
         if self.is_addressed { application_dir.join(SLOTS_DIR) } else { application_dir }
@@ -488,18 +490,18 @@ pub(super) fn random_instance() -> Result<InstanceId, SlotError> {
     Ok(InstanceId(bytes))
 }
 
-/// Whether there is certainly no such directory: a disk that fails says nothing.
+/// Returns true only if `dir` is known not to exist. An I/O error proves nothing.
 fn is_gone(dir: &Path) -> bool {
     matches!(dir.try_exists(), Ok(false))
 }
 
-/// Whether `dir` holds rings of a slot whose spool lies elsewhere.
+/// Returns whether `dir` holds only the rings of a slot whose spool is elsewhere.
 ///
-/// That slot is adopted from there, with the positions that its spool tells. Unreadable rings whose
-/// spool is gone are a slot of their own.
+/// Such a slot is adopted through its spool, which has the ring positions. An unreadable arena
+/// whose spool is gone counts as a slot of its own.
 fn is_ring_directory_only(dir: &Path) -> bool {
-    // Where it cannot be looked into, for want of descriptors, say, the next look tells. Taken for
-    // a slot, its rings would part from their spool.
+    // If the directory cannot be listed, it is skipped until the next scan. Treating it as a slot
+    // could separate the rings from their spool.
     let entries = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let Ok(entries) = entries else { return true };
     let has = |file: &str| entries.iter().any(|entry| entry.file_name() == *file);
@@ -508,9 +510,9 @@ fn is_ring_directory_only(dir: &Path) -> bool {
     !is_alone && entries.iter().all(is_ring_file)
 }
 
-/// Refuses a directory of the user's choice in which we can never have one for `name`.
+/// Fails if a configured directory can never hold a slot for `name`.
 ///
-/// A full disk or a read-only one is no reason: that may pass.
+/// A full or read-only disk is accepted, since that may be temporary.
 pub(crate) fn check_chosen(
     dirs: [(&'static str, Option<&Path>); 2],
     name: &str,
@@ -526,8 +528,8 @@ pub(crate) fn check_chosen(
     Ok(())
 }
 
-/// How many slots lie in the root of the slot directory `dir`, of all names. Sealed orphans do
-/// not count, since they take next to no space beyond their records.
+/// Counts the slots of all applications under the root of the slot directory `dir`. Orphans without
+/// an arena are excluded, since they need almost no space beyond their records.
 pub(crate) fn count_beside(dir: &Path) -> u64 {
     let root = application_dir(dir).parent().map(fs::read_dir);
     let names = root.into_iter().flatten().flatten().flatten().map(|name| name.path());
@@ -540,8 +542,8 @@ pub(crate) fn count_beside(dir: &Path) -> u64 {
     slots.filter(|slot| !is_sealed(slot)).count() as u64
 }
 
-/// Where slots live by default: a directory of ours on the system's tmpfs, else below the temporary
-/// one.
+/// Returns the default root: a per-user directory in `/dev/shm` if that is a tmpfs, and otherwise
+/// in the temporary directory.
 pub(crate) fn default_root() -> PathBuf {
     let shared_memory = Path::new("/dev/shm");
     let is_tmpfs = FileSystem::of(shared_memory).is_ok_and(|system| system.is_tmpfs());
@@ -549,16 +551,16 @@ pub(crate) fn default_root() -> PathBuf {
     own_root_in(&parent, file::effective_user(), &process::user_outside())
 }
 
-/// The directory of `user`.
+/// Returns the root for `user` under `parent`.
 ///
-/// Containers of several people that share a tmpfs may all have this user. Whoever finds that name
-/// taken adds who they are outside.
+/// Containers that share a tmpfs may map different host users to the same ID. If another user owns
+/// the usual directory, the host identity `outside` is appended to the name.
 fn own_root_in(parent: &Path, user: u32, outside: &str) -> PathBuf {
     let usual = parent.join(format!("logdrive-{user}"));
     let other = parent.join(format!("logdrive-{user}-{outside}"));
     let owner = |path: &Path| fs::symlink_metadata(path).map(|metadata| metadata.uid()).ok();
     let is_taken = owner(&usual).is_some_and(|owner| owner != user);
-    // Once begun it stays, also when the other one is gone.
+    // Once the alternative exists it stays in use, even if the usual name becomes free.
     if is_taken || owner(&other) == Some(user) { other } else { usual }
 }
 

@@ -1,6 +1,6 @@
-//! A slot that this process owns: how its directories come to be, and how they go.
+//! Creates, repairs and removes the directories of a slot that this process owns.
 //!
-//! Invariant: a directory is ours from the instant at which others can see it.
+//! Invariant: a spool directory is locked before other processes can see it under its final name.
 
 use std::fs;
 use std::io;
@@ -40,14 +40,14 @@ use crate::sys::file::remove_if_there;
 use crate::sys::lock::SlotLock;
 use crate::sys::process;
 
-/// Of a spool's directory while it is made: nobody takes that for a slot.
+/// The extension of a spool directory under construction, which hides it from scans for slots.
 pub(super) const UNFINISHED_EXTENSION: &str = "new";
 
 /// A slot that this process owns. Its locks are released when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Slot {
     pub(super) instance: InstanceId,
-    /// None where nobody knows: a slot of the first release.
+    /// `None` if unknown, as for a slot of the first release.
     pub(super) destination: Option<Destination>,
     /// The client's name, if it has several destinations.
     pub(super) client: Option<String>,
@@ -55,44 +55,41 @@ pub(crate) struct Slot {
     pub(super) spool_dir: PathBuf,
     pub(super) owner: String,
     pub(super) ring_lock: Option<SlotLock>,
-    /// None where the directory could not be made so far. The newest one is last.
+    /// Empty until the spool directory has been created. The current lock is last.
     ///
-    /// Those before it are of directories that were moved away. Nobody may adopt them as long as
-    /// we live.
+    /// Earlier locks belong to directories that were moved away. They are kept so that no process
+    /// adopts those directories while this one runs.
     pub(super) spool_locks: Vec<SlotLock>,
 }
 
 impl Slot {
-    /// Whose slot it is.
     pub(crate) fn instance(&self) -> InstanceId {
         self.instance
     }
 
-    /// Whether its spool takes room in the same place.
+    /// Returns whether both spools are in the same application directory.
     pub(crate) fn lies_beside(&self, other: &Slot) -> bool {
         self.application_dir() == other.application_dir()
     }
 
-    /// The directory of its application's name, below the spool root.
+    /// Returns `<spool root>/<name>`.
     pub(crate) fn application_dir(&self) -> &Path {
         application_dir(&self.spool_dir)
     }
 
-    /// The directory of the spool.
     pub(crate) fn spool_dir(&self) -> &Path {
         &self.spool_dir
     }
 
-    /// The arena's path.
     pub(crate) fn arena_path(&self) -> PathBuf {
         self.ring_dir.join(ARENA_FILE)
     }
 
-    /// Makes the slot's directories where they could not be made before, or are gone. True where
-    /// that of the spool is there.
+    /// Creates the slot's directories if they are missing. Returns whether the spool directory
+    /// exists.
     pub(crate) fn tend(&mut self) -> bool {
         if self.ring_dir != self.spool_dir && !is_made(&self.ring_dir) {
-            // Rings are looked for there, and made, a second later.
+            // After a failure, the next call tries again.
             let _tried_again = self.make_ring_dir();
         }
         if !self.spool_locks.is_empty() && self.spool_dir.join(SLOT_FILE).exists() {
@@ -101,10 +98,11 @@ impl Slot {
         self.make_spool_dir().is_ok()
     }
 
-    /// Goes on below `roots`: the process became another user, to whom the old directories are
-    /// closed.
+    /// Moves the slot to `roots` after the process has changed its user and lost access to the old
+    /// directories.
     ///
-    /// Those are left to whoever may open them. Where one is in the way, it gets another name.
+    /// The old directories are left for a process that can open them. If one occupies the new path,
+    /// it is renamed.
     pub(crate) fn move_to(&mut self, roots: &Roots) {
         let (ring_dir, spool_dir) = (roots.ring_dir(self.instance), roots.spool_dir(self.instance));
         for dir in [&ring_dir, &spool_dir] {
@@ -112,7 +110,7 @@ impl Slot {
             if fs::symlink_metadata(dir).is_ok_and(|metadata| !is_ours(metadata))
                 && let Ok(other) = random_instance()
             {
-                // Where that is forbidden, the spool goes on in memory, and says so.
+                // If this fails, the spool falls back to memory and warns about it.
                 let _in_the_way = fs::rename(dir, dir.with_file_name(other.to_string()));
             }
         }
@@ -130,11 +128,12 @@ impl Slot {
         Ok(())
     }
 
-    /// Under a name that is no slot's, then renamed: the lock stays with the file.
+    /// Builds the directory under a temporary name and then renames it, which preserves the lock.
     pub(super) fn make_spool_dir(&mut self) -> io::Result<()> {
         let fresh = self.unfinished_dir();
         file::create_private_directory(&fresh)?;
-        // First the lock: whoever removes what was left unfinished holds it to the end.
+        // The lock comes first, because a process that removes unfinished directories holds it
+        // throughout.
         let lock = SlotLock::acquire(&fresh)?.ok_or(io::ErrorKind::NotFound)?;
         self.mark_client(&fresh)?;
         write_destination(&fresh, self.destination.as_ref())?;
@@ -156,7 +155,7 @@ impl Slot {
         self.spool_dir.with_extension(unfinished_extension(&self.owner))
     }
 
-    /// Gives the arena to another slot, in one step.
+    /// Atomically moves the arena to another slot.
     pub(crate) fn move_arena(&self, to: &Slot) -> io::Result<()> {
         fs::rename(self.arena_path(), to.arena_path())
     }
@@ -166,16 +165,16 @@ impl Slot {
         remove_if_there(&self.arena_path())
     }
 
-    /// Keeps an arena that cannot be read, and how far it was read before: its spool may be gone
-    /// when somebody can.
+    /// Renames an unreadable arena and saves its ring positions, because the spool that has them
+    /// may be gone by the time another version can read the arena.
     pub(crate) fn set_arena_aside(&self, positions: &[SourcePosition]) -> io::Result<()> {
         write_positions(&self.ring_dir, positions)?;
         fs::rename(self.arena_path(), self.ring_dir.join(UNREADABLE_ARENA_FILE))
     }
 
-    /// Puts an arena back that was set aside, for another try. False where there is none.
+    /// Restores an arena that was set aside, for another attempt. Returns false if there is none.
     ///
-    /// Where no spool told `positions`, those that were kept with it are added.
+    /// If `positions` is empty, it is filled with the positions saved with the arena.
     pub(crate) fn take_arena_back(&self, positions: &mut Vec<SourcePosition>) -> io::Result<bool> {
         if positions.is_empty() {
             *positions = read_positions(&self.ring_dir);
@@ -192,7 +191,7 @@ impl Slot {
         self.ring_dir.join(UNREADABLE_ARENA_FILE).exists()
     }
 
-    /// Keeps an arena that was damaged, under another name.
+    /// Renames a corrupt arena, so that it is kept for diagnosis.
     pub(crate) fn keep_damaged_arena(&self) -> io::Result<()> {
         fs::rename(self.arena_path(), self.ring_dir.join(DAMAGED_ARENA_FILE))
     }
@@ -207,18 +206,17 @@ impl Slot {
         inherited::append(&self.spool_dir, losses, is_durable)
     }
 
-    /// Removes a slot that was never used: its owner could not start. A spool in it stays.
+    /// Removes an unused slot after the client failed to start. Spool files are kept.
     pub(crate) fn discard(self) {
-        // What stays is removed by the next process of this name. The error that counts is why we
-        // did not start.
+        // Errors are ignored in favor of the startup error. The next process removes any leftovers.
         let dirs = [&self.ring_dir, &self.spool_dir, &self.unfinished_dir()];
         let _left_for_the_next = dirs.map(|dir| remove_unused(dir));
     }
 
-    /// Removes the slot after its spool's files were removed.
+    /// Removes the slot. The spool's files must already be removed.
     ///
-    /// The directory that others find the slot by goes last. One that holds anything unknown stays.
-    /// All of it stays where its rings wait for somebody who can read them.
+    /// The spool directory goes last, because scans find the slot through it. A directory with
+    /// unknown files is kept, and so is the whole slot if it has an unreadable arena.
     pub(crate) fn remove(mut self) -> io::Result<()> {
         if self.has_unreadable_arena() {
             return Ok(());
@@ -229,7 +227,7 @@ impl Slot {
             remove_if_there(&self.ring_dir.join(SPOOL_DIR_FILE))?;
             remove_empty(&self.ring_dir)?;
         }
-        // Of a disk that was full to the end.
+        // This directory remains if the disk was too full to finish creating it.
         remove_unused(&self.unfinished_dir())?;
         remove_if_there(&self.spool_dir.join(LOSSES_FILE))?;
         remove_if_there(&self.spool_dir.join(SLOT_FILE))?;
@@ -246,7 +244,7 @@ impl Drop for Slot {
         if self.owner != process::token() {
             return;
         }
-        // Where it cannot be given up, this process's end gives it up.
+        // If the owner cannot be cleared, the slot becomes an orphan when this process exits.
         if self.spool_dir.join(SLOT_FILE).exists() {
             let _kept = write_slot_file(&self.spool_dir, &self.ring_dir, NOBODY);
         }
@@ -254,14 +252,16 @@ impl Drop for Slot {
     }
 }
 
-/// Whether the slot directory `dir` is there, with the file that says whose it is.
+/// Returns whether the slot directory `dir` exists and has a file that records its owner.
 pub(crate) fn is_made(dir: &Path) -> bool {
     [SLOT_FILE, SPOOL_DIR_FILE].iter().any(|file| dir.join(file).exists())
 }
 
-/// Says whose it is, for another copy of this library in the same process.
+/// Returns an extension that includes the owner, so that another copy of this library in the same
+/// process leaves the directory alone.
 ///
-/// The kernel would give that one our lock, and take it from both when one of them is closed.
+/// The lock cannot protect it: that copy would be granted the lock, and would release it for both
+/// by closing the file.
 pub(super) fn unfinished_extension(owner: &str) -> String {
     format!("{}.{UNFINISHED_EXTENSION}", owner.replace(' ', "-"))
 }

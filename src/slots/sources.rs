@@ -1,7 +1,7 @@
-//! What the sources of a name keep beside its slots: how far each of them was read.
+//! Preserves the read positions of a sidecar's sources when their spool is adopted.
 //!
-//! A slot's newest group may know more of that than anything else. So whoever opens the spool of a
-//! dead process keeps it here first, by the slot's name, for the spool goes when it is delivered.
+//! A dead process's last commit may have newer positions than its checkpoints. The spool is removed
+//! after delivery, so the adopting process first saves them in a file named after the slot.
 
 use std::fs;
 use std::io;
@@ -19,40 +19,35 @@ use crate::slots::slot::is_made;
 use crate::sys::file;
 use crate::sys::file::sync_directory;
 
-/// Beside the directory of the slots, with a file for each slot whose positions were kept.
+/// A subdirectory of the application directory, with one file per adopted slot.
 const SOURCES_DIR: &str = "@sources";
-/// The end of such a file while it is written.
+/// The suffix of a positions file while it is written.
 const UNFINISHED_SUFFIX: &str = ".new";
-/// Longest such file that is read: 48 bytes for each of a million parts.
+/// The read limit for a positions file: a million entries of 48 bytes.
 const POSITIONS_BYTES_MAX: u64 = 48 << 20;
 
-/// Where the sources of a name keep their positions.
+/// The directory in which an application's sources keep their read positions.
 #[derive(Clone, Debug)]
 pub(crate) struct SourcesDir {
     application_dir: PathBuf,
 }
 
 impl SourcesDir {
-    /// That of a slot's name.
+    /// Returns the directory for the application that `slot` belongs to.
     pub(crate) fn of(slot: &Slot) -> Self {
         Self { application_dir: slot.application_dir().to_owned() }
     }
 
-    /// The directory itself.
     pub(crate) fn path(&self) -> PathBuf {
         self.application_dir.join(SOURCES_DIR)
     }
 
-    /// Whether a slot is still there, with all that it knows.
+    /// Returns whether the slot of `instance` still exists.
     pub(crate) fn has_slot(&self, instance: InstanceId) -> bool {
         is_made(&self.application_dir.join(SLOTS_DIR).join(instance.to_string()))
     }
 
-    /// What was kept of a slot; none where nobody has opened it.
-    ///
-    /// # Errors
-    ///
-    /// What the system says of a file that is there.
+    /// Returns the positions saved from a slot, or `None` if it has not been adopted yet.
     pub(crate) fn kept(&self, instance: InstanceId) -> io::Result<Option<Vec<SourcePosition>>> {
         match read_bounded(&self.path().join(instance.to_string()), POSITIONS_BYTES_MAX) {
             Ok(text) => Ok(Some(text.lines().filter_map(parse).collect())),
@@ -61,34 +56,32 @@ impl SourcesDir {
         }
     }
 
-    /// Removes all that was kept, which the positions themselves have now.
+    /// Removes all saved positions. Call it once the checkpoints include them.
     pub(crate) fn forget_kept(&self) {
         let entries = fs::read_dir(self.path()).into_iter().flatten().flatten();
         for entry in entries {
             let name = entry.file_name().into_string().unwrap_or_default();
             if InstanceId::parse(name.trim_end_matches(UNFINISHED_SUFFIX)).is_some() {
-                // One that stays is looked at again, and has nothing new.
+                // A file that remains is harmless: it is read again and has no newer positions.
                 let _left = fs::remove_file(entry.path());
             }
         }
     }
 }
 
-/// Keeps how far other sources than rings were read, by the newest group of a slot.
+/// Saves the source positions from a slot's last commit, except for those of rings.
 ///
-/// The first word counts: later groups are of whoever adopted the slot.
-///
-/// # Errors
-///
-/// What the system says; then the slot's spool must stay.
+/// An existing file is kept, because later commits come from an adopting process. On error, the
+/// caller must not remove the spool.
 pub(crate) fn keep_positions(slot: &Slot, positions: &[SourcePosition]) -> io::Result<()> {
+    // These sources restart their positions with each run.
     let of_one_run = [SourceId::RINGS, SourceId::INBOX, SourceId::RECORDER, SourceId::CRASH];
     let is_lasting = |source| !of_one_run.contains(&source);
     let others = positions.iter().filter(|position| is_lasting(position.part.source));
     let text: String = others.map(line).collect();
     let dir = SourcesDir::of(slot).path();
     let path = dir.join(slot.instance().to_string());
-    // An empty word is one too, for whoever waits for it.
+    // An empty file is written too if the directory exists, since a sidecar may be waiting for it.
     if text.is_empty() && !dir.exists() || path.exists() {
         return Ok(());
     }

@@ -19,10 +19,10 @@ const GRACE: Duration = Duration::from_secs(2);
 const STALL: Duration = Duration::from_secs(15);
 /// How long a loss remains a problem.
 const LOSS_WINDOW: Duration = Duration::from_secs(300);
-/// From here on, the rest of a spool is reserved for WARN and above.
+/// Above this usage, the rest of a spool is reserved for WARN and above.
 const FULL_PERCENT: u128 = 90;
 
-/// What a health check looks at.
+/// The input of a health check.
 pub(crate) struct Observation<'a> {
     pub stats: &'a Snapshot,
     pub blocked: &'a [BlockedQueue],
@@ -39,9 +39,9 @@ pub(crate) struct HealthCheck {
     retries: u64,
     /// Whether a server has ever been reached.
     has_connected: bool,
-    /// Since when no server was connected and nothing was sent.
+    /// When the client last became disconnected and stopped sending.
     disconnected: Onset,
-    /// Since when a backlog has waited and nothing was sent.
+    /// When the backlog stopped moving.
     stalled: Onset,
     full: Onset,
     oldest: Oldest,
@@ -65,7 +65,7 @@ impl Onset {
 struct Oldest {
     timestamp_ms: u64,
     since: Moment,
-    /// The number of retries before it became the oldest.
+    /// The retry count at the time when this record became the oldest.
     retries: u64,
 }
 
@@ -148,8 +148,8 @@ impl HealthCheck {
         vec![problem]
     }
 
-    /// For how long the oldest record has stayed, if there were retries meanwhile. Newer records
-    /// may flow past it.
+    /// Returns how long the same record has been the oldest, if there were retries meanwhile. Newer
+    /// records may still be delivered.
     fn retried_for(&mut self, sender: &SenderStats, now: Moment) -> Option<Duration> {
         let retries = std::mem::replace(&mut self.retries, sender.retries);
         if sender.oldest_ms != self.oldest.timestamp_ms {

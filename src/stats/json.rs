@@ -1,4 +1,4 @@
-//! The figures as one JSON object: named as the core names them, reasons and receivers as objects.
+//! Serializes statistics and problems as JSON.
 
 use crate::record::json::write_string;
 use crate::stats::Figure;
@@ -6,7 +6,8 @@ use crate::stats::Snapshot;
 use crate::stats::problem::Problem;
 
 impl Snapshot {
-    /// Every figure by its name, as one object; reasons are an object each, receivers a list.
+    /// Returns all statistics as one JSON object. Counts by reason are nested objects, and
+    /// `receivers` is an array.
     pub fn to_json(&self) -> String {
         let mut out = Vec::new();
         write(&mut out, &self.figures());

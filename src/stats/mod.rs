@@ -24,7 +24,7 @@ pub(crate) mod monitor;
 pub(crate) mod problem;
 pub(crate) mod refusal_reports;
 
-/// One event counter; any thread may count.
+/// A counter that any thread may update.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
@@ -32,77 +32,76 @@ pub struct Counter(AtomicU64);
 impl Counter {
     /// Adds `count`.
     pub fn add(&self, count: u64) {
-        // Relaxed: a statistic; nothing is published by it.
+        // Relaxed: a statistic that publishes no other data.
         self.0.fetch_add(count, Ordering::Relaxed);
     }
 
-    /// Replaces the count: for what is looked at anew each time, by one thread.
+    /// Replaces the value. Use it for gauges that a single thread updates.
     pub fn set(&self, count: u64) {
         // Relaxed: as in `add`.
         self.0.store(count, Ordering::Relaxed);
     }
 
-    /// The count so far.
+    /// Returns the current value.
     pub fn value(&self) -> u64 {
         // Relaxed: as in `add`.
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// What the batcher's side counts.
+/// Counters of batching, spooling and recovery.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct BatchCounters {
     /// Records drained from the rings.
     pub drained: Counter,
-    /// Records in the rings that cannot be drained now, for the spool or all workers are busy.
+    /// Records that wait in the rings because the spool is full or all workers are busy.
     pub waiting: Counter,
     /// Records committed to the spool.
     pub committed: Counter,
-    /// Groups committed.
+    /// Commits to the spool, each of which writes a group of batches.
     pub groups: Counter,
     /// Uncompressed message bytes.
     pub bytes_in: Counter,
     /// Bytes of batches after compression, headers included.
     pub bytes_out: Counter,
-    /// Records that could not be encoded and travel as a placeholder.
+    /// Records replaced by a placeholder because they could not be encoded.
     pub malformed: Counter,
     /// Spool writes delayed by a full spool.
     pub spool_full: Counter,
     /// Spool writes that failed with an I/O error.
     pub spool_errors: Counter,
-    /// Records of our own that report losses; they count as drained and committed too.
+    /// Generated loss reports. They also count as drained and committed.
     pub loss_reports: Counter,
-    /// Records that dead processes had refused, by the rings that were adopted.
+    /// Log calls that dead processes had refused, according to their adopted arenas.
     pub adopted_refused: Counter,
-    /// Those of them that the dead processes had not reported.
+    /// The part of `adopted_refused` that the dead processes had not reported.
     pub adopted_unreported: Counter,
     /// Attempts to recover an orphan that failed and are repeated later.
     pub recovery_failures: Counter,
-    /// Slots of dead processes that were meant for another destination, at the last look.
+    /// Orphans that belong to another destination, as of the last scan.
     pub slots_elsewhere: Counter,
-    /// Slots of dead processes with rings that this version cannot read.
+    /// Orphans whose arena this version cannot read.
     pub slots_unreadable: Counter,
-    /// Places in spools that were found unreadable and copied to the quarantine, and adopted rings
-    /// with such places.
+    /// Corrupt spool ranges copied to the quarantine, plus corrupt adopted arenas.
     pub spool_damages: Counter,
     /// Rejected records not saved as dead letters, because of the quota or a write error.
     pub dead_letters_lost: Counter,
-    /// Panics of our threads that were caught.
+    /// Panics caught in background threads.
     pub panics: Counter,
     /// 1 while the slot lacks its link to a shared arena, so that recovery would miss the rings.
     pub arena_unlinked: Counter,
 }
 
-/// Why a slot is left: it was meant for another destination.
+/// A reason in [`Snapshot::slots_left`]: the orphan belongs to another destination.
 #[doc(hidden)]
 pub const OTHER_DESTINATION: &str = "other_destination";
-/// Why a slot is left: its rings have a header that this version cannot read.
+/// A reason in [`Snapshot::slots_left`]: this version cannot read the orphan's arena header.
 #[doc(hidden)]
 pub const UNREADABLE_RINGS: &str = "unreadable_rings";
 
 impl BatchCounters {
-    /// Slots that are left, by reason.
+    /// Returns the number of orphans that cannot be recovered, by reason.
     pub fn slots_left(&self) -> Vec<(&'static str, u64)> {
         let reasons = [
             (OTHER_DESTINATION, self.slots_elsewhere.value()),
@@ -111,18 +110,18 @@ impl BatchCounters {
         reasons.into_iter().filter(|(_, count)| *count > 0).collect()
     }
 
-    /// Records of our own were put into the open slice.
+    /// Counts loss reports that were added to the records being batched.
     pub fn note_reports(&self, reports: u32) {
         self.drained.add(reports.into());
         self.loss_reports.add(reports.into());
     }
 }
 
-/// What became of events beside being told.
+/// Counters of failed event deliveries.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct EventCounters {
-    /// Events that the callback was not told of.
+    /// Events that were dropped before they reached the callback.
     pub lost: Counter,
     /// Panics of the callback.
     pub panics: Counter,
@@ -137,7 +136,7 @@ pub struct ReceiverStats {
     pub is_connected: bool,
     /// Acknowledged batches.
     pub batches: u64,
-    /// Records in them.
+    /// Acknowledged records.
     pub records: u64,
     /// Acknowledged bytes on the wire.
     pub bytes: u64,
@@ -150,7 +149,7 @@ pub struct ReceiverStats {
 /// Upper bounds, in seconds, of the latency buckets in [`SenderStats::answers`].
 pub const ANSWER_SECONDS: [&str; 8] = ["0.001", "0.005", "0.02", "0.1", "0.5", "2", "10", "+Inf"];
 
-/// So many are named by [`SenderStats::obstacles`].
+/// The maximum number of errors that [`SenderStats::obstacles`] lists.
 const OBSTACLES_MAX: usize = 4;
 
 /// Delivery statistics.
@@ -248,9 +247,9 @@ impl SenderStats {
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Counters {
-    /// The batcher's.
+    /// Counters of batching, spooling and recovery.
     pub batch: BatchCounters,
-    /// Of the event callback.
+    /// Counters of the event callback.
     pub events: EventCounters,
     sender: Mutex<SenderStats>,
     blocked: Mutex<BlockedQueues>,
@@ -265,7 +264,7 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// The sender's latest figures, to be replaced or copied; held for a copy's time only.
+    /// Locks the sender's latest statistics. Hold the lock only to copy or replace them.
     pub fn sender(&self) -> MutexGuard<'_, SenderStats> {
         self.sender.lock()
     }
@@ -431,7 +430,7 @@ pub enum Figure<'a> {
     Receivers(&'a [ReceiverStats]),
 }
 
-/// Makes [`Figure`]s of a type that statistics have.
+/// Implements the conversion from a field type to [`Figure`].
 macro_rules! figure_of {
     ($type:ty, |$value:ident| $figure:expr) => {
         impl<'a> From<&'a $type> for Figure<'a> {
@@ -449,8 +448,8 @@ figure_of!(&'static str, |value| Self::Text(value));
 figure_of!(Vec<(&'static str, u64)>, |value| Self::Reasons(value));
 figure_of!(Vec<ReceiverStats>, |value| Self::Receivers(value));
 
-/// The members of a structure by name. It takes the structure apart, so one that is missing here
-/// does not compile.
+/// Lists a struct's fields by name. The struct is destructured, so omitting a field is a compile
+/// error.
 macro_rules! members {
     ($of:expr, $structure:ident { $($name:ident),* } $(without $rest:ident)?) => {{
         let $structure { $($name,)* $($rest: _)? } = $of;

@@ -20,7 +20,7 @@ const DELAY_MIN: Duration = Duration::from_secs(10);
 const UNRECOVERED: &str = "cannot recover an earlier process's records, which stay in its files; \
     free space or fix the permissions of ring.dir and spool.dir";
 
-/// The occasion of a check.
+/// The reason for running a check.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Check {
     Periodic,

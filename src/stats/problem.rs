@@ -64,7 +64,7 @@ impl ProblemKind {
     }
 }
 
-/// See the module documentation.
+/// A fault that affects delivery or durability.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub kind: ProblemKind,
@@ -91,7 +91,7 @@ impl Problem {
         Self { queue: Some(queue.clone()), ..problem }
     }
 
-    /// Returns the message with what it means for the records, for readers who see no kind.
+    /// Returns the message with its consequence, for output that does not show the kind.
     pub(crate) fn sentence(&self) -> String {
         let Self { kind, message, delay, .. } = self;
         match (kind, delay) {

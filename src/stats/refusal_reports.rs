@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use crate::stats::{Counters, SenderStats};
 
-/// What became of records.
+/// The outcome of a range of records.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
     Delivered,
@@ -30,7 +30,7 @@ pub(crate) struct RefusalReports {
 }
 
 impl Counters {
-    /// Notes the fate of records in the client's own spool. A record's first fate counts.
+    /// Records the outcome of records in the client's own spool. Only the first outcome counts.
     pub(crate) fn resolve_refusal_reports(&self, records: Range<u64>, fate: Fate) {
         let mut reports = self.refusal_reports.lock();
         while let Some((&number, &reason)) = reports.pending.range(records.clone()).next() {
@@ -50,7 +50,8 @@ impl Counters {
         }
     }
 
-    /// Removes the reports from `stats`, which count the own spool's records below `end`.
+    /// Subtracts the reports from `stats`, which cover the records below `end` in the client's own
+    /// spool.
     pub(crate) fn exclude_refusal_reports(&self, stats: &mut SenderStats, end: u64) {
         let reports = self.refusal_reports.lock();
         stats.stored = stats.stored.saturating_sub(reports.pending.range(..end).count() as u64);

@@ -1,7 +1,8 @@
-//! What C passes: texts by pointer and length or NUL-terminated, and buffers for our texts.
+//! Converts C arguments: strings with a length or a NUL terminator, output buffers and versioned
+//! structs.
 //!
-//! Every pointer is checked for NULL and every length for what Rust allows; that a pointer which is
-//! not NULL points to so many bytes is the one thing that C has to keep.
+//! Pointers are checked for NULL and lengths for Rust's limits. The caller must guarantee only that
+//! a non-NULL pointer refers to the stated number of bytes.
 
 use std::ffi::CStr;
 use std::ffi::c_char;
@@ -9,10 +10,10 @@ use std::ffi::c_char;
 use logdrive_core::Code;
 use logdrive_core::Error;
 
-/// The bytes at `at`; none where `length` is 0, whatever `at` is.
+/// Returns the bytes at `at`. If `length` is 0, `at` is ignored.
 ///
 /// # Safety
-/// Where it is not NULL, `at` points to `length` readable bytes, for as long as `'a`.
+/// Unless NULL, `at` points to `length` readable bytes, for as long as `'a`.
 #[inline(always)]
 pub(crate) unsafe fn bytes<'a>(at: *const c_char, length: usize) -> Result<&'a [u8], Code> {
     if length == 0 {
@@ -28,10 +29,10 @@ pub(crate) unsafe fn bytes<'a>(at: *const c_char, length: usize) -> Result<&'a [
     Ok(unsafe { std::slice::from_raw_parts(at.cast(), length) })
 }
 
-/// The NUL-terminated bytes at `at`; `what` names the argument in the error.
+/// Returns the NUL-terminated bytes at `at`. `what` names the argument in the error.
 ///
 /// # Safety
-/// Where it is not NULL, `at` points to bytes that end with a NUL, readable for as long as `'a`.
+/// Unless NULL, `at` points to bytes that end with a NUL, readable for as long as `'a`.
 pub(crate) unsafe fn c_bytes<'a>(at: *const c_char, what: &str) -> Result<&'a [u8], Error> {
     if at.is_null() {
         return Err(Error::new(Code::InvalidArgument, format!("{what} is NULL")));
@@ -40,18 +41,18 @@ pub(crate) unsafe fn c_bytes<'a>(at: *const c_char, what: &str) -> Result<&'a [u
     Ok(unsafe { CStr::from_ptr(at) }.to_bytes())
 }
 
-/// As [`c_bytes`], for a text: UTF-8.
+/// Like [`c_bytes`], and also validates UTF-8.
 ///
 /// # Safety
 /// As [`c_bytes`].
 pub(crate) unsafe fn c_text<'a>(at: *const c_char, what: &str) -> Result<&'a str, Error> {
-    // SAFETY: passed on.
+    // SAFETY: promised by the caller.
     let bytes = unsafe { c_bytes(at, what) }?;
     std::str::from_utf8(bytes)
         .map_err(|error| Error::new(Code::InvalidArgument, format!("{what} is not UTF-8: {error}")))
 }
 
-/// A buffer of the caller for a text; NULL or of size 0 if the caller does not want it.
+/// The caller's buffer for an output string. It is NULL or empty if the caller does not want one.
 #[derive(Clone, Copy)]
 pub(crate) struct TextBuffer {
     at: *mut c_char,
@@ -60,12 +61,12 @@ pub(crate) struct TextBuffer {
 
 impl TextBuffer {
     /// # Safety
-    /// Where it is not NULL, `at` points to `size` writable bytes during the call.
+    /// Unless NULL, `at` points to `size` writable bytes during the call.
     pub(crate) unsafe fn new(at: *mut c_char, size: usize) -> Self {
         Self { at, size }
     }
 
-    /// Writes as much of `text` as fits, ended by a NUL, never cutting a character in two.
+    /// Writes as much of `text` as fits, truncated at a character boundary and NUL-terminated.
     pub(crate) fn put(&self, text: &str) {
         if self.at.is_null() || self.size == 0 {
             return;
@@ -81,7 +82,7 @@ impl TextBuffer {
         }
     }
 
-    /// Writes why an entry failed, or the empty text; the code remains.
+    /// Writes the error message, or an empty string on success, and returns the error's code.
     pub(crate) fn report(&self, outcome: Result<(), Error>) -> Result<(), Code> {
         match outcome {
             Ok(()) => {
@@ -96,10 +97,10 @@ impl TextBuffer {
     }
 }
 
-/// Stores a result where C wants it.
+/// Writes `value` to an output parameter.
 ///
 /// # Safety
-/// Where it is not NULL, `at` points to a writable `T`.
+/// Unless NULL, `at` points to a writable `T`.
 pub(crate) unsafe fn store<T>(at: *mut T, value: T) -> Result<(), Code> {
     if at.is_null() {
         return Err(Code::InvalidArgument);
@@ -109,8 +110,8 @@ pub(crate) unsafe fn store<T>(at: *mut T, value: T) -> Result<(), Code> {
     Ok(())
 }
 
-/// Accepts a structure of a newer header only if what we do not know of it is zero, as the kernel
-/// does (`copy_struct_from_user`): a caller that asks for more than we can do must hear of it.
+/// Accepts a struct from a newer header only if its unknown members are zero, like the kernel's
+/// `copy_struct_from_user`. A request for an unsupported feature must fail.
 ///
 /// # Safety
 /// `at` points to `size` readable bytes.
@@ -128,7 +129,7 @@ pub(crate) unsafe fn rest_is_zero<T>(at: *const T, size: usize) -> Result<(), Co
     if rest.iter().all(|byte| *byte == 0) { Ok(()) } else { Err(Code::InvalidArgument) }
 }
 
-/// No structure of any version is larger; a `struct_size` beyond it was never set.
+/// No struct of any version is larger, so a greater `struct_size` must be uninitialized.
 pub(crate) const STRUCT_BYTES_MAX: usize = 4096;
 
 /// Reads a struct that starts with its `struct_size`, and may come from a newer header.

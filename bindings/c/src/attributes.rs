@@ -1,4 +1,4 @@
-//! Attributes as C passes them, and a call's place in the source, as the core's names and values.
+//! Converts C attributes and source locations to the core's names and values.
 //!
 //! Strings are passed by reference. Only large arrays and maps need an allocation.
 

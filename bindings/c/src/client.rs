@@ -1,4 +1,4 @@
-//! Clients: open, streams, level, flush, close.
+//! The functions that open, configure, flush and close a client.
 
 use std::ffi::c_char;
 

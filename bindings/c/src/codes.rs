@@ -1,5 +1,7 @@
-//! The numbers of the ABI: result codes, severities, kinds of values, versions. Plain constants,
-//! because C may pass any number where Rust's enums allow only their own.
+//! The numeric constants of the ABI: result codes, severities, value kinds and versions.
+//!
+//! They are not enums, because C may pass any number, which would be undefined behavior for a Rust
+//! enum.
 
 use std::ffi::CStr;
 use std::ffi::c_char;
@@ -143,7 +145,7 @@ pub extern "C" fn logdrive_abi_version() -> u32 {
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\0");
 
-/// The texts of [`Code`], in the order of their numbers, with the NUL that the core's lack.
+/// The description of each [`Code`], in numeric order, as C strings.
 static TEXTS: [&CStr; 15] = [
     c"success",
     c"the ring arena is full: raise ring.bytes_max, log less, or set ring.full=block",

@@ -1,4 +1,4 @@
-//! Configurations by name and value.
+//! The functions that create and modify a configuration.
 
 use std::ffi::OsStr;
 use std::ffi::c_char;

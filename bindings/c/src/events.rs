@@ -1,7 +1,6 @@
-//! The event callback: a function of the host with its data, called on a thread of ours.
+//! The event and warning callbacks, which call the host's functions on logdrive's threads.
 //!
-//! Owns the structure that it is given. What may happen inside of the callback is the core's
-//! promise (`Config::on_event`); only that no exception may leave it is C's.
+//! `Config::on_event` defines what a callback may do. In addition, a C callback must not throw.
 
 use std::convert::Infallible;
 use std::ffi::CString;
@@ -80,7 +79,8 @@ struct Host<T> {
 // SAFETY: the caller of `logdrive_config_on_event` promised that its functions and data may be used
 // from any thread.
 unsafe impl<T> Send for Host<T> {}
-// SAFETY: as above; a client calls one at a time, and for several clients the caller promises it.
+// SAFETY: as above. One client makes one call at a time, and the caller promises that calls from
+// several clients are safe.
 unsafe impl<T> Sync for Host<T> {}
 
 impl Host<Event> {
@@ -116,7 +116,8 @@ impl Host<Event> {
 impl<T> Host<T> {
     fn invoke(&self, argument: &T) {
         if let Some(callback) = self.callback {
-            // SAFETY: the function and its data are valid until `free_user_data`, says the caller.
+            // SAFETY: the caller promises that the function and its data are valid until
+            // `free_user_data`.
             unsafe { callback(argument, self.user_data) };
         }
     }
@@ -125,7 +126,8 @@ impl<T> Host<T> {
 impl<T> Drop for Host<T> {
     fn drop(&mut self) {
         if let Some(free) = self.free_user_data {
-            // SAFETY: called once, when nobody can call the callback any more; the caller's own.
+            // SAFETY: this is the caller's own function, called once after the last possible
+            // callback.
             unsafe { free(self.user_data) };
         }
     }

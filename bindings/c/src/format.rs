@@ -18,7 +18,7 @@ use crate::codes;
 use crate::handles;
 use crate::handles::LoggerHandle;
 
-/// Values of nearly all calls.
+/// Up to this many arguments are converted on the stack, which covers nearly all calls.
 const FEW: usize = 16;
 
 /// An argument of logdrive_log_format.
@@ -42,7 +42,7 @@ impl Value {
     unsafe fn argument<'a>(&self) -> Result<Argument<'a>, Code> {
         match self.kind {
             codes::LOGDRIVE_KIND_TEXT => {
-                // SAFETY: passed on.
+                // SAFETY: promised by the caller.
                 let text = unsafe { arguments::bytes(self.text, self.text_length as usize) };
                 text.map(Argument::Text)
             }
@@ -135,9 +135,9 @@ pub(crate) fn decimal_point<'a>(is_needed: bool) -> &'a [u8] {
     if !is_needed {
         return b".";
     }
-    // SAFETY: of the C library, for any thread.
+    // SAFETY: `nl_langinfo` may be called from any thread.
     let point = unsafe { libc::nl_langinfo(libc::RADIXCHAR) };
-    // SAFETY: a text that ends with a NUL. It is valid until the locale is set anew, as `printf`
-    // expects too.
+    // SAFETY: the string is NUL-terminated and valid until the locale changes, which `printf` also
+    // assumes.
     unsafe { CStr::from_ptr(point) }.to_bytes()
 }

@@ -1,13 +1,12 @@
-//! Handles: numbers in the shape of pointers, never dereferenced, and never given twice.
+//! Handles are numbers disguised as pointers. They are never dereferenced and never reused.
 //!
-//! Owns the table of what is open. A handle that was closed, is of another kind or was never ours
-//! is found out by not being in the table; its high bits lie outside of every address space, so
-//! that no real pointer is taken for one, and C code that follows one faults at once.
+//! A table holds the open objects, so a closed, mistyped or foreign handle is detected by a failed
+//! lookup. A handle's high bits lie outside every address space: no real pointer is mistaken for
+//! one, and dereferencing one faults immediately.
 //!
-//! There is no lock: a forked child would inherit it locked, with nobody to unlock it. The table is
-//! replaced as a whole at every change, which costs a copy of what is open (a few entries) per
-//! open, stream or close. The call path does not even look at it: a thread remembers the loggers it
-//! used (`recent` of `bindings/shared`).
+//! The table has no lock, which a forked child could inherit in its locked state. Each change
+//! replaces it with a modified copy. Log calls bypass it through a per-thread cache (`recent` in
+//! `bindings/shared`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,11 +48,11 @@ enum Entry {
     Logger(Logger),
 }
 
-/// What is open, by handle.
+/// The open objects, by handle.
 #[derive(Clone, Default)]
 struct Table(BTreeMap<usize, Entry>);
 
-/// Above every address that a process can have, in the high 16 bits.
+/// The high 16 bits of every handle, which put it above all valid addresses.
 const MARK: usize = 0x1d5e << 48;
 /// The distance between handles. Those of a client's loggers lie in the gap after its own.
 const STEP: usize = 1 << levels::LOGDRIVE_LEVELS_SHIFT;
@@ -63,18 +62,19 @@ const LOGGER: usize = STEP / 2;
 const STREAM_SHIFT: u32 = 4;
 const STREAM_BITS: usize = LOGGER - (1 << STREAM_SHIFT);
 
-/// None where nothing is open: at the end of a program nothing is left for a checker of leaks.
+/// `None` while nothing is open, so that leak checkers find nothing at exit.
 static TABLE: ArcSwapOption<Table> = ArcSwapOption::const_empty();
-/// Handles given so far.
+/// The number of handles issued so far.
 static GIVEN: AtomicUsize = AtomicUsize::new(0);
 
 impl Table {
-    /// The table as it is now.
+    /// Returns a snapshot of the table.
     fn now() -> Arc<Table> {
         TABLE.load_full().unwrap_or_default()
     }
 
-    /// Replaces the table by a copy that `body` changed; `body` may run again for that.
+    /// Replaces the table with a copy that `body` has modified. `body` runs again after a
+    /// concurrent change.
     fn change<T>(mut body: impl FnMut(&mut Table) -> Result<T, Code>) -> Result<T, Code> {
         loop {
             let current = TABLE.load_full();
@@ -112,9 +112,10 @@ impl Table {
     }
 }
 
-/// Why a handle is not in the table.
+/// Returns the error for a handle that is not in the table: closed if it was once issued, and
+/// otherwise invalid.
 fn absent(handle: usize) -> Code {
-    // Relaxed: whoever holds a handle got it from a call that had counted it.
+    // Relaxed: the call that returned the handle had already incremented the counter.
     let given = GIVEN.load(Ordering::Relaxed);
     let number = (handle ^ MARK) / STEP;
     let is_logger = (handle & !STREAM_BITS) % STEP == LOGGER;
@@ -122,7 +123,7 @@ fn absent(handle: usize) -> Code {
     if was_given { Code::Closed } else { Code::InvalidArgument }
 }
 
-/// A handle that was never given before.
+/// Returns a new, unique handle.
 fn next_handle() -> usize {
     // Relaxed: only uniqueness matters.
     MARK | ((GIVEN.fetch_add(1, Ordering::Relaxed) + 1) * STEP)
@@ -135,19 +136,19 @@ fn add(handle: usize, entry: &Entry) -> Result<usize, Code> {
     })
 }
 
-/// Gives a configuration a handle.
+/// Stores a configuration and returns its handle.
 pub(crate) fn add_config(config: Config) -> Result<*mut ConfigHandle, Code> {
     let handle = add(next_handle(), &Entry::Config(Arc::new(config)))?;
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
-/// A configuration as it is now.
+/// Returns a snapshot of a configuration.
 pub(crate) fn config(handle: *const ConfigHandle) -> Result<Arc<Config>, Code> {
     Table::now().config(handle).cloned()
 }
 
-/// Changes a configuration; where `body` fails, or the handle is of no configuration, nothing
-/// changes. `body` runs again where another thread changed something meanwhile.
+/// Modifies a configuration atomically. Nothing changes if `body` fails or the handle is invalid.
+/// `body` runs again after a concurrent change.
 pub(crate) fn change_config<E>(
     handle: *const ConfigHandle,
     mut body: impl FnMut(&mut Config) -> Result<(), E>,
@@ -162,7 +163,6 @@ pub(crate) fn change_config<E>(
     })
 }
 
-/// Forgets a configuration.
 pub(crate) fn remove_config(handle: *const ConfigHandle) -> Result<(), Code> {
     Table::change(|table| {
         table.config(handle)?;
@@ -171,7 +171,7 @@ pub(crate) fn remove_config(handle: *const ConfigHandle) -> Result<(), Code> {
     })
 }
 
-/// Gives a client a handle.
+/// Stores a client and returns its handle.
 pub(crate) fn add_client(client: OpenClient) -> Result<*mut ClientHandle, Code> {
     let (handle, core) = (levels::claim(next_handle), client.client.clone());
     add(handle, &Entry::Client(client))?;
@@ -185,7 +185,6 @@ pub(crate) fn add_client(client: OpenClient) -> Result<*mut ClientHandle, Code> 
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
-/// The client behind a handle.
 pub(crate) fn client(handle: *const ClientHandle) -> Result<OpenClient, Code> {
     match Table::now().find(handle.addr())? {
         Entry::Client(client) => Ok(client.clone()),
@@ -210,7 +209,7 @@ pub(crate) fn remove_client(handle: *const ClientHandle) -> Result<OpenClient, C
     })
 }
 
-/// The handle of a client's logger; the same stream gives the same handle.
+/// Returns the handle for a client's logger. The same stream always gets the same handle.
 pub(crate) fn add_logger(
     owner: *const ClientHandle,
     logger: &Logger,
@@ -226,7 +225,7 @@ pub(crate) fn add_logger(
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
-/// Gives a handle to the logger that `derive` makes of `parent`.
+/// Stores the logger that `derive` creates from `parent`, and returns its handle.
 pub(crate) fn add_child(
     parent: *const LoggerHandle,
     derive: &dyn Fn(&Logger) -> Logger,

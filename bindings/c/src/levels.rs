@@ -14,7 +14,7 @@ pub const LOGDRIVE_LEVELS_COUNT: usize = 1024;
 /// A logger's index in that table is (handle >> LOGDRIVE_LEVELS_SHIFT) % LOGDRIVE_LEVELS_COUNT.
 pub const LOGDRIVE_LEVELS_SHIFT: usize = 11;
 
-/// Belongs to NULL.
+/// The index that a NULL handle maps to, which no client may use.
 const UNUSED: usize = 0;
 /// For clients that find no free byte. It enables everything, and leaves the check to the call.
 const SHARED: usize = LOGDRIVE_LEVELS_COUNT - 1;
@@ -57,8 +57,8 @@ pub(crate) fn is_recorded(handle: usize, severity: Severity) -> bool {
     u32::from(RECORDED[index(handle)].load(Ordering::Relaxed)) >> severity as u32 & 1 != 0
 }
 
-/// Draws handles until one selects a free byte, or the shared byte for the second time. The byte
-/// enables everything until [`update`].
+/// Takes new handles until one maps to a free byte, or to the shared byte for the second time. The
+/// byte enables every severity until [`update`] is called.
 pub(crate) fn claim(mut next_handle: impl FnMut() -> usize) -> usize {
     let mut has_wrapped = false;
     loop {

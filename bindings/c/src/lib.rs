@@ -1,14 +1,13 @@
-//! The C ABI of logdrive. What users read is `include/logdrive.h`, which is generated from here;
-//! its comments are the doc comments of this crate.
+//! The C ABI of logdrive. `include/logdrive.h` is generated from this crate and its doc comments.
 //!
 //! ```text
 //! C caller --> entries (config, events, client, log, stats) --> guard --> handles --> core
 //! ```
 //!
-//! Owns the checks of what C may pass: handles are numbers looked up in a table (`handles`), never
-//! dereferenced; texts come as pointer and length (`arguments`). Invariants: no panic leaves an
-//! entry (`guard` of `bindings/shared`); no enum, `bool` or type of varying size crosses the
-//! boundary; a number once published never changes.
+//! Every argument is validated: `handles` looks up handles without dereferencing them, and
+//! `arguments` checks strings. Invariants: no panic unwinds into C (`guard` in `bindings/shared`),
+//! no enum, `bool` or type of varying size crosses the boundary, and published constants never
+//! change.
 
 #[cfg(not(all(unix, target_pointer_width = "64")))]
 compile_error!(

@@ -1,4 +1,4 @@
-//! The call path: one lookup, one push. See `handles` for why it takes no lock.
+//! The log calls. They take no lock; see `handles`.
 
 use std::ffi::c_char;
 
@@ -193,7 +193,7 @@ pub extern "C" fn logdrive_enabled(logger: *const LoggerHandle, severity: i32) -
         let enabled = codes::severity(severity).and_then(|severity| {
             handles::with_logger(logger, |logger| Ok(logger.is_enabled(severity)))
         });
-        // A logger that cannot log has nothing enabled.
+        // An invalid or closed logger has no severity enabled.
         i32::from(enabled == Ok::<bool, Code>(true))
     })
 }

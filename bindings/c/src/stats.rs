@@ -1,4 +1,4 @@
-//! Figures as a structure, and as JSON.
+//! Statistics as a C struct and as JSON.
 
 use std::ffi::c_char;
 
@@ -101,7 +101,8 @@ pub unsafe extern "C" fn logdrive_get_stats(client: *mut ClientHandle, stats: *m
         let known = Stats { struct_size: size, ..Stats::new(&snapshot) };
         let common = bytes.min(size_of::<Stats>());
         let target = stats.cast::<u8>();
-        // SAFETY: `target` has `bytes` bytes, says the caller; `common` is at most that and ours.
+        // SAFETY: the caller promises that `target` has `bytes` bytes, and `common` exceeds neither
+        // that nor the size of `known`.
         unsafe {
             std::ptr::copy_nonoverlapping((&raw const known).cast::<u8>(), target, common);
             std::ptr::write_bytes(target.add(common), 0, bytes - common);
@@ -110,7 +111,7 @@ pub unsafe extern "C" fn logdrive_get_stats(client: *mut ClientHandle, stats: *m
     })
 }
 
-/// Bytes of the structure in the first header.
+/// The size of the struct in the first released header.
 const OLDEST_STATS_BYTES: usize = 120;
 const _: () = assert!(size_of::<Stats>() >= OLDEST_STATS_BYTES);
 

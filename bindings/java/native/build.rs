@@ -1,7 +1,8 @@
-//! How the library is linked: never unloaded, though a JVM unloads libraries with class loaders.
+//! Links the library so that it is never unloaded, although a JVM unloads libraries with their
+//! class loader.
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    // Threads of the JVM hold thread-locals of ours: unloading would crash them when they end.
+    // JVM threads hold our thread-locals, whose destructors would crash after an unload.
     println!("cargo:rustc-cdylib-link-arg=-Wl,-z,nodelete");
 }

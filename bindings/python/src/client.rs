@@ -1,4 +1,4 @@
-//! The client as Python holds it, below `logdrive.Client`.
+//! The native base class of `logdrive.Client`.
 
 use std::sync::Arc;
 
@@ -120,7 +120,7 @@ impl Client {
     }
 }
 
-/// The option that a keyword means: with `_` where the option has a dot, as in the environment.
+/// Returns the option name for a keyword argument, which has `_` in place of each dot.
 fn option_named(keyword: &str) -> String {
     if let Some(rest) = keyword.strip_prefix("destination_") {
         let (name, option) = rest.split_once('_').unwrap_or((rest, "url"));
@@ -130,7 +130,7 @@ fn option_named(keyword: &str) -> String {
     meant.map_or(keyword, |option| option.name).to_owned()
 }
 
-/// An option's value as the text that the table reads.
+/// Converts a Python value to the string form of an option.
 fn option_text(name: &str, value: &Bound<'_, PyAny>) -> PyResult<String> {
     if let Ok(flag) = value.cast::<PyBool>() {
         return Ok(if flag.is_true() { "true" } else { "false" }.to_owned());

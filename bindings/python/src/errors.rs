@@ -1,4 +1,4 @@
-//! The core's errors as the exceptions of `logdrive._errors`.
+//! Converts the core's errors to the exceptions in `logdrive._errors`.
 
 use logdrive_core::Code;
 use logdrive_core::Error;

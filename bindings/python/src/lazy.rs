@@ -1,10 +1,11 @@
-//! The core's client, started at the first record.
+//! Starts the core's client at the first record.
 //!
-//! An application may be opened in a process that only forks (gunicorn --preload, uWSGI,
-//! multiprocessing): there it shall have no threads, about which Python warns at every fork since
-//! 3.12, and no files. So opening only tries configuration and directories. What a child does with
-//! a client that was started before its fork is the core's. Invariant: nothing here is a lock that
-//! a forked child could find held.
+//! A client may be opened in a process that only forks workers (gunicorn --preload, uWSGI,
+//! multiprocessing). That process should have no files, and no threads, about which Python 3.12 and
+//! later warn at every fork. Opening therefore only checks the configuration and directories. The
+//! core handles a fork after the start.
+//!
+//! Invariant: this module has no lock that a forked child could inherit in its locked state.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -36,25 +37,25 @@ use pyo3::prelude::*;
 
 use crate::notices::Notices;
 
-/// How long a thread sleeps while another one starts the client, between two looks.
+/// The polling interval of a thread that waits for another to start the client.
 const START_POLL: Duration = Duration::from_micros(100);
-/// Pause before a client that could not be started is tried again, as the core's after a fork.
+/// The delay before a failed start is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How often a wait looks at Python's signals and at the receivers.
+/// How often a blocking call checks for Python signals.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How often a client that is collected looks whether the receivers are away.
+/// How often a client that is being garbage-collected checks whether its servers are unreachable.
 const AWAY_EVERY: Duration = Duration::from_millis(20);
 
-/// Whether the interpreter is ending.
+/// Whether the interpreter is shutting down.
 static IS_END: AtomicBool = AtomicBool::new(false);
 
-/// Says whether the interpreter is ending: closing waits for nothing any more then.
+/// Marks the interpreter as shutting down, after which dropping a client does not wait.
 pub(crate) fn set_end(is_end: bool) {
-    // Relaxed: see where it is read.
+    // Relaxed: the flag guards no other data.
     IS_END.store(is_end, Ordering::Relaxed);
 }
 
-/// See the module's head.
+/// A configuration, and the client that is started from it on demand.
 pub(crate) struct LazyClient {
     config: Config,
     close_deadline: Duration,
@@ -65,19 +66,20 @@ pub(crate) struct LazyClient {
     pub(crate) nested_bytes_max: usize,
     /// The default level, which the client gets when it starts.
     level: AtomicU8,
-    /// Until it starts: the lowest levels that the other options and an override enable.
+    /// The lowest level that the other options enable. It and `override_floor` apply until the
+    /// client starts.
     configured_floor: u8,
     override_floor: AtomicU8,
     /// Whether `logdrive level` can reach it.
     pub(crate) follows_control: bool,
     pub(crate) is_eager: bool,
     is_closed: AtomicBool,
-    /// Whether closing left nothing.
+    /// Whether closing delivered every record.
     is_settled: AtomicBool,
-    /// The process in which a thread is starting the client now; 0 for none.
+    /// The fork generation of the process that is starting the client, or 0.
     started_by: AtomicU64,
     clock: Clock,
-    /// No further try before this moment.
+    /// After a failed start, the earliest time for another attempt.
     retry_at: AtomicU64,
     /// Records refused before there was a client.
     refused_as_starting: AtomicU64,
@@ -88,7 +90,7 @@ pub(crate) struct LazyClient {
 }
 
 impl LazyClient {
-    /// Tries configuration and directories; starts nothing.
+    /// Checks the configuration and directories without starting the client.
     pub(crate) fn open(mut config: Config) -> Result<Arc<Self>, Error> {
         let notices = Notices::subscribe(&mut config);
         let settings = config.settings()?;
@@ -126,7 +128,8 @@ impl LazyClient {
         Ok(client)
     }
 
-    /// The client, started if need be; none where it cannot be, or was closed before its start.
+    /// Returns the client, starting it if necessary. Returns `None` if that fails or it was closed
+    /// first.
     #[inline]
     pub(crate) fn for_record(&self) -> Option<&Client> {
         match self.client.get() {
@@ -140,7 +143,7 @@ impl LazyClient {
         self.client.get()
     }
 
-    /// Whether a log call may wait, and so has to let other threads run.
+    /// Returns whether a log call may block, in which case it must release the GIL.
     #[inline]
     pub(crate) fn waits_for_room(&self) -> bool {
         self.waits_for_room
@@ -194,7 +197,7 @@ impl LazyClient {
         self.sends_types
     }
 
-    /// Whether a record is to say what its text was made of.
+    /// Returns whether records carry their format string as the attribute `template`.
     pub(crate) fn sends_templates(&self) -> bool {
         self.sends_templates
     }
@@ -204,11 +207,11 @@ impl LazyClient {
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        // Acquire: partner is the store in `close`.
+        // Acquire: pairs with the store in `close`.
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// One record more that was refused because there is no client; why there is none.
+    /// Counts a record that was refused because there is no client, and returns the reason.
     #[cold]
     pub(crate) fn count_refused(&self) -> Code {
         let (counter, reason) = if self.is_closed() {
@@ -221,7 +224,7 @@ impl LazyClient {
         reason
     }
 
-    /// Starts the client now, for those who want to hear of an error.
+    /// Starts the client now, and returns any error.
     pub(crate) fn start(&self) -> Result<&Client, Error> {
         let process = fork::generation();
         loop {
@@ -234,17 +237,18 @@ impl LazyClient {
             // Relaxed: only a hint, the exchange decides.
             let busy_with = self.started_by.load(Ordering::Relaxed);
             if busy_with == process {
-                // By another thread of this process, so it will come to an end.
+                // Another thread of this process is starting it, so the wait will end.
                 std::thread::sleep(START_POLL);
                 continue;
             }
-            // Acquire/Relaxed: partner is the release below. One left by a parent is taken over.
+            // Acquire/Relaxed: pairs with the release below. A value inherited from a parent is
+            // replaced.
             let (success, failure) = (Ordering::Acquire, Ordering::Relaxed);
             let taken = self.started_by.compare_exchange(busy_with, process, success, failure);
             if taken.is_err() {
                 continue;
             }
-            // Another thread may have finished between the two looks.
+            // Another thread may have finished starting it since the check above.
             let started = match self.client.get() {
                 Some(_) => Ok(()),
                 None => Client::start_probed(&self.config).map(|client| {
@@ -254,7 +258,7 @@ impl LazyClient {
                     self.client.get().inspect(|client| client.set_level(self.level()));
                 }),
             };
-            // Release: partner is the exchange above.
+            // Release: pairs with the exchange above.
             self.started_by.store(0, Ordering::Release);
             started?;
         }
@@ -274,13 +278,13 @@ impl LazyClient {
         outcome.ok()
     }
 
-    /// Waits until what was accepted is acknowledged. False after `deadline`; of a closed client,
-    /// whether that was so when it was closed. Call it detached.
+    /// Waits until all accepted records are acknowledged, and returns false on timeout. For a
+    /// closed client, returns the result of closing. Call it detached from the interpreter.
     ///
-    /// Raises what a signal's handler raises.
+    /// An exception from a signal handler propagates.
     fn settle(&self, deadline: Duration) -> PyResult<bool> {
         match self.client.get() {
-            // Acquire: partner is the store in `close`.
+            // Acquire: pairs with the store in `close`.
             _ if self.is_closed() => Ok(self.is_settled.load(Ordering::Acquire)),
             Some(client) => self.wait(client, deadline),
             None => Ok(true),
@@ -306,21 +310,21 @@ impl LazyClient {
         flushed.map(drop)
     }
 
-    /// Flushes until `deadline`, then refuses everything. True where nothing is left; a second call
-    /// says what the first one did. Call it detached.
+    /// Flushes until `deadline` and closes the client. Returns whether every record was delivered,
+    /// and repeats that result on later calls. Call it detached from the interpreter.
     pub(crate) fn close(&self, deadline: Duration) -> PyResult<bool> {
-        // AcqRel: partner is the load in `is_closed`.
+        // AcqRel: pairs with the load in `is_closed`.
         if self.is_closed.swap(true, Ordering::AcqRel) {
-            // Acquire: partner is the store below.
+            // Acquire: pairs with the store below.
             return Ok(self.is_settled.load(Ordering::Acquire));
         }
         let Some(client) = self.client.get() else {
-            // Release: partners are the loads above and in `flush`.
+            // Release: pairs with the loads above and in `settle`.
             self.is_settled.store(true, Ordering::Release);
             return Ok(true);
         };
         let waited = self.wait(client, deadline);
-        // What other threads logged meanwhile is not waited for if there was no end to the rest.
+        // If the flush timed out, records that other threads logged meanwhile get no extra time.
         let rest = if matches!(waited, Ok(true)) { self.close_deadline } else { Duration::ZERO };
         let is_settled = client.clone().close(rest).is_ok()
             && client.report_losses_since(FlushReport::default()).dropped == 0;
@@ -329,7 +333,7 @@ impl LazyClient {
         waited.map(|_| is_settled)
     }
 
-    /// A flush that looks at Python's signals now and then, and says so where nobody takes records.
+    /// Flushes, and periodically runs Python's signal handlers.
     fn wait(&self, client: &Client, deadline: Duration) -> PyResult<bool> {
         let mut raised = Ok(());
         let look = || {
@@ -343,7 +347,7 @@ impl LazyClient {
         raised.map(|()| outcome.is_ok())
     }
 
-    /// Whether a log call's record was accepted; the first refusal of each reason is said.
+    /// Returns whether a record was accepted, and warns of the first refusal for each reason.
     #[inline]
     pub(crate) fn is_accepted(
         &self,
@@ -384,7 +388,7 @@ impl LazyClient {
         self.notices.invalid_arguments(py, &error)
     }
 
-    /// The figures; those of the core and what was refused before there was one.
+    /// Returns the core's statistics plus the calls that were refused while there was no client.
     pub(crate) fn snapshot(&self) -> Snapshot {
         let mut snapshot = self.client.get().map(Client::stats).unwrap_or_default();
         for (reason, counter) in
@@ -402,16 +406,17 @@ impl LazyClient {
     }
 }
 
-/// Whether receivers are known and none of them can be reached.
+/// Returns whether there are known servers and all of them are unreachable.
 fn are_away(receivers: &[ReceiverStats]) -> bool {
     let is_lost = |receiver: &ReceiverStats| !receiver.is_connected && receiver.failures > 0;
     !receivers.is_empty() && receivers.iter().all(is_lost)
 }
 
 impl Drop for LazyClient {
-    /// Closes the client, for `close.deadline` at most: not while other threads wait for the
-    /// interpreter, and not at its end, where everything was flushed before. Nor where nobody takes
-    /// records: the garbage collector may stand in the middle of a request.
+    /// Closes the client, waiting up to `close.deadline` with the GIL released.
+    ///
+    /// It does not wait at interpreter shutdown, which has already flushed. Nor does it wait for
+    /// unreachable servers, since garbage collection can happen in the middle of a request.
     fn drop(&mut self) {
         let Some(client) = self.client.get().filter(|_| !self.is_closed()) else { return };
         // Relaxed: set by this thread, or by the one that ends the interpreter.

@@ -1,10 +1,12 @@
-//! The native half of the Python package `logdrive`: calls, conversions and the logging fast path.
+//! The native half of the Python package `logdrive`. Code that need not be fast is in
+//! `python/logdrive`.
 //!
-//! `lazy` starts the core's client at the first record, `logger` and `client` are what Python
-//! holds, `attributes`, `values` and `text` convert Python objects, `records` converts
-//! `logging.LogRecord`s, `notices` says what would else go unseen. What needs no speed is Python,
-//! in `python/logdrive`. Invariants: no thread of ours touches the interpreter; whatever may wait
-//! waits detached from it; a log call raises no `Exception`.
+//! `lazy` starts the core's client at the first record, and `logger` and `client` are the Python
+//! classes. `attributes`, `values` and `text` convert Python objects, `records` converts
+//! `logging.LogRecord`s, and `notices` reports warnings.
+//!
+//! Invariants: logdrive's threads never touch the interpreter, every blocking call detaches from
+//! it, and a log call raises no `Exception`.
 
 use pyo3::prelude::*;
 
@@ -37,7 +39,7 @@ mod _native {
     #[pymodule_export]
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-    /// Says whether the interpreter is ending: clients that are collected then wait for nothing.
+    /// Marks the interpreter as shutting down, after which collected clients do not wait.
     #[pyo3::pyfunction]
     fn _set_end(is_end: bool) {
         crate::lazy::set_end(is_end);

@@ -1,4 +1,4 @@
-//! What logs to one stream: `logdrive.Logger`, the base of `logdrive.Client`.
+//! `logdrive.Logger`, which logs to one stream and is the base class of `logdrive.Client`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::lazy::LazyClient;
 use crate::text::{Defects, Text};
 use crate::{origin, shapes, stats, trace};
 
-/// The longest wait that a caller may ask for: thirty years, as good as for ever.
+/// The longest timeout in seconds, about thirty years.
 const TIMEOUT_MAX: f64 = 1e9;
 
 /// Writes records to one stream (Kafka topic) of a client. Thread-safe.
@@ -122,7 +122,7 @@ impl Logger {
             Some(name) => client.stream(name).ok()?,
             None => (**client).clone(),
         };
-        // Where another thread was faster, its logger is as good.
+        // If another thread stored its logger first, that one is equivalent.
         let _same = self.native.set(Box::new(native));
         self.native.get()
     }
@@ -239,7 +239,7 @@ fn required<'a, 'py>(
     positional.get_borrowed_item(index).map_err(missing)
 }
 
-/// A level as Python spells it: a number of the module `logging`, or a name in any case.
+/// Converts a `logging` level number or a case-insensitive level name.
 pub(crate) fn severity(level: &Bound<'_, PyAny>) -> PyResult<Severity> {
     if let Ok(name) = level.cast::<PyString>() {
         let known = name.to_str().ok().and_then(named);
@@ -263,7 +263,7 @@ fn named(name: &str) -> Option<Severity> {
     }
 }
 
-/// The severity of a number of the module `logging`, whose levels are multiples of ten.
+/// Converts a `logging` level number. The standard levels are multiples of ten.
 pub(crate) fn numbered(level: i64) -> Severity {
     match level {
         ..10 => Severity::Trace,
@@ -275,7 +275,7 @@ pub(crate) fn numbered(level: i64) -> Severity {
     }
 }
 
-/// A timeout as Python spells it; the client's own where it is None.
+/// Converts a timeout in seconds. `None` selects `close.deadline`.
 pub(crate) fn deadline(client: &LazyClient, timeout: Option<f64>) -> PyResult<Duration> {
     match timeout {
         None => Ok(client.close_deadline()),

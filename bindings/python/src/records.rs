@@ -1,9 +1,8 @@
-//! `logging.LogRecord`s: what `logdrive.Handler` does where no formatter or filter wants them.
+//! The fast path of `logdrive.Handler`, for `logging.LogRecord`s that need no formatter or filter.
 //!
-//! A record is copied before `handle` returns, never kept. What keeps a record from being written
-//! is handed to the handler's own `_fail`, which is the contract of `logging.Handler.handleError`;
-//! what is refused, or does not travel as it was given, to its `_report`, which does not say the
-//! same of every record.
+//! A record is copied before `handle` returns, and is never kept. An error that prevents logging
+//! goes to the handler's `_fail`, which follows `logging.Handler.handleError`. Refusals and altered
+//! values go to its `_report`, which suppresses repeats.
 
 use std::sync::PoisonError;
 use std::sync::RwLock;
@@ -33,10 +32,10 @@ use crate::trace;
 static LOG_RECORD: PyOnceLock<Py<PyType>> = PyOnceLock::new();
 static STANDARD: PyOnceLock<(usize, Py<PyFrozenSet>)> = PyOnceLock::new();
 
-/// The native half of `logdrive.Handler`, in front of `logging.Handler` among its bases.
+/// The native base class of `logdrive.Handler`. It precedes `logging.Handler` among the bases.
 #[pyclass(subclass, frozen, module = "logdrive._native")]
 pub(crate) struct RecordHandler {
-    /// Held for the time of a copy, with the interpreter's lock: no fork finds it held.
+    /// Locked only briefly and with the GIL held, so a fork never inherits it locked.
     target: RwLock<Option<Target>>,
     /// Whether every record has to go through `Handler.emit`.
     needs_emit: AtomicBool,
@@ -51,7 +50,7 @@ struct Target {
 
 #[pymethods]
 impl RecordHandler {
-    /// Takes whatever the subclass takes; `_bind` says where records go.
+    /// Ignores the subclass's arguments. `_bind` sets the logger.
     #[new]
     #[pyo3(signature = (*_args, **_kwargs))]
     fn new(_args: &Bound<'_, PyTuple>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
@@ -62,7 +61,7 @@ impl RecordHandler {
         }
     }
 
-    /// Says where records go from now on.
+    /// Sets the logger that receives the records.
     fn _bind(
         &self,
         logger: &Bound<'_, Logger>,
@@ -76,7 +75,7 @@ impl RecordHandler {
         self.followed_in.store(0, Ordering::Relaxed);
         let mut target = self.target.write().unwrap_or_else(PoisonError::into_inner);
         let before = target.replace(Target { logger, sends_location });
-        // Not under the lock: the last reference to a client closes it.
+        // Dropped outside the lock, because the last reference to a client closes it.
         drop(target);
         drop(before);
         Ok(())
@@ -118,7 +117,7 @@ impl RecordHandler {
 }
 
 impl RecordHandler {
-    /// Where records go, and whether with their location.
+    /// Returns the logger, and whether to add source locations.
     #[inline]
     fn target<'py>(&self, py: Python<'py>) -> PyResult<(Bound<'py, Logger>, bool)> {
         let target = self.target.read().unwrap_or_else(PoisonError::into_inner);
@@ -228,7 +227,7 @@ fn put_origin(
     Ok(())
 }
 
-/// As `LogRecord.getMessage`, without calling it where it would give `msg` itself.
+/// Like `LogRecord.getMessage`, but skips the call if it would return `msg` unchanged.
 fn message<'py>(
     record: &Bound<'py, PyAny>,
     fields: &Bound<'py, PyDict>,
@@ -245,7 +244,7 @@ fn message<'py>(
     record.call_method0(intern!(py, "getMessage"))
 }
 
-/// What the message was made of, where it had arguments.
+/// Returns the record's format string if it has arguments.
 fn template<'py>(fields: &Bound<'py, PyDict>) -> PyResult<Option<Bound<'py, PyAny>>> {
     let py = fields.py();
     let has_arguments = fields.get_item(intern!(py, "args"))?.is_some_and(|args| {
@@ -255,7 +254,7 @@ fn template<'py>(fields: &Bound<'py, PyDict>) -> PyResult<Option<Bound<'py, PyAn
     Ok(message.filter(|message| has_arguments && message.is_instance_of::<PyString>()))
 }
 
-/// The exception and the stack that came with the record, named as OpenTelemetry names them.
+/// Adds the record's exception and stack, under OpenTelemetry's attribute names.
 fn put_exception<'py>(
     record: &Bound<'py, PyAny>,
     fields: &Bound<'py, PyDict>,
@@ -276,7 +275,7 @@ fn put_exception<'py>(
     Ok(())
 }
 
-/// What `extra=` added: everything that a blank record has not.
+/// Adds the fields from `extra=`, which are those that a blank record does not have.
 fn put_extras(fields: &Bound<'_, PyDict>, attributes: &mut Attributes<'_>) -> PyResult<()> {
     let py = fields.py();
     let (count, standard) = STANDARD.get_or_try_init(py, || standard_fields(py))?;
@@ -289,7 +288,7 @@ fn put_extras(fields: &Bound<'_, PyDict>, attributes: &mut Attributes<'_>) -> Py
         if standard.contains(&name)? {
             continue;
         }
-        // loguru puts its own extras into one.
+        // loguru nests its extras in a dictionary named `extra`.
         match value.cast::<PyDict>() {
             Ok(nested) if name.eq(intern!(py, "extra"))? => attributes.extend(nested)?,
             _ => attributes.put_entry(&name, &value)?,

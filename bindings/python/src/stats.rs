@@ -1,4 +1,4 @@
-//! The figures as a dictionary, named as the core does it; reasons and receivers are dictionaries.
+//! Converts statistics to a dictionary with the core's names.
 
 use logdrive_core::stats::Figure;
 use pyo3::IntoPyObjectExt;
@@ -6,7 +6,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use pyo3::types::PyList;
 
-/// The dictionary of a snapshot's figures, or of a receiver's.
+/// Converts the statistics of a snapshot or of one server.
 pub(crate) fn dictionary<'py>(
     py: Python<'py>,
     figures: &[(&'static str, Figure<'_>)],

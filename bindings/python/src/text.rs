@@ -1,21 +1,21 @@
-//! Python's values as the bytes of a message, an attribute's name or its value.
+//! Converts Python values to the bytes of a message, attribute name or attribute value.
 
 use pyo3::exceptions::PyException;
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyString};
 
-/// Bytes, borrowed from an object of the caller wherever that has them.
+/// Bytes that are borrowed from the caller's object if possible.
 pub(crate) enum Text<'a, 'py> {
     Borrowed(&'a [u8]),
     Owned(Bound<'py, PyBytes>),
 }
 
 impl<'a, 'py> Text<'a, 'py> {
-    /// `str` as UTF-8 (lone surrogates as `\udc80`, since they have none), `bytes` as they are,
-    /// `bool` as the other bindings spell it, anything else as `str()` of it.
+    /// Converts `str` to UTF-8 with lone surrogates escaped, and `bool` to `true` or `false`.
+    /// `bytes` are unchanged, and anything else goes through `str()`.
     ///
-    /// Raises what `__str__` raises.
+    /// An exception from `__str__` propagates.
     #[inline]
     pub(crate) fn of(value: &'a Bound<'py, PyAny>) -> PyResult<Self> {
         if let Ok(text) = value.cast::<PyString>() {
@@ -49,7 +49,7 @@ impl<'a, 'py> Text<'a, 'py> {
 /// The first error of each kind in the conversion of one record, which is logged regardless.
 #[derive(Default)]
 pub(crate) struct Defects {
-    /// What an object of the application raised.
+    /// The exception that converting an application object raised.
     pub(crate) value: Option<Box<PyErr>>,
     /// Why an attribute was renamed.
     pub(crate) name: Option<Box<PyErr>>,

@@ -1,4 +1,4 @@
-//! A client that is open, as a binding keeps it behind a handle.
+//! An open client, as a binding stores it under a handle.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use logdrive::Client;
 use logdrive::Config;
 use logdrive::Error;
 
-/// What stands behind a client's handle.
+/// A client and the options that bindings need from its configuration.
 #[derive(Clone)]
 pub struct OpenClient {
     /// The client itself.
@@ -32,8 +32,8 @@ impl OpenClient {
     }
 }
 
-/// How long a host wants to wait: a day at most, since longer waits mean "for ever", and would
-/// overflow the clock's arithmetic.
+/// Converts a timeout from the host. It is capped at a day, since longer values mean "forever" and
+/// could overflow the clock.
 pub fn patience(deadline_ms: u64) -> Duration {
     const DAY_MS: u64 = 24 * 60 * 60 * 1000;
     Duration::from_millis(deadline_ms.min(DAY_MS))

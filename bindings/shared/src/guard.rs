@@ -1,4 +1,4 @@
-//! The wall between Rust and the host's language: no panic passes it.
+//! Catches panics, so that none unwinds into the host language.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -17,7 +17,7 @@ pub fn caught() -> u64 {
     CAUGHT.load(Ordering::Relaxed)
 }
 
-/// Runs an entry's body; its outcome as the number that the host gets.
+/// Runs the body of an exported function, and returns its result code.
 #[inline(always)]
 pub fn code(body: impl FnOnce() -> Result<(), Code>) -> i32 {
     // Unwind safety: what an entry shares is behind locks that tolerate poison, or per call.
@@ -28,13 +28,13 @@ pub fn code(body: impl FnOnce() -> Result<(), Code>) -> i32 {
     }
 }
 
-/// As [`code`] for an entry that may block: a thread that is cancelled meanwhile ends behind it.
+/// Like [`code`], for a function that may block. Thread cancellation is deferred until it returns.
 pub fn blocking(body: impl FnOnce() -> Result<(), Code>) -> i32 {
     let _held = cancel::hold_off();
     code(body)
 }
 
-/// As [`code`] for an entry that returns a handle: a failure is its code, negated.
+/// Like [`code`], for a function that returns a handle. An error is returned as its negated code.
 pub fn handle(body: impl FnOnce() -> Result<i64, Code>) -> i64 {
     let outcome = catch_unwind(AssertUnwindSafe(body));
     match outcome.unwrap_or_else(|payload| Err(count(payload))) {
@@ -43,7 +43,7 @@ pub fn handle(body: impl FnOnce() -> Result<i64, Code>) -> i64 {
     }
 }
 
-/// As [`code`] for an entry that returns a value; `fallback` after a panic.
+/// Like [`code`], for a function that returns a value. After a panic it returns `fallback`.
 #[inline(always)]
 pub fn value<T>(fallback: T, body: impl FnOnce() -> T) -> T {
     match catch_unwind(AssertUnwindSafe(body)) {
@@ -59,7 +59,7 @@ pub fn value<T>(fallback: T, body: impl FnOnce() -> T) -> T {
 fn count(payload: Box<dyn Any + Send>) -> Code {
     // Relaxed: a statistic.
     CAUGHT.fetch_add(1, Ordering::Relaxed);
-    // Dropping a payload may run code that panics again; a leak in this event is the lesser evil.
+    // The payload is leaked, because dropping it could panic again.
     std::mem::forget(payload);
     Code::Internal
 }

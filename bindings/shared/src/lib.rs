@@ -1,4 +1,4 @@
-//! What the bindings over native code share: C's (`bindings/c`), Java's (`bindings/java/native`).
+//! Code shared by the C binding (`bindings/c`) and the Java binding (`bindings/java/native`).
 //!
 //! `guard` catches panics, `client` holds an open client, and `recent` caches loggers per thread.
 //! Each binding defines its own handles.

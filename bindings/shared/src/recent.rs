@@ -1,24 +1,25 @@
-//! The loggers that a thread used, so that its next call with one of them needs neither the table
-//! of handles nor a lock.
+//! A per-thread cache of loggers, so that a log call needs neither the handle table nor a lock.
 //!
-//! A logger of a closed client stays until the thread's next miss; it refuses by itself.
+//! A closed client's logger stays cached until the thread's next miss, which is safe because it
+//! refuses records.
 
 use std::cell::RefCell;
 
 use logdrive::Code;
 use logdrive::Logger;
 
-/// Loggers that a thread finds without the table.
+/// The capacity of each thread's cache.
 const RECENT_MAX: usize = 64;
 
 thread_local! {
     static RECENT: RefCell<Vec<(u64, Logger)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Runs `body` with the logger behind a handle; `look_up` finds it on a thread's first call.
+/// Runs `body` with the logger for `handle`, calling `look_up` on a cache miss.
 ///
 /// # Errors
-/// What `look_up` or `body` give; [`Code::Reentrant`] in a signal handler that interrupts
+///
+/// Those of `look_up` and `body`, or [`Code::Reentrant`] in a signal handler that has interrupted
 /// [`remember`].
 #[inline(always)]
 pub fn with_logger<T>(
@@ -39,10 +40,9 @@ pub fn with_logger<T>(
     }
 }
 
-/// Keeps a logger for the thread's next call; gives what the thread forgets for it, `is_open`
-/// having said of which handles there is no more use.
+/// Caches a logger, and returns the evicted ones, including those whose handle fails `is_open`.
 ///
-/// To be dropped outside of every lock: the last of a logger's clones may unmap its arena.
+/// Drop the result outside all locks, because the last clone of a logger may unmap its arena.
 #[must_use]
 pub fn remember(handle: u64, logger: &Logger, is_open: impl Fn(u64) -> bool) -> Vec<(u64, Logger)> {
     let forgotten = RECENT.try_with(|recent| {
@@ -54,7 +54,7 @@ pub fn remember(handle: u64, logger: &Logger, is_open: impl Fn(u64) -> bool) -> 
         recent.push((handle, logger.clone()));
         forgotten
     });
-    // Where the thread's locals are gone already, it remembers nothing.
+    // During thread exit, the cache may already be destroyed.
     forgotten.unwrap_or_default()
 }
 

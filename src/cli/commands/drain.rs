@@ -1,4 +1,4 @@
-//! `logdrive drain`: delivers what dead processes left in a spool directory.
+//! `logdrive drain`: delivers the orphaned spools in a directory.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -57,7 +57,7 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// Slots that are not drained because their process runs, or because nobody can tell.
+/// Counts of slots that are skipped because their process is running or its state is unknown.
 struct LeftAlone {
     alive: u64,
     unknown: u64,
@@ -79,7 +79,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     for slot in slots_before.iter().filter(|slot| slot.owner == Owner::Dead) {
         *left_slots.entry(slot.name.as_str()).or_insert(0u64) += 1;
     }
-    // All of them before anything starts: a mistake in the options is a usage error.
+    // All configurations are validated before any client starts, so a bad option is a usage error.
     let config = arguments.target.config(&target::SHIP, Some(&arguments.dir))?;
     let configs: Vec<Config> = left_slots
         .keys()
@@ -99,7 +99,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut slots_after = slots::find(&arguments.dir)?;
     slots_after.retain(is_selected);
     let undrained = name_undrained(&slots_after, &Adopter::new(&config.settings()?))?;
-    // A deadline may end it before all slots were opened: what their files hold counts.
+    // The deadline may pass before all slots are opened, so their files are counted too.
     summary.stored = summary.stored.max(undrained.records);
     let slots: u64 = left_slots.values().sum();
     if arguments.json {
@@ -118,8 +118,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     Ok(if is_drained { summary.outcome() } else { Outcome::Bad })
 }
 
-/// For the slots of one name: whatever they were meant for goes to our URL now, unless that was
-/// another request path or tenant.
+/// Returns the configuration that adopts the slots of `name` and redirects them to our URL, unless
+/// they were written for another request path or tenant.
 ///
 /// One of several destinations is redirected only if it `is_named`. The others hold copies of its
 /// records, and may redact more.
@@ -149,14 +149,14 @@ fn is_other_route(left: &Destination, own: &Destination) -> bool {
     left.route().is_some() && left.route() != own.route()
 }
 
-/// What is still in left slots.
+/// The totals of the orphans that remain after draining.
 #[derive(Default)]
 struct Undrained {
     slots: u64,
     records: u64,
 }
 
-/// Tells which slots still hold something.
+/// Reports the orphans that still hold records, and returns their totals.
 fn name_undrained(slots: &[FoundSlot], adopter: &Adopter) -> Result<Undrained, Box<dyn Error>> {
     let mut undrained = Undrained::default();
     for slot in slots.iter().filter(|slot| slot.owner == Owner::Dead) {

@@ -41,7 +41,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const ROOTS_MAX: usize = 4_096;
 /// Call sites per name that are exported.
 const SITES_MAX: usize = 10;
-/// How often a file of figures is written anew.
+/// How often the `--textfile` is rewritten.
 const TEXTFILE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Export Prometheus metrics for all logdrive processes on this host.
@@ -69,7 +69,7 @@ pub(crate) struct Arguments {
 
 struct Exporter {
     processes: Processes,
-    /// With whether the last update failed.
+    /// The totals of each ring directory, and whether their last update failed.
     totals: BTreeMap<RootId, (Totals, bool)>,
     /// Whether it keeps running, rather than printing once.
     is_service: bool,
@@ -119,7 +119,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     Ok(Outcome::Good)
 }
 
-/// Whoever reads finds the old text or the new one.
+/// Replaces the file atomically, so that readers never see a partial text.
 fn replace(path: &Path, text: &str) -> Result<(), String> {
     let fresh = path.with_extension("prom.new");
     fs::write(&fresh, text)

@@ -1,4 +1,4 @@
-//! `logdrive spool`: what a spool directory holds, without changing it.
+//! `logdrive spool`: shows the content of a spool directory, and replays dead letters.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -60,7 +60,7 @@ pub(crate) struct Arguments {
     set: Vec<String>,
 }
 
-/// A slot and what its files hold, or why they cannot be read.
+/// A slot with its content, or the reason why it cannot be read.
 type Seen = (FoundSlot, Result<SpoolView, String>);
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
@@ -83,7 +83,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut seen = Vec::new();
     for slot in slots {
         let view = spool::read(&slot.spool_dir, slot.instance);
-        // A slot that its owner removed meanwhile is no slot any more.
+        // The owner may have removed the slot meanwhile.
         if slot.spool_dir.exists() {
             seen.push((slot, view.map_err(|error| error.to_string())));
         }
@@ -104,7 +104,8 @@ fn default_dir() -> PathBuf {
     dirs.find(|dir| !dir.is_empty()).map_or_else(slots::default_root, PathBuf::from)
 }
 
-/// The slots below `dir`; an error that helps where it is not the directory that was meant.
+/// Lists the slots under `dir`. If it looks like the wrong directory, the error suggests the right
+/// one.
 pub(crate) fn slots_in(dir: &Path) -> Result<Vec<FoundSlot>, Box<dyn Error>> {
     let slots_found = slots::find(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let dir = std::path::absolute(dir)?;

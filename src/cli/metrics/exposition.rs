@@ -1,36 +1,34 @@
-//! Figures with their names, labels and values: as Prometheus reads them, and for our own page.
+//! A set of metrics, and its rendering in the Prometheus and OpenMetrics text formats.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use crate::stats::problem::ProblemKind;
 
-/// What every name begins with.
+/// The prefix of every metric name.
 const PREFIX: &str = "logdrive_";
-/// How the name of each counter ends.
+/// The suffix of every counter name.
 const TOTAL: &str = "_total";
 
-/// What is measured under one name.
+/// The type of a metric.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// It only rises.
     Counter,
-    /// It goes up and down.
     Gauge,
-    /// Counts by upper bound, with their sum; each sample says which part it is.
+    /// Its samples are the `_bucket`, `_sum` and `_count` series.
     Histogram,
 }
 
-/// How figures are written down.
+/// An exposition format.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// Prometheus' own, version 0.0.4.
+    /// The Prometheus text format, version 0.0.4.
     Text,
     /// OpenMetrics 1.0.
     OpenMetrics,
 }
 
-/// All figures at one time.
+/// All metrics at one point in time.
 #[derive(Default)]
 pub(crate) struct Page {
     families: Vec<Family>,
@@ -40,31 +38,31 @@ pub(crate) struct Page {
     pub problems: BTreeSet<(ProblemKind, String)>,
 }
 
-/// A figure under its labels: their names and values.
+/// A value with its label names and values, as passed to [`Page::add`].
 pub(crate) struct Sample<'a> {
     pub labels: Vec<(&'a str, &'a str)>,
     pub value: f64,
 }
 
-/// All figures of one name.
+/// All samples of one metric.
 pub(crate) struct Family {
-    /// Without what all begin with.
+    /// The name without [`PREFIX`].
     pub name: String,
     kind: Kind,
     help: String,
     pub figures: Vec<Figure>,
 }
 
-/// One value, as it is kept.
+/// A stored sample.
 pub(crate) struct Figure {
-    /// What stands behind the name: the part of a histogram.
+    /// The suffix of a histogram's series, or empty.
     part: &'static str,
     pub labels: Vec<(String, String)>,
     pub value: f64,
 }
 
 impl Page {
-    /// Adds a name, without what all begin with, and all its figures; nothing where there are none.
+    /// Adds a metric, unless it has no samples. `name` excludes [`PREFIX`].
     pub(crate) fn add<'a>(
         &mut self,
         name: &str,
@@ -75,7 +73,7 @@ impl Page {
         self.add_parts(name, kind, help, samples.into_iter().map(|sample| ("", sample)));
     }
 
-    /// The same of a histogram: `_bucket`, `_sum` and `_count` with each sample.
+    /// Like [`Page::add`], with a suffix for each sample, such as `_bucket`.
     pub(crate) fn add_parts<'a>(
         &mut self,
         name: &str,
@@ -99,7 +97,7 @@ impl Page {
         }
     }
 
-    /// All of it, as it is read by others.
+    /// Renders all metrics in `format`.
     pub(crate) fn text(&self, format: Format) -> String {
         let mut out = String::new();
         for family in &self.families {
@@ -111,7 +109,6 @@ impl Page {
         out
     }
 
-    /// The values alone.
     pub(crate) fn families(&self) -> &[Family] {
         &self.families
     }

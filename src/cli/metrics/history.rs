@@ -1,4 +1,4 @@
-//! The last hour of the figures that our own page draws.
+//! The last hour of the metrics that the status page charts.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -10,29 +10,29 @@ use crate::common::ids::Moment;
 use crate::cli::metrics::exposition::Figure;
 use crate::cli::metrics::exposition::Page;
 
-/// How often figures are kept.
+/// The sampling interval.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
-/// An hour of them.
+/// The number of samples in an hour.
 const SAMPLES_MAX: usize = 360;
-/// Lines that are kept; what comes when there are so many is not drawn.
+/// The limit on chart lines. Further ones are not drawn.
 const LINES_MAX: usize = 500;
 
-/// A name, and a line of it.
+/// A metric name and the label of one of its lines.
 pub(crate) type Key = (String, String);
 
-/// See the module's head.
+/// A bounded time series for each chart line.
 #[derive(Clone, Default)]
 pub(crate) struct History {
     times: VecDeque<Moment>,
-    /// As long as the times; a value is NaN where there was none.
+    /// One value per entry of `times`, or NaN if it is missing.
     lines: BTreeMap<Key, VecDeque<f64>>,
     /// A number for each process or address, fixed for as long as it has a line.
     numbers: BTreeMap<String, usize>,
 }
 
 impl History {
-    /// Keeps what is drawn of a page. `line_of` says in which line of its name each figure is,
-    /// where it is drawn; those in one line are added up.
+    /// Appends a sample from a page. `line_of` maps each value to its chart line, or to `None` if
+    /// it is not drawn. Values in the same line are summed.
     pub(crate) fn add(
         &mut self,
         now: Moment,
@@ -90,7 +90,7 @@ impl History {
         self.numbers.get(subject(line)?).copied()
     }
 
-    /// Forgets the newest values where they are younger than half of the pause between two.
+    /// Removes the newest sample if it is less than half an interval old.
     pub(crate) fn forget_newest(&mut self, now: Moment) {
         if self.times.pop_back_if(|at| now.since(*at) < INTERVAL / 2).is_some() {
             for line in self.lines.values_mut() {
@@ -99,12 +99,12 @@ impl History {
         }
     }
 
-    /// When each value was read.
+    /// Returns the time of each sample.
     pub(crate) fn times(&self) -> &VecDeque<Moment> {
         &self.times
     }
 
-    /// The lines of a name.
+    /// Returns the lines of the metric `name`.
     pub(crate) fn lines<'a>(
         &'a self,
         name: &'a str,

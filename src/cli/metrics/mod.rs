@@ -1,6 +1,6 @@
-//! Figures over HTTP: for Prometheus in its text format, and for people as a page.
+//! Serves metrics over HTTP, in the Prometheus formats and as a status page.
 //!
-//! The names are a promise: docs/monitoring.md has them.
+//! The metric names are a stable interface, listed in docs/monitoring.md.
 
 mod exposition;
 mod history;
@@ -46,33 +46,29 @@ pub(crate) use exposition::Page;
 pub(crate) use exposition::Sample;
 use history::History;
 
-/// Connections at once; further ones wait.
+/// The limit on concurrent connections. Further ones wait.
 const CONNECTIONS_MAX: usize = 16;
 /// How long a client may take for its request.
 const REQUEST_WITHIN: Duration = Duration::from_secs(10);
-/// Pause before connections are accepted again where the system refused one.
+/// The pause after `accept` fails.
 const PAUSE: Duration = Duration::from_millis(100);
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const HTML: &str = "text/html; charset=utf-8";
-/// The page has no script, and loads nothing.
+/// The content security policy: the page runs no script and loads nothing.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
 
-/// What is served.
+/// The state of the HTTP server.
 struct Site<R> {
     read: R,
     clock: Clock,
     history: Mutex<History>,
 }
 
-/// Answers `GET /metrics` with what `read` gives, and `/` with a page that draws it, on a thread of
-/// its own, to the process's end.
+/// Starts a thread that serves the result of `read` at `/metrics` and as a status page at `/`,
+/// until the process exits. Fails if `address` cannot be bound.
 ///
 /// `/ready` fails while a source cannot work. An outage affects neither it nor `/live`.
-///
-/// # Errors
-///
-/// Where the address cannot be had, and which one it is.
 pub(crate) fn serve(
     address: SocketAddr,
     read: impl Fn() -> Page + Send + Sync + 'static,
@@ -85,11 +81,8 @@ pub(crate) fn serve(
     start().map_err(|error| format!("cannot listen on {address}: {error}"))
 }
 
-/// As [`serve`], for a process that has other work: it goes on where the address cannot be had yet.
-///
-/// # Errors
-///
-/// Where the system refuses the thread.
+/// Like [`serve`], for a process with other work. If `address` is unavailable, it keeps retrying in
+/// the background.
 pub(crate) fn serve_beside(
     address: SocketAddr,
     read: impl Fn() -> Page + Send + Sync + 'static,
@@ -147,7 +140,7 @@ fn start(
                     });
                     let mut server = http1::Builder::new();
                     server.timer(TokioTimer::new()).header_read_timeout(REQUEST_WITHIN);
-                    // Whoever leaves does not want to know.
+                    // A connection error affects only that client.
                     let _ended = server.serve_connection(TokioIo::new(socket), service).await;
                     drop(seat);
                 });
@@ -171,7 +164,7 @@ impl<R: Fn() -> Page> Site<R> {
     fn answer(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
         let (status, kind, text) = match request.uri().path() {
             "/" => {
-                // With how it is now behind what is kept.
+                // The page shows the history plus a current sample.
                 let mut history = self.history().clone();
                 history.forget_newest(self.clock.moment());
                 let page = self.look(&mut history);

@@ -1,4 +1,4 @@
-//! What the process itself costs.
+//! The CPU and memory usage of this process.
 
 use std::fs;
 
@@ -6,10 +6,10 @@ use crate::cli::metrics::exposition::Kind;
 use crate::cli::metrics::exposition::Page;
 use crate::cli::metrics::exposition::Sample;
 
-/// Units of time in `/proc/PID/stat`, on every architecture that we have (proc(5), `USER_HZ`).
+/// The unit of time in `/proc/PID/stat` on all supported architectures (proc(5), `USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Adds CPU time and memory; what the system does not tell is left out.
+/// Adds CPU time and memory usage. Unavailable values are omitted.
 pub(crate) fn add(page: &mut Page) {
     let sample = |value| Sample { labels: Vec::new(), value };
     let cpu = cpu_seconds().map(sample);

@@ -23,13 +23,13 @@ const STYLE: &str = include_str!("web.css");
 /// How values become a line.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shown {
-    /// As they are.
+    /// The values are drawn unchanged.
     Level,
-    /// How much a count rises in a second.
+    /// A counter's increase per second.
     Rate,
-    /// The same of all together, whatever their labels.
+    /// Like `Rate`, summed over all labels.
     TotalRate,
-    /// How often it happened, where it did.
+    /// A counter's increase per sample, drawn only if it has increased.
     Events,
 }
 
@@ -37,7 +37,7 @@ enum Shown {
 struct Chart {
     title: &'static str,
     shown: Shown,
-    /// The figures, and what each is called beside its labels.
+    /// The metrics, each with the text that precedes its labels in the legend.
     figures: &'static [(&'static str, &'static str)],
 }
 
@@ -93,11 +93,11 @@ const CHARTS: &[Chart] = &[
     },
 ];
 
-/// In which line a figure is, if it is in a chart: that of its labels.
+/// Returns the chart line for a sample, which its labels determine, or `None` if no chart shows it.
 pub(crate) fn line_of(name: &str, figure: &Figure) -> Option<String> {
     let mut drawn = CHARTS.iter().flat_map(|chart| chart.figures);
     drawn.any(|(drawn, _)| *drawn == name).then(|| match figure.labels.as_slice() {
-        // Whoever sends to a receiver, its share counts.
+        // A server's bytes are summed over all clients.
         [.., (_, address)] if name == OF_RECEIVERS => address.clone(),
         labels => {
             let values: Vec<&str> = labels.iter().map(|(_, value)| value.as_str()).collect();
@@ -207,12 +207,12 @@ fn total(name: &str, colour: usize, count: usize, lines: &[Line]) -> Option<Line
     Some(Line { name: name.to_owned(), values, sum, colour })
 }
 
-/// How much a count rose between two values; one that fell began anew.
+/// Returns a counter's increase. A decrease means that it was reset.
 fn rise(before: f64, now: f64) -> f64 {
     if now < before { now } else { now - before }
 }
 
-/// How much a count rose per second.
+/// Returns a counter's increase per second between samples.
 fn rates(times: &VecDeque<Moment>, values: &VecDeque<f64>) -> Vec<f64> {
     let pairs = values.iter().zip(values.iter().skip(1));
     let pauses = times.iter().zip(times.iter().skip(1));
@@ -222,7 +222,7 @@ fn rates(times: &VecDeque<Moment>, values: &VecDeque<f64>) -> Vec<f64> {
     std::iter::once(f64::NAN).chain(rates).collect()
 }
 
-/// How much a count rose each time; before its first value it was 0.
+/// Returns a counter's increase between samples. A missing value counts as 0.
 fn rises(values: &VecDeque<f64>) -> Vec<f64> {
     let known = |value: &f64| if value.is_nan() { 0.0 } else { *value };
     let pairs = values.iter().zip(values.iter().skip(1));

@@ -21,7 +21,7 @@ const THREAD: &str = "thread";
 
 #[derive(Clone, Debug)]
 pub(super) struct Adapter {
-    /// Keeps the client open, which a `Logger` does not.
+    /// Keeps the client open. A `Logger` alone would not.
     pub(super) client: Client,
     logger: Logger,
     pub(super) sends_location: bool,
@@ -52,10 +52,10 @@ pub(super) enum Admission {
     Pending(Severity),
 }
 
-/// The builder methods of a type with the field `adapter`.
+/// Generates the builder methods for a type with an `adapter` field.
 macro_rules! adapter_options {
     () => {
-        /// Writes to another stream (Kafka topic) than that of the client's URL.
+        /// Writes to the stream (Kafka topic) `name` instead of the one in the client's URL.
         ///
         /// # Errors
         ///
@@ -126,7 +126,8 @@ impl Adapter {
     pub(super) fn log(&self, admission: Option<Admission>, mut fill: impl FnMut(&mut Scratch)) {
         let Some(admission) = admission else { return };
         if own_thread::is_ours() {
-            // Only a panic hook's record is the application's, and therefore a loss.
+            // On logdrive's threads, only a panic hook's record comes from the application, so only
+            // that is counted.
             if std::thread::panicking() {
                 self.logger.refuse_as_reentrant();
             }
@@ -172,7 +173,7 @@ impl Adapter {
         }
     }
 
-    /// A closed client has no thread that would report the refusal.
+    /// Issues the warning now, because a closed client has no thread that would report the refusal.
     #[cold]
     fn warn_of_close(&self) {
         // Relaxed: the flag guards no other data.

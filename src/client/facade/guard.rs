@@ -19,7 +19,7 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// Guards `client`.
+    /// Creates a guard that closes `client` when dropped.
     pub fn new(client: &Client) -> Self {
         Self { client: client.clone(), closes: true }
     }

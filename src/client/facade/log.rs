@@ -1,4 +1,4 @@
-//! The facade `log`: its records, with their key-values as attributes.
+//! An adapter for the `log` crate. Key-value pairs become attributes.
 //!
 //! ```no_run
 //! let client = logdrive::Client::open("receivers://localhost:9092/app-logs")?;
@@ -28,23 +28,23 @@ use crate::common::own_thread;
 use crate::record::Severity;
 use crate::record::directives::Threshold;
 
-/// How long [`Log::flush`] waits, which has no deadline of its own.
+/// How long [`Log::flush`] waits, since it takes no deadline.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
 const FLUSH_STEP: Duration = Duration::from_millis(20);
-/// This long without an acknowledgement is a stall.
+/// A flush gives up after this long without an acknowledgement.
 const STALL: Duration = Duration::from_millis(500);
 const NEVER_STALLED: u64 = u64::MAX;
 
-/// While `logdrive level` has raised the maximum level of `log`: the application's, or else 0.
-/// Holds the level's number plus 1.
+/// The application's own maximum level plus 1 while `logdrive level` has raised it, and otherwise
+/// 0.
 static OWN_MAX_LEVEL: AtomicUsize = AtomicUsize::new(0);
 
-/// Makes `client` the process's logger, for records of `level` and above that the client's own
-/// level lets pass.
+/// Installs `client` as the global logger, for records that pass both `level` and the client's own
+/// level.
 ///
 /// # Errors
 ///
-/// There is a logger already: a process has one. To combine several, put a [`Bridge`] into yours.
+/// Fails if a global logger is already set. To combine loggers, call a [`Bridge`] from yours.
 pub fn install(client: &Client, level: LevelFilter) -> Result<Guard, SetLoggerError> {
     ::log::set_boxed_logger(Box::new(Bridge::new(client)))?;
     ::log::set_max_level(level);
@@ -188,7 +188,7 @@ impl Log for Bridge {
         }
         self.adapter.log(self.adapter.admit(severity(record.level()), Some(site)), |scratch| {
             scratch.write_text(*record.args());
-            // Visiting fails only where the visitor does, and this one does not.
+            // This visitor never fails.
             let _visited = record.key_values().visit(&mut Visitor(scratch));
             scratch.add_new(TARGET, record.target());
             self.adapter.add_location(scratch, record.file(), record.line());
@@ -197,7 +197,7 @@ impl Log for Bridge {
 
     fn flush(&self) {
         if !own_thread::is_ours() {
-            // There is nobody to tell; what is not acknowledged yet stays stored.
+            // `Log::flush` cannot return an error. Unacknowledged records stay in the spool.
             let _stored = match self.flush_deadline {
                 Some(deadline) => self.adapter.client.flush(deadline),
                 None => self.flush_unless_stalled(),
@@ -214,7 +214,7 @@ impl<'kvs> kv::VisitSource<'kvs> for Visitor<'_> {
     }
 }
 
-/// Takes a value as the attribute of that name.
+/// A visitor that stores a value as the attribute with the given name.
 struct Named<'a>(&'a str, &'a mut Scratch);
 
 macro_rules! scalars {

@@ -24,7 +24,7 @@ pub(super) fn with_scratch<T>(mut assemble: impl FnMut(&mut Scratch) -> T) -> Op
         scratch.clear();
         Some(assemble(&mut scratch))
     });
-    // The thread's locals are destroyed at its end, and before exit handlers run.
+    // Thread-locals are unavailable during thread exit and in exit handlers.
     outcome.unwrap_or_else(|_| Some(assemble(&mut Scratch::default())))
 }
 
@@ -33,7 +33,7 @@ pub(super) fn with_scratch<T>(mut assemble: impl FnMut(&mut Scratch) -> T) -> Op
 pub(super) struct Scratch {
     pub(super) text: String,
     pub(super) attributes: FieldsBuf,
-    /// If not, a value has the text that its facade would print.
+    /// Whether values keep their types. Otherwise they get the text that the framework would print.
     pub(super) sends_types: bool,
     /// Whether the record belongs to another trace context than the thread's current one.
     #[cfg_attr(not(feature = "opentelemetry"), allow(dead_code))]
@@ -51,7 +51,7 @@ impl Scratch {
         self.is_detached = false;
     }
 
-    /// Appends to the text. What a formatter that fails has written is kept.
+    /// Appends to the text. If a formatter fails, its partial output is kept.
     pub(super) fn write_text(&mut self, text: fmt::Arguments<'_>) {
         let _kept = match text.as_str() {
             Some(plain) => self.text.write_str(plain),

@@ -1,4 +1,4 @@
-//! The facade `slog`: its records, with their own values and those of their logger as attributes.
+//! An adapter for `slog`. The values of a record and of its logger become attributes.
 //!
 //! ```no_run
 //! use slog::o;
@@ -28,15 +28,15 @@ use crate::client::facade::scratch::Scratch;
 use crate::client::to_value::Bytes;
 use crate::record::Severity;
 
-/// A drain that logs to the topic of the client's URL, and never fails: what is refused is counted
-/// in the client's figures. It needs no `Fuse` and no `Mutex` around it.
+/// A drain that logs to the topic in the client's URL. It never fails, since refused records are
+/// counted in the client's statistics, so it needs neither `Fuse` nor `Mutex`.
 #[derive(Clone, Debug)]
 pub struct Drain {
     adapter: Adapter,
 }
 
 impl Drain {
-    /// A drain over `client`, which it keeps open until it is closed by hand.
+    /// Creates a drain that keeps `client` open, unless it is closed explicitly.
     pub fn new(client: &Client) -> Self {
         Self { adapter: Adapter::new(client) }
     }
@@ -54,7 +54,7 @@ impl ::slog::Drain for Drain {
         self.adapter.log(self.adapter.admit(severity(record.level()), Some(site)), |scratch| {
             scratch.write_text(*record.msg());
             let mut attributes = Attributes(scratch);
-            // A value that cannot be serialised is the application's; the others travel.
+            // If a value fails to serialize, the record is still logged with what was collected.
             let _own = record.kv().serialize(record, &mut attributes);
             let _inherited = values.serialize(record, &mut attributes);
             scratch.add_new(TARGET, record.module());
@@ -75,7 +75,7 @@ impl ::slog::Drain for Drain {
 
 struct Attributes<'a>(&'a mut Scratch);
 
-/// Leaves the text of every value to slog.
+/// A serializer that lets slog format every value as text.
 struct Untyped<'a>(&'a mut Scratch);
 
 macro_rules! scalars {

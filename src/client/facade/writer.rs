@@ -29,7 +29,7 @@ impl Writer {
         Self { adapter: Adapter::new(client), line: Line::new(Severity::Info) }
     }
 
-    /// Writes to another stream (Kafka topic) than that of the client's URL.
+    /// Writes to the stream (Kafka topic) `name` instead of the one in the client's URL.
     ///
     /// # Errors
     ///
@@ -69,7 +69,7 @@ impl Drop for Writer {
 #[derive(Debug)]
 pub(super) struct Line {
     pub(super) severity: Severity,
-    /// Set if the line belongs to a known statement: whether that was admitted.
+    /// If the line comes from a known call site, the result of applying the level and rate limit.
     pub(super) decision: Option<Option<Admission>>,
     pending: Vec<u8>,
 }

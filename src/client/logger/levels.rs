@@ -60,7 +60,7 @@ pub(crate) struct Levels {
     highest: AtomicU8,
     /// Whether no call may take the fast path, because each needs the thread's attributes.
     is_indirect: bool,
-    /// The level of the most verbose destination that has its own, or `OFF`.
+    /// The level of the most verbose destination that has a level of its own, or `OFF`.
     pub(super) floor: Threshold,
     /// The level of the flight recorder, or `OFF`.
     pub(super) recorder: Threshold,
@@ -69,7 +69,7 @@ pub(crate) struct Levels {
     /// By severity: `key` if calls can take the fast path, its complement if they can take that to
     /// the flight recorder, and otherwise 0, which no thread has bound.
     direct_keys: [AtomicU64; Severity::ALL.len()],
-    /// Identifies the client in a thread's bindings. Never 0, and never reused.
+    /// Identifies the client in each thread's fast-path cache. It is never 0 and never reused.
     key: AtomicU64,
     /// The index of the current rule set, shifted left by 8, and the default level. The upper half
     /// has the same for the override of `logdrive level`, or is 0.

@@ -70,7 +70,7 @@ impl Logger {
         )
     }
 
-    /// `is_enabled` is the answer of the directives.
+    /// `is_enabled` says whether the level directives enable the call.
     #[inline(always)]
     fn route_by_level(&self, severity: Severity, is_enabled: bool) -> Option<Route> {
         let stream = match is_enabled {
@@ -113,7 +113,8 @@ impl Logger {
             named => named,
         });
         if !is_enabled && self.calls.levels.may_be_overridden(severity) {
-            // Only the threads revert an override, and this call would have started them.
+            // Only the background threads expire an override, and this call would have started them
+            // if it were enabled.
             self.start_threads();
         }
         is_enabled
@@ -125,7 +126,7 @@ impl Logger {
         if rate_max == 0 {
             return true;
         }
-        // Without a node, the call goes on and is refused.
+        // If this process has no pipeline yet, the call is not limited.
         let Some(node) = self.calls.lineage.node() else { return true };
         node.registry().is_within_rate((rate_max, self.calls.lineage.clock()), hash, label)
     }

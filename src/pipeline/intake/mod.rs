@@ -1,10 +1,10 @@
-//! The `Intake` trait that every source of records implements, and the rings as a source.
+//! The [`Intake`] trait for sources of records, and its implementation for the rings.
 //!
-//! The batcher drains, commits, releases: in this order, always (I3). One group may hold records of
-//! several sources, and then names how far it read each of them. So after a crash a source goes on
-//! behind what the spool has: no record is missing, none comes twice.
+//! The batcher always drains, commits and releases in that order (I3). A group may hold records of
+//! several sources, and stores the read position of each. After a crash, a source resumes from the
+//! position in the spool, so no record is lost or duplicated.
 //!
-//! A source knows nothing of batches and of the spool.
+//! Sources know nothing about batches or the spool.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -31,86 +31,87 @@ pub(crate) use rings::Rings;
 #[cfg(feature = "cli")]
 pub(crate) use silence::Silence;
 
-/// The sources of a process: its rings, and the others that a sidecar has.
+/// Returns the sources of a process: its rings, followed by those of a sidecar.
 ///
-/// Positions on disk name a source by its number, so none ever gets another's (`ids::SourceId`).
+/// Stored positions identify a source by its `ids::SourceId`, so those IDs must never be reused.
 pub(crate) fn sources(rings: Rings, others: Vec<Box<dyn Intake>>) -> Vec<Box<dyn Intake>> {
     std::iter::once(Box::new(rings) as Box<dyn Intake>).chain(others).collect()
 }
 
-/// What a source has to read, which stays where it is until then.
+/// Input that a source has not read yet and that is safe where it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unread {
-    /// Files that are followed.
+    /// The number of followed files.
     pub files: u64,
-    /// Bytes of them that are in no record yet.
+    /// The total unread bytes in those files.
     pub bytes: u64,
-    /// Those with the most of it, and how much that is.
+    /// The files with the most unread bytes, and their counts.
     pub largest: Vec<(PathBuf, u64)>,
 }
 
-/// A source of records, as the batcher's thread sees it.
+/// A source of records, polled by the batcher thread.
 ///
-/// Three methods make a source. The others are for one that accepts records before they are
-/// drained: its memory may fill, and a flush waits for what is in it.
+/// Only `drain`, `seal` and `release` are required. Most other methods serve sources that buffer
+/// accepted records, which can fill up and which a flush must wait for.
 pub(crate) trait Intake: Send {
-    /// Called first, with the slot that its records go to and the clock that stamps them.
+    /// Called once before all other methods, with the destination's slot and clock.
     fn begin(&mut self, _slot: &Slot, _clock: Clock) {}
 
     /// Provides the counters for input that the source refuses or drops.
     fn count_in(&mut self, _counters: &Arc<Counters>) {}
 
-    /// Appends records to `slice` until that is full or nothing waits; true where more is waiting.
+    /// Appends records to `slice` up to `limits`. Returns true if more are waiting.
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool;
 
-    /// Notes in `slice` how far each part was read, where that has changed since the last call.
-    ///
-    /// The group that is made of the slice names these positions.
+    /// Adds to `slice` the read positions that have changed since the last call. They are committed
+    /// atomically with its records.
     fn seal(&mut self, slice: &mut Slice);
 
     /// Provides the stream and record numbers of each batch of a group, before its release.
     fn note_numbers(&mut self, _batches: &mut dyn Iterator<Item = (StreamId, Range<u64>)>) {}
 
-    /// Forgets what a committed group holds.
+    /// Frees the records of a committed group.
     ///
-    /// The group names `positions`, of all sources. Records below `next_record` have their numbers.
+    /// `positions` includes those of other sources. All record numbers below `next_record` are now
+    /// assigned.
     fn release(&mut self, positions: &[SourcePosition], next_record: u64);
 
-    /// Remembers what was accepted so far, for a flush.
+    /// Marks the records accepted so far, for a flush.
     fn mark(&mut self) {}
 
-    /// Whether all of that was drained.
+    /// Returns whether all records before the last mark have been drained.
     fn has_reached_mark(&self) -> bool {
         true
     }
 
-    /// How many accepted records were not drained.
+    /// Returns the number of accepted records that have not been drained.
     fn waiting_records(&mut self) -> u64 {
         0
     }
 
-    /// How full its memory is, from 0 to 1.
+    /// Returns the usage of the source's buffer, from 0 to 1.
     fn used_share(&self) -> f64 {
         0.0
     }
 
-    /// Called once in each of the batcher's rounds, for whatever is not urgent.
+    /// Does periodic work. Called once per batcher round.
     ///
-    /// While the spool is nearly full, the `limited` streams are to accept only `from` and above.
+    /// While the spool is nearly full, the `limited` streams must accept only severity `from` and
+    /// above.
     fn tend(&mut self, _now: Moment, _limited: StreamSet, _from: Severity) {}
 
-    /// What it has to read; none where that is memory of ours.
+    /// Returns the external input that is still unread, or `None` for in-memory sources.
     fn unread(&self) -> Option<Unread> {
         None
     }
 
-    /// Called before the batcher's thread sleeps; false where it should not.
+    /// Called before the batcher sleeps. Returns false to prevent the sleep.
     ///
-    /// From then on the source may unpark the thread, if its memory fills.
+    /// From then on, the source may unpark the thread if its buffer fills.
     fn may_sleep(&mut self) -> bool {
         true
     }
 
-    /// The files of the process's slot are in another place now.
+    /// Called after the slot has moved to other directories.
     fn move_to(&mut self, _moved: &Moved) {}
 }

@@ -37,9 +37,10 @@ use crate::sys::file::open_own_file;
 use crate::sys::mapping::Mapping;
 use crate::sys::mutex::Mutex;
 
-/// How often the time anchor in the arena is renewed, and its file looked for.
+/// The interval between updates of the arena's time anchor and checks of its file.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// Lost arenas of one client that are replaced: each keeps its addresses until the client is gone.
+/// The limit on arena replacements per client. Each old arena keeps its address range until the
+/// client is dropped.
 const REPLACEMENTS_MAX: u32 = 64;
 
 /// One destination's access to the rings.
@@ -48,20 +49,20 @@ pub(crate) struct Rings {
     destination: usize,
 }
 
-/// What is known about one destination.
+/// The rings' state for one destination.
 struct Destination {
     shared: Shared,
-    /// Its slot's name for the arena.
+    /// The arena's path in the destination's slot.
     path: PathBuf,
     /// Record numbers below this are used.
     next_record: u64,
-    /// Sealed slices that are not committed yet.
+    /// The number of sealed slices that are not committed yet.
     uncommitted: u32,
-    /// Free chunks when it last drained the rings.
+    /// The number of free chunks at the destination's last drain.
     free_before: u32,
-    /// Whether producers are to wake its batcher.
+    /// Whether the destination's batcher is asleep and wants producers to wake it.
     is_asleep: bool,
-    /// The streams of which it admits only the given severity and above.
+    /// The streams that the destination limits, and the lowest severity that they admit.
     limit: (StreamSet, Severity),
 }
 
@@ -69,7 +70,7 @@ struct State {
     consumer: Consumer,
     destinations: Vec<Destination>,
     options: ring::Options,
-    /// Whether arena files are sparse, as the first was.
+    /// Whether replacement arenas are sparse, like the original.
     is_sparse: bool,
     replacements_left: u32,
     peak: RecentPeak,
@@ -80,8 +81,8 @@ struct State {
 }
 
 impl Rings {
-    /// Returns one per destination, given with the path of the arena in its slot. The arena's file
-    /// must be at one of these paths, and is linked to the others.
+    /// Returns a handle for each destination. Each is given with the arena's path in its slot. The
+    /// file must exist at one of these paths, and is hard-linked to the others.
     pub(crate) fn open(
         arena: Arc<Arena>,
         options: ring::Options,
@@ -140,10 +141,10 @@ impl State {
         source.is_some()
     }
 
-    /// Goes on with another arena where this one's bytes are lost.
+    /// Replaces the arena if its file was truncated or wiped.
     ///
-    /// Where none is to be had it is closed: better a refusal that says so than a record that
-    /// nobody will find.
+    /// If no replacement can be created, the arena is closed. Refusing records is better than
+    /// accepting ones that can never be read.
     fn replace_lost_arena(&mut self) {
         if !self.arena().is_lost() || self.arena().is_closed() {
             return;
@@ -154,7 +155,7 @@ impl State {
             // The lost file would keep its memory while it is mapped. It is not truncated, because
             // threads still write there.
             let _wiped = open_own_file(path).and_then(|lost| allocate::give_back(&lost));
-            // If the name stays, the next arena is in private memory.
+            // If the file cannot be removed, the next arena uses private memory.
             let _gone = fs::remove_file(path);
         }
         let (routes, bytes) = (self.arena().routes(), self.arena().recorder().buffer_bytes());
@@ -168,10 +169,10 @@ impl State {
         }
     }
 
-    /// Makes the arena's file anew where its name is gone.
+    /// Replaces the arena if its file was deleted, since recovery could not find it.
     ///
-    /// systemd-logind removes all that a user has in `/dev/shm` when that user logs out. The sender
-    /// makes the slot's directories, since it has their locks; then comes the arena.
+    /// systemd-logind deletes a user's files in `/dev/shm` at logout. The sender, which holds the
+    /// slot's locks, recreates the directories first. A later call then creates the arena.
     fn replace_nameless_arena(&mut self) {
         let is_nameless = |it: &&Destination| self.arena().has_lost_its_name(&it.path);
         let nameless = Vec::from_iter(self.destinations.iter().filter(is_nameless));
@@ -184,7 +185,8 @@ impl State {
         }
         let placed = nameless.iter().find(|it| it.path.parent().is_some_and(slots::is_made));
         let placed = placed.filter(|_| !self.arena().is_closed() && self.replacements_left > 0);
-        // Without room there the old one stays: its records are delivered as long as we live.
+        // If creation fails, the old arena stays in use, and its records are still delivered unless
+        // the process crashes.
         if let Some(Ok(next)) = placed.map(|it| self.create_successor(&it.path)) {
             self.replacements_left -= 1;
             self.begin_arena(&next);
@@ -211,7 +213,7 @@ impl State {
         self.link(next);
         for (progress, destination) in next.all_progress().zip(&self.destinations) {
             progress.store_numbered(destination.next_record);
-            // The sender stores in the new arena what has ended.
+            // The sender must store its resolved watermark in the new arena.
             destination.shared.sender.wake();
         }
         self.looked_at = None;
@@ -232,7 +234,7 @@ impl State {
         }
     }
 
-    /// Refuses what any destination refuses.
+    /// Applies the union of all destinations' limits to the arena.
     fn apply_limits(&self) {
         let limits = self.destinations.iter().map(|it| it.limit);
         let limits = limits.filter(|(streams, _)| *streams != StreamSet::NONE);
@@ -284,7 +286,7 @@ impl Intake for Rings {
         own.free_before = consumer.arena().free_chunks();
         let more = consumer.drain(slice, limits);
         if consumer.arena().is_shared() && slice.is_empty() && own.uncommitted == 0 {
-            // All of it was for other destinations, so no commit will release it.
+            // All records read were for other destinations, so no commit will release them.
             consumer.release_read();
         }
         more

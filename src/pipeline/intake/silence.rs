@@ -1,11 +1,12 @@
-//! No source at all: a client that has one connects before anything is logged.
+//! A source without records. Adding it makes a client start its threads and connect before anything
+//! is logged.
 
 use crate::common::ids::SourcePosition;
 use crate::pipeline::intake::Intake;
 use crate::ring::Slice;
 use crate::ring::consumer::Limits;
 
-/// See the module's head.
+/// A source that never yields a record.
 pub(crate) struct Silence;
 
 impl Intake for Silence {

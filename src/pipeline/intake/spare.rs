@@ -1,14 +1,14 @@
-//! How many free chunks of an arena should have memory: enough for the recent peak, and a margin.
+//! Decides how many free chunks of a sparse arena stay allocated: the recent peak plus a margin.
 
 use std::time::Duration;
 
 use crate::common::ids::Moment;
 
-/// Memory is returned when it was not needed for between one and two of these.
+/// Memory is returned after it has been unused for one to two windows.
 const WINDOW: Duration = Duration::from_secs(10);
-/// The least margin of a new process, which may end in a millisecond.
+/// The minimum margin during the first window. It is small, since the process may be short-lived.
 const FIRST_MARGIN_CHUNKS: u32 = 2;
-/// The least margin after the first window: room for a record of the default `record.bytes_max`,
+/// The minimum margin after the first window: room for a record of the default `record.bytes_max`,
 /// even if tmpfs fills up.
 const MARGIN_CHUNKS_MIN: u32 = 20;
 /// The largest margin, 1 MiB.
@@ -23,12 +23,12 @@ pub(super) struct RecentPeak {
 }
 
 impl RecentPeak {
-    /// To be called before chunks are freed, when their number is highest.
+    /// Records the number of used chunks. Call it before chunks are freed, when the number peaks.
     pub(super) fn record(&mut self, used: u32) {
         self.current = self.current.max(used);
     }
 
-    /// Returns how many free chunks are to have memory while `used` are in use.
+    /// Returns how many free chunks should be allocated while `used` are in use.
     pub(super) fn spare_chunks(&mut self, now: Moment, used: u32) -> u32 {
         if now.since(*self.window_start.get_or_insert(now)) >= WINDOW {
             *self = Self { current: 0, previous: Some(self.current), window_start: Some(now) };

@@ -14,12 +14,12 @@ pub(super) struct Headers {
     has_nanos: bool,
     /// The headers of the client-wide attributes.
     common: CommonHeaders,
-    /// By severity: all headers of a record without attributes.
+    /// The complete headers of a record without attributes, for each severity.
     plain: [CommonHeaders; Severity::ALL.len()],
     /// The attributes of the previous record. The lines of a file repeat them.
     last_attributes: Vec<u8>,
-    /// The headers of `last_attributes`, encoded on the first repeat: with each severity, and last
-    /// without one.
+    /// The encoded headers of `last_attributes` for each severity, and a last entry without one.
+    /// Each is filled on its first repeat.
     repeated: Option<Box<[Option<CommonHeaders>; Severity::ALL.len() + 1]>>,
 }
 
@@ -83,8 +83,8 @@ impl Headers {
                 && !nanos.is_multiple_of(NANOS_PER_MILLI)
     }
 
-    /// Returns whether the headers of these attributes can be reused, which is faster than a plan.
-    /// Otherwise they become the previous record's.
+    /// Returns whether `fields` equal the previous record's, so that its headers can be reused,
+    /// which is faster than a plan. Otherwise it remembers `fields`.
     #[inline]
     pub(super) fn repeats(&mut self, fields: Fields<'_>) -> bool {
         let is_repeated = fields.is_empty() || fields.as_bytes() == self.last_attributes;

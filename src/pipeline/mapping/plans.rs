@@ -8,8 +8,8 @@ use crate::record::value::{Fields, Kind};
 
 /// The memory of all plans. Beyond it, new call sites and shapes use the general encoders.
 const PLAN_BYTES_MAX: usize = 4 << 20;
-/// After this many records found no room for a plan, all plans are dropped, so that unused ones
-/// make way.
+/// After this many records found no room for a plan, all plans are dropped, so that unused plans do
+/// not occupy the cache forever.
 const MISSES_MAX: u32 = 1 << 20;
 
 /// What selects a plan besides the call site or shape.
@@ -35,7 +35,7 @@ struct Site {
     variants: Variants,
 }
 
-/// A variant without a plan cannot be compiled.
+/// The plans of one call site or shape. A plan of `None` marks a variant that cannot be compiled.
 #[derive(Debug, Default)]
 struct Variants {
     /// A call site or shape that occurs only once is not worth a compilation.

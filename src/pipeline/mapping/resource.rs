@@ -9,9 +9,9 @@ use crate::record::value::{Fields, FieldsBuf, Value};
 
 #[derive(Debug)]
 pub(super) struct Resource {
-    /// The option `attributes`, then the origin.
+    /// The attributes from the `attributes` option, followed by those that describe the process.
     common: FieldsBuf,
-    /// How many of them come from the option.
+    /// The number of entries in `common` that come from the option.
     configured: usize,
     own: FieldsBuf,
     merged: FieldsBuf,

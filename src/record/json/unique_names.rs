@@ -1,8 +1,7 @@
-//! The names in one JSON object, each of which may stand there once: strict readers refuse the
-//! whole object else.
+//! Makes the keys of a JSON object unique, since strict parsers reject duplicates.
 //!
-//! Records may have two attributes of one name. The second one is called `name_2`, and so on, so
-//! that no value is lost. Pure, and linear in the number of names.
+//! A record may have two attributes with one name. The second becomes `name_2`, and so on, so that
+//! no value is lost. The cost is linear in the number of names.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -10,17 +9,17 @@ use std::hash::BuildHasher as _;
 use std::hash::RandomState;
 use std::io::Write as _;
 
-/// See the module's head.
+/// The keys that one object has used so far.
 #[derive(Debug, Default)]
 pub(crate) struct UniqueNames {
-    /// By hash: how many there were of that name.
+    /// How often each name has occurred, by its hash.
     seen: HashMap<u64, u32>,
     hasher: RandomState,
     numbered: Vec<u8>,
 }
 
 impl UniqueNames {
-    /// What to write behind `name` to make it the only one, as `_2`; none if it is that already.
+    /// Returns the number to append to `name` to make it unique, or `None` if it already is.
     pub(crate) fn number(&mut self, name: &[u8]) -> Option<u32> {
         let key = self.hasher.hash_one(name);
         let Some(mut number) = self.seen.get(&key).copied() else {

@@ -7,8 +7,8 @@ use crate::record::plan::renderer::OUTPUT_BYTES_MAX;
 use crate::record::plan::{Framing, Mark, Outline, PIECE_BYTES, Plan, STEPS_MAX};
 use crate::record::plan::{Shortcut, Slot, Step};
 
-/// Call sites share the key of a constant of this length. A shorter one is worth a match only with
-/// the start of the next value, which resembles that of the same call site.
+/// A constant of at least this length has the same compression key at all call sites. A shorter one
+/// is worth matching only together with the next value, so its key is specific to the call site.
 const SHARED_BYTES_MIN: usize = 8;
 
 /// Receives the value of a record and then its headers.
@@ -19,7 +19,7 @@ pub(crate) struct Compiler {
     steps: Vec<Step>,
     slots: Vec<Slot>,
     keys: Vec<u16>,
-    /// Of all constants so far.
+    /// The hash of all constants so far.
     hash: u32,
     message: [Mark; 2],
     escape_bytes: usize,

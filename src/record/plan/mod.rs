@@ -24,7 +24,7 @@ const STEPS_MAX: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Plan {
     steps: Box<[Step]>,
-    /// By step, for the values that its shortcut declines. The last step has none.
+    /// The slot of each step, used for values that its shortcut declines. The last step has none.
     slots: Box<[Slot]>,
     /// By step: a hash that identifies its constant to the compressor.
     keys: Box<[u16]>,

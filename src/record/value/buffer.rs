@@ -94,7 +94,7 @@ impl FieldsBuf {
                 self.close();
             }
         } else if value.with_encoded(<[u8]>::len) > self.room() {
-            // One huge member does not cost its siblings.
+            // One oversized member must not displace the others.
             self.push_marker(name, OMITTED);
         } else if self.admits(name) {
             self.write(name, value);

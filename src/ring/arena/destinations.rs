@@ -15,7 +15,8 @@ use crate::ring::position::Word;
 use crate::ring::producer::Refusal;
 use crate::ring::raw::Memory;
 
-/// What recovery must know to treat a destination's records as their process would have.
+/// A destination as stored in the arena, so that recovery filters and redacts its records as the
+/// original process would have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Route {
     pub instance: InstanceId,
@@ -101,12 +102,12 @@ impl Arena {
         self.description.sections > 0
     }
 
-    /// The words of the destination with this index in [`Arena::routes`].
+    /// Returns the progress of the destination with this index in [`Arena::routes`].
     pub(crate) fn progress(&self, destination: usize) -> Progress<'_> {
         Progress { memory: &self.memory, at: self.description.section_at(destination) }
     }
 
-    /// The words of every destination.
+    /// Returns the progress of every destination.
     pub(crate) fn all_progress(&self) -> impl Iterator<Item = Progress<'_>> {
         (0..self.routes.len()).map(|destination| self.progress(destination))
     }
@@ -145,7 +146,7 @@ impl<'a> Progress<'a> {
         self.word(layout::NUMBERED_AT).load_acquire()
     }
 
-    /// Called by the batcher, before it releases the records' space.
+    /// Stores the next record number. The batcher calls it before releasing the records' space.
     pub(crate) fn store_numbered(self, next_record: u64) {
         self.word(layout::NUMBERED_AT).store_release(next_record);
     }
@@ -158,7 +159,8 @@ impl<'a> Progress<'a> {
         (before, word(layout::DOUBTFUL_AT)..word(layout::DOUBTFUL_AT + 8))
     }
 
-    /// Called by the sender. `doubtful` may only grow.
+    /// Stores the values that [`Progress::ended`] returns. Only the sender calls it, and `doubtful`
+    /// may only grow.
     pub(crate) fn store_ended(self, record: u64, doubtful: Range<u64>) {
         // In this order, a crash never leaves a doubtful record below `record` outside the range.
         self.word(layout::DOUBTFUL_AT).store_release(doubtful.start);

@@ -14,8 +14,8 @@ use crate::ring::position::Word;
 
 /// A prefix grows in multiples of this.
 const PREFIX_STEP_BYTES: usize = 4096;
-/// Chunks that no private ring may keep: one for the shared ring, one for a ring that moves on, and
-/// one for rounding the reserve.
+/// Chunks needed beyond one per private ring: one for the shared ring, one for a ring that
+/// advances, and one for rounding the reserve.
 const UNKEPT_CHUNKS: u32 = 3;
 /// The most chunks that one round of the consumer returns, which bounds its pause to about 1 ms.
 const RETURNED_CHUNKS_MAX: u32 = 128;
@@ -60,7 +60,8 @@ impl Arena {
         true
     }
 
-    /// The free chunks with memory that leave every ring a chunk above a quiet ring's floor.
+    /// Returns how many allocated free chunks let each of `rings` take one without hitting its
+    /// floor.
     fn spare_for_rings(&self, rings: u32) -> u32 {
         let allocated = (rings + UNKEPT_CHUNKS) * 200 / (200 - self.reserve_percent);
         allocated.saturating_sub(self.pool.used())
@@ -105,7 +106,7 @@ impl Arena {
         let end = bytes.next_multiple_of(PREFIX_STEP_BYTES).min(bytes_max);
         let outcome = self.memory.allocate(at + allocated, end - allocated);
         outcome.inspect_err(|_| self.pool.set_exhausted(true))?;
-        // Release: partner is the load in `allocated`.
+        // Release: pairs with the load in `allocated`.
         self.memory.word(word).fetch_max(end as u64, Ordering::Release);
         Ok(())
     }
@@ -126,7 +127,7 @@ impl Arena {
 
     /// Takes a chunk unless that would leave fewer than `floor` free.
     ///
-    /// If the consumer has not kept ahead, this allocates, and wakes it to allocate the next ones.
+    /// If no allocated chunk is free, this allocates one and wakes the consumer to allocate more.
     #[inline]
     pub(in crate::ring) fn take_chunk(&self, floor: u32) -> Option<u32> {
         self.pool.take(floor, |chunk| {
@@ -166,7 +167,7 @@ impl Arena {
         self.pool.set_exhausted(!is_allowed);
     }
 
-    /// The chunks that rings hold.
+    /// Returns the number of chunks that rings hold.
     pub(crate) fn used_chunks(&self) -> u32 {
         self.pool.used()
     }

@@ -1,8 +1,8 @@
-//! The streams of an arena: the names of their topics, in the order of their ids.
+//! The stream directory, which maps stream IDs to topics.
 //!
-//! They lie in the mapping, for whoever adopts it after a crash, and in private memory, which
-//! nobody can take away and a forked child has a copy of. Invariant: reading takes no lock, for a
-//! child may find it held for ever.
+//! The names are stored twice: in the mapping for recovery, and in private memory, which survives
+//! truncation of the file and is copied by fork. Reading takes no lock, because a forked child may
+//! inherit the lock in its locked state.
 
 use std::sync::Arc;
 
@@ -41,17 +41,16 @@ impl StreamSet {
 /// The topic of each stream.
 pub struct Streams {
     names: [SetOnce<String>; layout::STREAMS_MAX],
-    /// Serialises what writes to the mapping, and which mapping that is.
+    /// Serializes writes to the mapping with each other and with the switch to a new mapping.
     writing: Mutex<()>,
 }
 
 impl Streams {
-    /// None yet.
     pub(super) fn new() -> Self {
         Self { names: [const { SetOnce::new() }; layout::STREAMS_MAX], writing: Mutex::default() }
     }
 
-    /// Those that the mapping of a left slot names; a malformed one is an empty name.
+    /// Reads the directory of an orphan's arena. A malformed name becomes empty.
     pub(super) fn read(memory: &Memory) -> Self {
         let streams = Self::new();
         let count = memory.word(layout::STREAM_COUNT_AT).load_acquire() as usize;
@@ -60,7 +59,7 @@ impl Streams {
             let length = memory.word(at).load_acquire() as usize;
             let mut bytes = Vec::new();
             memory.read(at + 8, length.min(layout::STREAM_NAME_BYTES_MAX), &mut bytes);
-            // Nobody else has them yet.
+            // This cannot fail, since `streams` is not shared yet.
             let _first = name.set(Box::new(String::from_utf8(bytes).unwrap_or_default()));
         }
         streams
@@ -73,7 +72,7 @@ impl Streams {
         publish();
     }
 
-    /// The names of all streams, in the order of their ids; a malformed one is an empty name.
+    /// Returns the topic of each stream, in ID order. A malformed name is empty.
     pub fn topics(&self) -> Vec<String> {
         self.names().cloned().collect()
     }
@@ -84,8 +83,8 @@ impl Streams {
 }
 
 impl Arena {
-    /// The stream of topic `name`, added where it is new; its name survives a crash. None where
-    /// there are too many.
+    /// Returns the stream for topic `name`, adding it to the mapping if it is new. Returns `None`
+    /// if the directory is full or the name is too long.
     pub fn add_stream(self: &Arc<Self>, name: &str) -> Option<StreamId> {
         let _alone = self.streams.writing.lock();
         if let Some(known) = self.streams.names().position(|known| known == name) {
@@ -101,7 +100,7 @@ impl Arena {
         Some(StreamId(index as u16))
     }
 
-    /// The names of all streams, as [`Streams::topics`] has them.
+    /// Returns the topic of each stream, like [`Streams::topics`].
     pub fn streams(&self) -> Vec<String> {
         self.streams.topics()
     }

@@ -1,8 +1,9 @@
-//! What takes an arena's place where somebody took its file away in use: another one, empty, with
-//! the same streams.
+//! Replaces an arena whose file was truncated or deleted with an empty one that has the same
+//! streams.
 //!
-//! Whoever has the first arena finds the others by it, without a lock. None is freed before the
-//! first one, since nobody knows which thread still looks at it. So whoever replaces them counts.
+//! The arenas form a list that threads follow from the first one without a lock. No arena is freed
+//! before the first, since a thread may still be using it, so the caller must limit the number of
+//! replacements.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::ring::position::Word;
 use crate::ring::producer::Refusal;
 
 impl Arena {
-    /// The arena that takes records now: this one, or the last that took its place.
+    /// Returns the arena that accepts records now: this one, or its latest successor.
     pub fn current(self: &Arc<Self>) -> &Arc<Self> {
         let mut arena = self;
         while let Some(next) = arena.successor.get() {
@@ -24,12 +25,12 @@ impl Arena {
         arena
     }
 
-    /// Whether another one is in its place.
+    /// Returns whether the arena has a successor.
     pub(in crate::ring) fn is_replaced(&self) -> bool {
         self.successor.get().is_some()
     }
 
-    /// Takes over what `other`, in whose place it will be, has refused.
+    /// Copies the refusal counts from `other`, which this arena is about to replace.
     pub(in crate::ring) fn count_refused_as(&self, other: &Arena) {
         for reason in Refusal::ALL {
             let slot = layout::REFUSED_WITHOUT_RING_AT + reason as usize * 8;
@@ -40,27 +41,27 @@ impl Arena {
         }
     }
 
-    /// Whether `path` names nothing any more, where the arena's file was.
+    /// Returns whether the arena's file at `path` was deleted.
     pub fn has_lost_its_name(&self, path: &Path) -> bool {
         !self.is_private() && matches!(path.try_exists(), Ok(false))
     }
 
-    /// Nothing is accepted from now on, nor by an arena in its place.
+    /// Makes this arena and its successors refuse all records.
     ///
-    /// Calls under way may still finish.
+    /// Calls in progress may still succeed.
     pub fn close(&self) {
-        // AcqRel: partner is the swap in `replace`: either we see the successor, or that one sees
-        // us. Release also for `is_closed`; who sees it closed sees what was done before.
+        // AcqRel: pairs with the swap in `replace`, so either this call sees the successor or
+        // `replace` sees the flag. The release also pairs with `is_closed`.
         self.is_closed.swap(true, Ordering::AcqRel);
         if let Some(next) = self.successor.get() {
             next.close();
         }
     }
 
-    /// Puts `next`, which is new, in the place of this one.
+    /// Installs the empty arena `next` as the successor.
     ///
-    /// Its rings begin at `positions`, behind all that groups in the spool name of ours. Whoever
-    /// adopts the slot takes what lies below those for committed (I3).
+    /// Its rings start at `positions`, which must not be below any position stored in the spool.
+    /// Recovery treats everything below the stored positions as committed (I3).
     pub(in crate::ring) fn replace(
         &self,
         mut next: Arena,
@@ -79,7 +80,8 @@ impl Arena {
         self.streams.move_to(&next.memory, || {
             let _only_one = self.successor.set(Box::new(next.clone()));
         });
-        // Last: a call that finds us closed finds the other. AcqRel: partner is `close`.
+        // This comes last, so that a call that finds this arena closed also finds the successor.
+        // AcqRel: pairs with `close`.
         if self.is_closed.swap(true, Ordering::AcqRel) {
             next.close();
         }

@@ -1,7 +1,7 @@
-//! Records that are filled in place: within one call, or over two that the application makes.
+//! Claims, which let a record be written directly into the ring, within one call or between two.
 //!
-//! Owns the frame that is not published yet. Invariants: at most one claim of a ring is open. While
-//! it is, nothing else is written to the ring. One that is dropped or forgotten leaves no trace.
+//! Invariants: a ring has at most one open claim, and nothing else is written to it meanwhile. A
+//! claim that is dropped or leaked publishes nothing.
 
 use std::fmt;
 use std::mem;
@@ -17,14 +17,14 @@ use crate::ring::producer::Refusal;
 use crate::ring::raw::Cursor;
 use crate::ring::raw::Mark;
 
-/// A claim that outlives the call which made it.
+/// A claim that stays open between [`Producer::begin`] and [`Producer::finish`].
 ///
-/// Meanwhile the producer's own cursor has no room, so that the fast path needs no check. What
-/// would write into the claim goes the slow way, and is refused there.
+/// The producer's own cursor is empty meanwhile, so the fast path needs no extra check. Other
+/// records take the slow path and are refused there.
 pub(super) struct OpenClaim {
-    /// At the frame's head.
+    /// The position of the frame's head.
     start: Mark,
-    /// At the body.
+    /// Points to the start of the body.
     cursor: Cursor,
     head_bytes: usize,
     body_bytes_max: usize,
@@ -33,8 +33,8 @@ pub(super) struct OpenClaim {
 impl Producer {
     /// Claims room for a record of at most `bytes_max` encoded bytes, to be filled in place.
     ///
-    /// Refused as too large where it cannot fit one chunk, or the thread keeps no ring; the caller
-    /// then formats elsewhere.
+    /// Fails with `TooLarge` if the record may not fit one chunk or the thread has no private ring.
+    /// The caller then formats into a separate buffer.
     pub fn claim_in_place(
         &mut self,
         stream: StreamId,
@@ -60,8 +60,7 @@ impl Producer {
         let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes_max);
         let is_too_large =
             bytes_max > self.arena.record_bytes_max() || frame_bytes > layout::CHUNK_PAYLOAD_BYTES;
-        // What fills a claim is the application's. It may wait for a thread that waits for this
-        // ring.
+        // Application code fills a claim, and could deadlock while holding the shared ring's lock.
         if is_too_large || !self.is_kept {
             return Err(Refusal::TooLarge);
         }
@@ -71,9 +70,9 @@ impl Producer {
         Ok(())
     }
 
-    /// Claims room for `record`, whose body of at most `body_bytes_max` bytes is written by the
-    /// caller through the pointer; until [`Producer::finish`] the thread's other records are
-    /// refused as reentrant.
+    /// Claims room for `record`, and returns a pointer through which the caller writes a body of at
+    /// most `body_bytes_max`. Until [`Producer::finish`], the thread's other records are refused as
+    /// reentrant.
     pub fn begin(
         &mut self,
         record: &Record<'_, impl Body>,
@@ -94,9 +93,10 @@ impl Producer {
         Ok(body)
     }
 
-    /// Ends the claim that [`Producer::begin`] gave: publishes the first `body_bytes` of its body,
-    /// or with `None` forgets it. Refused as invalid where `body` is not that claim or has no room
-    /// for so many bytes.
+    /// Ends the claim from [`Producer::begin`]. It publishes the first `body_bytes` of the body, or
+    /// discards the record if that is `None`.
+    ///
+    /// Fails with `Invalid` if `body` is not the open claim or `body_bytes` exceeds it.
     pub fn finish(&mut self, body: *const u8, body_bytes: Option<usize>) -> Result<(), Refusal> {
         let is_valid = |open: &OpenClaim| {
             open.cursor.as_ptr().addr() == body.addr()
@@ -115,12 +115,12 @@ impl Producer {
         Ok(())
     }
 
-    /// Whether somebody holds a pointer into this ring.
+    /// Returns whether the application holds a pointer into this ring.
     pub fn has_open_claim(&self) -> bool {
         self.open.is_some()
     }
 
-    /// Writes the head of a frame of `bytes` that lie behind it already, and publishes it.
+    /// Writes the head of a frame whose payload of `bytes` is already in place, and publishes it.
     fn publish_in_place(&mut self, bytes: usize) {
         self.cursor.put(&layout::frame_head(kind::WHOLE, bytes).to_le_bytes());
         self.cursor.skip(layout::aligned(bytes));
@@ -128,7 +128,7 @@ impl Producer {
     }
 }
 
-/// Room in a chunk that is filled in place. Dropped without [`Claim::commit`], nothing was logged.
+/// Space in a chunk that is filled in place. Dropping it without [`Claim::commit`] logs nothing.
 #[must_use = "a claim that is not committed logs nothing"]
 pub struct Claim<'a> {
     producer: &'a mut Producer,
@@ -158,7 +158,7 @@ impl Claim<'_> {
         Ok(())
     }
 
-    /// Publishes what was put as one record.
+    /// Publishes the appended pieces as one record.
     pub fn commit(mut self) {
         if let Some((mark, bytes)) = self.frame.take() {
             self.producer.cursor.rewind(mark);

@@ -23,7 +23,7 @@ const CODE_LINES: usize = 12;
 const CHUNK_LINES: usize = 4;
 
 impl Producer {
-    /// Continues in a new chunk. Returns `false`, having done nothing, if that takes a decision.
+    /// Moves to a new chunk. Returns `false` without any change if the general path is needed.
     #[inline(never)]
     pub(super) fn switch_chunk(&mut self) -> bool {
         let is_plain = self.open.is_none() && self.reserve.from.is_none();
@@ -57,7 +57,7 @@ impl Producer {
         }
         let code = Self::switch_chunk as *const u8;
         (0..CODE_LINES).for_each(|at| prefetch::for_read(code.wrapping_add(at * LINE_BYTES)));
-        // The header of the current chunk.
+        // This address is the header of the current chunk.
         prefetch::for_write(next.wrapping_add(remaining).wrapping_sub(layout::CHUNK_BYTES));
         prefetch::for_write(self.arena.pool());
         prefetch::for_read(&self.arena.description().ring_count);

@@ -12,19 +12,19 @@ use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Record, SUPPRESSED_NAME, Severity, Structured};
 use crate::sys::intern::Interner;
 
-/// The most sites that are limited. Further ones are not.
+/// The number of call sites that can be limited. Further sites are not limited.
 const BUCKETS: usize = 8192;
 const WINDOW_NANOS: u64 = 1_000_000_000;
 const PROBES_MAX: usize = 32;
 /// The most bytes of the name of a site in a summary.
 const NAME_BYTES_MAX: usize = 200;
 
-/// The names of the sites, in at most 512 KiB. Calls cannot allocate them.
+/// The names of the sites, in at most 512 KiB of static memory, since log calls must not allocate.
 static NAMES: Interner<16_384> = Interner::new();
 
 #[derive(Default)]
 struct Bucket {
-    /// 0 while it is free. Never freed.
+    /// The site's hash, or 0 while the bucket is free. Buckets are never freed.
     key: AtomicU64,
     /// The calls in the current window that were admitted, or a few more.
     calls: AtomicU64,

@@ -25,7 +25,8 @@ thread_local! {
 }
 
 struct ThreadContext {
-    /// Each scope has the fields of the outer ones too. Those from `depth` on only keep memory.
+    /// Each scope also contains the fields of the outer ones. Entries from `depth` on are kept only
+    /// to reuse their memory.
     scopes: Vec<(u64, ContextBuf)>,
     depth: usize,
     last_token: u64,

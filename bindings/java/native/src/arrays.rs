@@ -1,7 +1,7 @@
-//! `byte[]` of the JVM: copied out of and into, never pinned and never referred to.
+//! Copies data from and to Java `byte[]` arrays.
 //!
-//! Regions are copied rather than pinned (`GetPrimitiveArrayCritical`): a pinned array holds up the
-//! garbage collector, and for texts of some hundred bytes the copy is the faster of the two.
+//! Arrays are not pinned with `GetPrimitiveArrayCritical`. Pinning blocks the garbage collector,
+//! and copying is faster for a few hundred bytes.
 
 use std::mem::MaybeUninit;
 
@@ -10,7 +10,7 @@ use jni_sys::jbyteArray;
 use jni_sys::jint;
 use logdrive::Code;
 
-/// Up to so many bytes are copied to the stack, more to the heap.
+/// Up to this many bytes are copied to the stack, and more to the heap.
 const STACK_BYTES: usize = 4096;
 
 /// A thread's JNI environment, valid during one native call.
@@ -28,9 +28,8 @@ impl Environment {
     /// Runs `body` with a copy of `length` bytes of `array` from `offset` on.
     ///
     /// # Safety
-    /// `array` is null or a live `byte[]` that has these bytes: the one thing that is not looked at
-    /// again here, because `io.logdrive.Logger` has, and each look costs as much as a short
-    /// record's copy.
+    /// `array` is null or a live `byte[]` that contains this range. `io.logdrive.Logger` has
+    /// checked that, and another check would cost as much as copying a short record.
     #[inline(always)]
     pub(crate) unsafe fn with_bytes<T>(
         self,
@@ -44,13 +43,13 @@ impl Environment {
             return Err(Code::InvalidArgument);
         }
         if bytes > STACK_BYTES {
-            // SAFETY: passed on.
+            // SAFETY: promised by the caller.
             return body(&unsafe { self.many_bytes(array, offset, length) });
         }
         let mut room = [const { MaybeUninit::<u8>::uninit() }; STACK_BYTES];
         // SAFETY: `room` has as many bytes, and the array is the caller's promise.
         unsafe { self.copy_out(array, offset, length, (&raw mut room).cast()) };
-        // SAFETY: `copy_out` has written so many bytes.
+        // SAFETY: `copy_out` has initialized these bytes.
         body(unsafe { std::slice::from_raw_parts((&raw const room).cast(), bytes) })
     }
 
@@ -79,7 +78,7 @@ impl Environment {
         i64::from(unsafe { ((**self.0).v1_1.GetArrayLength)(self.0, array) })
     }
 
-    /// All of `array`, which is null or a `byte[]`; none where it is null.
+    /// Returns a copy of `array`, or `InvalidArgument` if it is null.
     ///
     /// # Safety
     /// `array` is null or a live `byte[]`.
@@ -110,8 +109,8 @@ impl Environment {
         }
     }
 
-    /// A new `byte[]` with these bytes; null, with an `OutOfMemoryError` pending, where there is no
-    /// memory for it.
+    /// Creates a `byte[]` with `bytes`. If memory runs out, it returns null with an
+    /// `OutOfMemoryError` pending.
     pub(crate) fn new_bytes(self, bytes: &[u8]) -> jbyteArray {
         let length = jint::try_from(bytes.len()).unwrap_or(jint::MAX);
         // SAFETY: the environment is valid by `new`'s promise.

@@ -1,4 +1,4 @@
-//! Clients: open, streams, flush, close.
+//! The native methods that open, configure, flush and close a client.
 
 use jni_sys::JNIEnv;
 use jni_sys::jbyteArray;
@@ -15,7 +15,7 @@ use logdrive_bindings::guard;
 use crate::arrays::Environment;
 use crate::handles;
 
-/// The version of this library as a `byte[]`; the classes that loaded it must have the same.
+/// Returns this library's version, which must match that of the Java classes.
 ///
 /// # Safety
 /// Called by the JVM.
@@ -31,7 +31,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_version(
     })
 }
 
-/// Opens a client: its handle, or a code, negated; then `error` gets the reason, cut to its length.
+/// Opens a client. Returns its handle, or a negated error code with the reason in `error`.
 ///
 /// `options` holds NUL-terminated UTF-8 names and values. They override the environment.
 ///
@@ -114,7 +114,7 @@ pub extern "system" fn Java_io_logdrive_Native_nestedBytesMax(
     })
 }
 
-/// The handle of a stream's logger, or a code, negated. `name` null means the URL's stream.
+/// Returns a stream's logger handle, or a negated error code. A null `name` is the URL's topic.
 ///
 /// # Safety
 /// Called by the JVM.
@@ -138,7 +138,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_stream(
     })
 }
 
-/// Waits until all that was accepted before the call is acknowledged or accounted for.
+/// Waits until all records accepted before the call are acknowledged or counted as lost.
 #[unsafe(no_mangle)]
 pub extern "system" fn Java_io_logdrive_Native_flush(
     _environment: *mut JNIEnv,

@@ -1,7 +1,6 @@
-//! Handles: numbers that Java holds, looked up in a table, and never given twice.
+//! The table of open clients and loggers. Java refers to them by handles, which are never reused.
 //!
-//! Owns the table of what is open. The call path does not take its lock: a thread remembers the
-//! loggers it used (`recent` of `bindings/shared`).
+//! Log calls avoid the table's lock through a per-thread cache (`recent` in `bindings/shared`).
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -19,7 +18,7 @@ enum Entry {
 }
 
 struct Table {
-    /// The last handle that was given.
+    /// The last handle that was issued.
     given: i64,
     entries: BTreeMap<i64, Entry>,
 }
@@ -52,12 +51,11 @@ impl Table {
     }
 }
 
-/// Gives a client a handle.
+/// Stores a client and returns its handle.
 pub(crate) fn add_client(client: OpenClient) -> i64 {
     Table::locked().add(Entry::Client(client))
 }
 
-/// The client behind a handle.
 pub(crate) fn client(handle: i64) -> Result<OpenClient, Code> {
     Table::locked().client(handle)
 }
@@ -71,13 +69,13 @@ pub(crate) fn remove_client(owner: i64) -> Result<OpenClient, Code> {
         Entry::Logger { client, .. } => *client == owner,
     };
     let gone: Vec<_> = table.entries.extract_if(.., is_of_owner).collect();
-    // Outside of the lock: the last of a logger's clones may unmap its arena.
+    // Dropped outside the lock, because the last clone of a logger may unmap its arena.
     drop(table);
     drop(gone);
     Ok(removed)
 }
 
-/// Gives a client's logger a handle.
+/// Stores a client's logger and returns its handle.
 pub(crate) fn add_logger(client: i64, logger: Logger) -> Result<i64, Code> {
     let mut table = Table::locked();
     // The client may have been closed since its logger was made.
@@ -104,7 +102,7 @@ fn look_up(handle: i64) -> Result<Logger, Code> {
     };
     let is_open = |known: u64| table.entries.contains_key(&(known as i64));
     let forgotten = recent::remember(handle as u64, &logger, is_open);
-    // Outside of the lock.
+    // Evicted loggers are dropped outside the lock, as in `remove_client`.
     drop(table);
     drop(forgotten);
     Ok(logger)

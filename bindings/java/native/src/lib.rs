@@ -1,14 +1,13 @@
-//! The native half of the Java binding: what `io.logdrive.Native` declares, and nothing else.
+//! The native methods that `io.logdrive.Native` declares.
 //!
 //! ```text
 //! io.logdrive.Native --> entries (client, log, stats) --> guard --> handles --> logdrive
 //! ```
 //!
-//! Only numbers and `byte[]` cross: no string, no class or field is looked up, no local reference
-//! is kept, and no thread of ours is ever attached to the JVM. Invariants: no panic leaves an entry
-//! (`guard` of `bindings/shared`); a handle is a number looked up in a table, never an address; a
-//! log call is one claim, copy and commit within one native frame, in which a virtual thread cannot
-//! change its carrier.
+//! Only numbers and `byte[]` cross the boundary. No class or field is looked up, no reference is
+//! kept, and logdrive's threads never attach to the JVM. Invariants: no panic unwinds into the JVM
+//! (`guard` in `bindings/shared`), and a handle is a table key, never an address. A log call
+//! completes within one native frame, during which a virtual thread cannot change its carrier.
 
 mod arrays;
 pub mod client;

@@ -72,7 +72,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_levels(
         reply(unsafe { Environment::new(environment) }, client, |client, reply| {
             let directives = client.level_override().to_string();
             if !directives.is_empty() {
-                // They log and confirm the change. A JVM does not fork.
+                // The background threads log and confirm the change. Starting them is safe, since a
+                // JVM does not fork.
                 client.start_threads();
             }
             let lowest = Severity::ALL.into_iter().find(|it| client.is_enabled(*it));

@@ -1,4 +1,4 @@
-//! Figures, as lines of a name with a number or a text, behind one with the instance.
+//! Serializes statistics for Java: a line with the instance ID, then one line per statistic.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ use logdrive_bindings::guard;
 use crate::arrays::Environment;
 use crate::handles;
 
-/// The instance as a line, then the figures; null where the client is closed, or after a panic.
+/// Returns the serialized statistics, or null if the handle was freed or after a panic.
 ///
 /// # Safety
 /// Called by the JVM.
@@ -33,7 +33,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_stats(
     })
 }
 
-/// Named as the core does it; reasons and receivers follow a dot. `=` stands in place of a space.
+/// Writes `name value` for numbers and `name=value` for strings. Reasons and receivers are appended
+/// to the name after a dot.
 fn lines(snapshot: &Snapshot) -> String {
     let mut text = format!("{}\n", snapshot.instance);
     number(&mut text, "refused", snapshot.refused_total());

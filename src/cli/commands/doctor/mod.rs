@@ -37,14 +37,14 @@ use crate::cli::target::Target;
 use crate::common::stdio;
 
 const DEFAULTS: Defaults = Defaults { name: "doctor", options: "", spool_dir: || None };
-/// Where no URL is given, for what does not depend on it.
+/// The placeholder URL for checks that need no destination.
 const NOWHERE: &str = "receivers://localhost/doctor";
 /// Followed by 16 random hexadecimal digits, this is the name of the client that is opened.
 const CLIENT_PREFIX: &str = "doctor-";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Lets the client's threads stop before their files are deleted.
 const CLOSE_DEADLINE: Duration = Duration::from_millis(500);
-/// What one program may need of a tmpfs when it logs in bursts.
+/// The tmpfs space that one process may need for bursts.
 const ROOM: u64 = 20 << 20;
 const MEBIBYTE: u64 = 1 << 20;
 
@@ -76,7 +76,7 @@ pub(crate) struct Arguments {
     within: Duration,
 }
 
-/// What was found, in the order in which it was looked at.
+/// The results of the checks, in order.
 #[derive(Default)]
 struct Findings {
     text: String,
@@ -90,7 +90,7 @@ impl Findings {
         self.add("good", what.as_ref());
     }
 
-    /// It works, and could be better.
+    /// Adds a finding that is not a failure but could be improved.
     fn note(&mut self, what: impl AsRef<str>) {
         self.add("note", what.as_ref());
     }
@@ -244,7 +244,7 @@ fn look_at_clock(findings: &mut Findings) {
     }
 }
 
-/// Where rings and spool are, and how much room there is.
+/// Checks the ring and spool directories and their free space.
 fn look_at_places(findings: &mut Findings, settings: &Settings) {
     let rings = settings.ring.dir.clone().unwrap_or_else(slots::default_root);
     let Some(system) = file_system(&rings) else {
@@ -310,7 +310,7 @@ fn compare_quota(findings: &mut Findings, settings: &Settings, dir: &Path, syste
     }
 }
 
-/// That of a directory which may still have to be made.
+/// Returns the file system of `dir`, or of its nearest existing ancestor.
 fn file_system(dir: &Path) -> Option<FileSystem> {
     let dir: PathBuf = std::path::absolute(dir).ok()?;
     dir.ancestors().find_map(|dir| FileSystem::of(dir).ok())

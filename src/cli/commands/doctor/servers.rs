@@ -14,7 +14,7 @@ use crate::sender::hosts::Hosts;
 use crate::transport::Poller;
 use crate::transport::host::authority;
 
-/// Servers that are checked at once, and in total.
+/// The number of servers that are checked concurrently.
 const THREADS_MAX: usize = 32;
 const SERVERS_MAX: usize = 2048;
 

@@ -1,4 +1,4 @@
-//! One program with all that it says, as lines of text.
+//! Renders the detail view of one process.
 
 use crate::record::line;
 use crate::stats::ANSWER_SECONDS;
@@ -11,7 +11,7 @@ use crate::cli::{sites, units};
 /// Call sites in the details of a process.
 const SITES_MAX: usize = 5;
 
-/// The row's program, its losses by reason, its receivers.
+/// Returns the lines that describe the process, its losses by reason and its servers.
 pub(crate) fn lines(row: &Row) -> Vec<String> {
     let (process, figures) = (&row.process, &row.process.figures);
     let pid = process.pid.map_or("-".to_owned(), |pid| pid.to_string());
@@ -57,7 +57,7 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
     lines
 }
 
-/// Within which time half of the batches, and nearly all, were acknowledged.
+/// Describes the median and tail latency of acknowledgements.
 fn answers(answers: &Value) -> Option<String> {
     let batches = ANSWER_SECONDS.map(|bound| (bound, number(answers, bound)));
     let all: u64 = batches.iter().map(|(_, batches)| batches).sum();
@@ -76,7 +76,7 @@ fn answers(answers: &Value) -> Option<String> {
     Some(format!("acknowledgement latency: p50 {}, p99 {}", within(0.5)?, within(0.99)?))
 }
 
-/// What a sidecar has to read.
+/// Describes a sidecar's unread input.
 fn files(unread: &Value) -> Vec<String> {
     let (files, bytes) = (number(unread, "files"), number(unread, "bytes"));
     if files == 0 {

@@ -1,4 +1,4 @@
-//! `logdrive top`: who logs on this host, how much, and what has not arrived yet.
+//! `logdrive top`: shows the throughput and backlog of the processes on this host.
 
 mod detail;
 mod row;
@@ -27,7 +27,7 @@ use crate::cli::processes::Processes;
 use crate::cli::processes::State;
 use crate::common::stdio;
 
-/// Between the two looks that a rate needs: programs say something new every second.
+/// The time between the two samples that a rate needs. Processes publish once a second.
 const RATE_INTERVAL: Duration = Duration::from_millis(2_100);
 
 /// Show throughput, backlog and losses of all logdrive processes on this host.
@@ -57,7 +57,7 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
-    // Each program's file stays open.
+    // The statistics file of each process stays open.
     let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
     let mut rows = Rows::new(Processes::new(&arguments.dirs));
     let filter = arguments.name.clone().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! A program and its rates, which two looks tell.
+//! The rows of the table, with rates computed from consecutive samples.
 
 use std::collections::HashMap;
 
@@ -16,16 +16,16 @@ pub(crate) struct Rates {
     pub delivered: f64,
 }
 
-/// One program, as the table shows it.
+/// One process in the table.
 pub(crate) struct Row {
     pub process: Process,
-    /// None before the second look, and where the program says nothing.
+    /// `None` before the second sample, and if the process publishes no statistics.
     pub rates: Option<Rates>,
     pub refused: u64,
     pub dropped: u64,
 }
 
-/// What a program had counted, and when.
+/// One sample of a process's counters.
 #[derive(Clone, Copy)]
 struct Counted {
     at_ms: u64,
@@ -33,7 +33,7 @@ struct Counted {
     delivered: u64,
 }
 
-/// All programs, looked at again and again.
+/// The rows of all processes, with the previous sample of each.
 pub(crate) struct Rows {
     processes: Processes,
     before: HashMap<InstanceId, (Counted, Option<Rates>)>,
@@ -41,22 +41,21 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// Nothing was looked at yet.
     pub(crate) fn new(processes: Processes) -> Self {
         Self { processes, before: HashMap::new(), rows: Vec::new() }
     }
 
-    /// What the last look found.
+    /// Returns the rows as of the last refresh.
     pub(crate) fn all(&self) -> &[Row] {
         &self.rows
     }
 
-    /// Looks at all of them.
+    /// Samples all processes and updates their rates.
     pub(crate) fn look(&mut self) {
         let processes = self.processes.look();
         let _gone = self.processes.take_gone(None);
         let before = std::mem::take(&mut self.before);
-        // What is adopted is among the figures of whoever did.
+        // An adopted spool is included in the statistics of the process that adopted it.
         let shown = processes.into_iter().filter(|process| process.state != State::Adopted);
         self.rows = shown
             .map(|process| {

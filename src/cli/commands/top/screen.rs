@@ -1,4 +1,4 @@
-//! The table on a terminal: renewed every second, with keys.
+//! The interactive table, which refreshes every second.
 
 use std::io;
 use std::io::Write;
@@ -26,22 +26,22 @@ use crate::cli::commands::top::table;
 use crate::cli::commands::top::table::Order;
 use crate::cli::delivery;
 
-/// How often the programs are looked at.
+/// The refresh interval.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Columns and lines where the terminal does not tell.
+/// The columns and lines to assume if the terminal's size is unknown.
 const SIZE_UNKNOWN: (usize, usize) = (80, 24);
 const KEYS: &str = "q quit   Enter details   Esc back   <- -> sort   / filter";
 
-/// What the screen shows.
+/// The state of the user interface.
 #[derive(Default)]
 struct View {
     filter: String,
     /// Whether keys go to the filter.
     is_typing: bool,
     order: Order,
-    /// The program that is marked; it keeps the mark when the table is sorted anew.
+    /// The selected process. The selection follows it when the table is sorted.
     marked: Option<InstanceId>,
-    /// Whether that one is open.
+    /// Whether the selected process's details are shown.
     is_open: bool,
 }
 
@@ -59,30 +59,26 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // A terminal that is gone needs no order.
+        // Errors are ignored, since a closed terminal needs no restoring.
         let _gone = queue!(io::stdout(), cursor::Show, terminal::LeaveAlternateScreen);
         let _gone = io::stdout().flush();
         let _gone = terminal::disable_raw_mode();
     }
 }
 
-/// Shows the programs until somebody leaves.
-///
-/// # Errors
-///
-/// What the terminal says.
+/// Shows the table until the user quits or a signal arrives.
 pub(crate) fn run(mut rows: Rows, filter: String) -> io::Result<()> {
     let (stops, clock) = (delivery::stop_flag()?, Clock::start());
     let _terminal = Terminal::take()?;
     let mut view = View { filter, ..View::default() };
     let mut looked_at = clock.moment();
     rows.look();
-    // Relaxed: a flag of signals, by which nothing else is published.
+    // Relaxed: a signal flag publishes no other data.
     while !stops.load(Ordering::Relaxed) {
         view.show(&rows)?;
         let left = INTERVAL.saturating_sub(clock.moment().since(looked_at));
         if event::poll(left)? {
-            // A resized terminal is drawn anew, like any other change.
+            // Any other event, such as a resize, only causes a redraw.
             if let Event::Key(key) = event::read()?
                 && !view.take(key, &rows)
             {
@@ -106,7 +102,7 @@ impl View {
         rows.iter().position(is_marked).unwrap_or_default()
     }
 
-    /// False where the key ends it.
+    /// Handles a key. Returns false if it quits.
     fn take(&mut self, key: KeyEvent, rows: &Rows) -> bool {
         let rows = self.rows(rows);
         let place = self.place(&rows);
@@ -144,7 +140,7 @@ impl View {
             _table => table::lines(&rows, Some(width), self.order),
         };
         head.truncate(height.saturating_sub(1));
-        // The marked one stays in sight.
+        // Scrolls so that the selected row stays visible.
         let room = height.saturating_sub(head.len() + 1);
         let hidden = (place + 1).saturating_sub(room).min(lines.len());
         let lines = lines.drain(hidden..).take(room).enumerate();

@@ -1,4 +1,4 @@
-//! The table of all programs, as lines of text.
+//! Renders the process table as lines of text.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +11,16 @@ use crate::cli::commands::top::row::Row;
 use crate::cli::processes::number;
 use crate::cli::units;
 
-/// Columns of a name at least.
+/// The minimum width of the name column.
 const NAME_WIDTH_MIN: usize = 12;
 /// Problems listed above the table.
 const PROBLEMS_MAX: usize = 6;
 
-/// A column behind the name.
+/// A column after the name.
 struct Column {
     title: &'static str,
     width: usize,
-    /// Its text, and by what it is sorted: the largest first.
+    /// Returns the cell's text and its sort key. Larger keys come first.
     cell: fn(&Row, u64) -> (String, f64),
 }
 
@@ -36,19 +36,19 @@ const COLUMNS: [Column; 9] = [
     Column { title: "STATE", width: 7, cell: state },
 ];
 
-/// By which column the table is sorted; 0 is the name.
+/// The index of the sort column. 0 is the name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Order(usize);
 
 impl Order {
-    /// The next column, or the one before.
+    /// Returns the order by the next or previous column.
     pub(crate) fn moved(self, is_forward: bool) -> Self {
         let columns = COLUMNS.len() + 1;
         Self((self.0 + if is_forward { 1 } else { columns - 1 }) % columns)
     }
 }
 
-/// Those whose name has `filter` in it, in this order.
+/// Returns the rows whose name contains `filter`, sorted by `order`.
 pub(crate) fn select<'a>(rows: &'a [Row], filter: &str, order: Order) -> Vec<&'a Row> {
     let mut rows: Vec<&Row> = rows.iter().filter(|row| row.process.name.contains(filter)).collect();
     if let Some(column) = order.0.checked_sub(1) {
@@ -116,7 +116,7 @@ fn label(kind: ProblemKind) -> String {
     kind.name().replace('_', " ")
 }
 
-/// All of it in two lines.
+/// Returns the two summary lines with the totals of all rows.
 fn totals(rows: &[&Row], now_ms: u64) -> [String; 2] {
     let sum = |of: fn(&Row) -> f64| units::count(rows.iter().map(|row| of(row)).sum::<f64>() + 0.0);
     let behind = rows.iter().map(|row| behind(row, now_ms).1).fold(0.0, f64::max);

@@ -19,7 +19,7 @@ const SPAN_TARGET: &str = "_target";
 const ERROR: &str = "error";
 const EXCEPTION_MESSAGE: &str = "exception.message";
 const EXCEPTION_STACKTRACE: &str = "exception.stacktrace";
-/// An error can be its own source.
+/// Bounds the chain of error sources, which can be cyclic.
 const SOURCES_MAX: usize = 32;
 
 /// What the fields belong to.

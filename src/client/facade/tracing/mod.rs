@@ -1,4 +1,4 @@
-//! The facade `tracing`: a layer whose events have their fields and their spans' as attributes.
+//! A layer for `tracing`. The fields of an event and of its spans become attributes.
 //!
 //! ```no_run
 //! use tracing_subscriber::layer::SubscriberExt;
@@ -11,10 +11,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The names of the spans travel as attribute `span`, outermost first, joined by colons. Where a
-//! name occurs more than once, the event's own value counts, then that of the innermost span. What
-//! `tracing-log` bridges from the crate `log` has the target that it had there. Spans below the
-//! client's level contribute neither their names nor their fields.
+//! The attribute `span` has the names of the spans, outermost first, joined by colons. If a field
+//! name repeats, the event's value wins, then the innermost span's. Events that `tracing-log`
+//! bridges from `log` keep their original target. Spans below the client's level contribute neither
+//! their names nor their fields.
 
 mod fields;
 mod level;
