@@ -174,6 +174,11 @@ impl Text {
         }
         Ok(())
     }
+
+    #[cfg(test)]
+    pub(crate) fn heap_capacity(&self) -> usize {
+        self.long.capacity()
+    }
 }
 
 /// Rounds a positive number of moderate size to `precision` decimals, with ties to even. Returns

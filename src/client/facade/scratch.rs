@@ -87,11 +87,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_keeps_little_memory_behind_a_large_record() {
+    fn clearing_frees_both_buffers_after_a_large_record() {
         let mut scratch = Scratch { text: "x".repeat(1 << 20), ..Scratch::default() };
         scratch.add("name", "x".repeat(1 << 20));
+        assert!(scratch.attributes.heap_capacity() > KEPT_BYTES_MAX);
         scratch.clear();
         assert!(scratch.text.capacity() <= KEPT_BYTES_MAX);
+        assert!(scratch.attributes.heap_capacity() <= KEPT_BYTES_MAX);
+        assert!(scratch.text.is_empty());
         assert!(scratch.attributes.fields().is_empty());
     }
 }

@@ -219,4 +219,9 @@ impl FieldsBuf {
             *head = kind.head(name_bytes, rest.len() - name_bytes);
         }
     }
+
+    #[cfg(test)]
+    pub(crate) fn heap_capacity(&self) -> usize {
+        self.bytes.heap_capacity()
+    }
 }
