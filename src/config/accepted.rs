@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::common::names;
 use crate::common::sort::Sort;
-use crate::config::destination::is_place;
+use crate::config::target::{is_place, parse_hosts, parse_proxy};
 use crate::config::value::Accepts;
 use crate::config::value::Kind;
-use crate::config::{endpoint, headers, url};
+use crate::config::{endpoint, headers};
 use crate::record::directives::Directives;
 use crate::record::redact;
 use crate::record::volume::parse_rate;
@@ -54,9 +54,8 @@ pub(super) const COMMAND: Kind = Kind::Text("1 to 4096 bytes without NUL", |text
     (1..=4096).contains(&text.len()) && !text.contains('\0')
 });
 
-pub(super) const HOSTS: Kind = Kind::Text("up to 256 different hosts, comma-separated", |text| {
-    url::parse_hosts(text, 1).is_ok()
-});
+pub(super) const HOSTS: Kind =
+    Kind::Text("up to 256 different hosts, comma-separated", |text| parse_hosts(text, 1).is_ok());
 
 pub(super) const HTTP_PATH: Kind =
     Kind::Text("a percent-encoded path that starts with `/`, without a query", endpoint::is_path);
@@ -71,7 +70,7 @@ pub(super) const HTTP_HEADERS: Kind = Kind::Text(
 );
 
 pub(super) const PROXY: Kind =
-    Kind::Text("`http://host:port`, without credentials", |text| url::parse_proxy(text).is_some());
+    Kind::Text("`http://host:port`, without credentials", |text| parse_proxy(text).is_some());
 
 /// RFC 7628, section 3.1.
 pub(super) const SASL_EXTENSIONS: Kind = Kind::Text(

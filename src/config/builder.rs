@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::common::event::Event;
 use crate::common::warning::Warning;
-use crate::config::value::{ByName, Confidential, display_duration};
+use crate::config::value::{ByName, Confidential, OptionValue, display_duration};
 use crate::config::{Codec, Compression, Config, ConfigError, Directives, SpoolSync, URL};
 use crate::record::Severity;
 
@@ -83,12 +83,6 @@ impl Builder {
         self.error.get_or_insert(ConfigError::InvalidValue { option, value, allowed });
         self
     }
-}
-
-/// A value that [`Builder`] accepts for an option of type `T`. For `Option<T>`, pass a plain `T`.
-pub trait OptionValue<T> {
-    /// Returns the value as [`Config::set`] spells it, or `None` if it is not UTF-8.
-    fn into_option_text(self) -> Option<String>;
 }
 
 macro_rules! option_values {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::batch::Codec;
-use crate::config::builder::OptionValue;
 use crate::config::value::Kind;
+use crate::config::value::OptionValue;
 use crate::config::value::Value;
 use crate::config::value::is_word;
 use crate::outputs::kafka::client::Acks;

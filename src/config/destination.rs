@@ -11,6 +11,7 @@ use std::path::Path;
 use crate::config::choices::Discovery;
 use crate::config::request::route;
 use crate::config::settings::Settings;
+use crate::config::target::is_place;
 use crate::outputs::SCHEMES;
 use crate::spool::Sync;
 use crate::sys::standard_stream::StandardStream;
@@ -19,8 +20,6 @@ use crate::transport::local::Place;
 
 /// The suffix of a scheme that uses TLS.
 const TLS_SUFFIX: &str = "+tls";
-/// The prefixes of places that are discovery sources. A host name cannot contain `=`.
-const SOURCES: &[&str] = &["file=", "srv=", "zookeeper="];
 /// Separates a place from the digest of its request path, query and tenant.
 const ROUTE: &str = "/route=";
 /// Precedes a stored local destination. Versions without local outputs parse the result but never
@@ -190,12 +189,6 @@ impl Adopter {
     pub fn is_downgrade(&self, left: &Destination) -> bool {
         left.is_encrypted() && !self.own.is_encrypted() && !self.may_give_up_encryption
     }
-}
-
-/// Returns whether `text` is a valid host or discovery source.
-pub(super) fn is_place(text: &str) -> bool {
-    let is_source = SOURCES.iter().any(|source| text.starts_with(source));
-    is_source && !text.contains(char::is_control) || parse_host(text, 1).is_ok()
 }
 
 fn place((host, port): &(String, u16)) -> String {

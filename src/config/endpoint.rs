@@ -4,10 +4,7 @@
 //! the server's endpoint.
 
 use crate::common::names::is_topic;
-use crate::config::additional;
-use crate::config::error::{ConfigError, excerpt, nearest};
-use crate::config::table::OPTIONS;
-use crate::config::url::decode;
+use crate::config::percent::decode;
 use crate::outputs::Scheme;
 
 pub(super) const OTLP_PATH: &str = "/v1/logs";
@@ -108,39 +105,4 @@ pub(super) fn escape_query(query: &str) -> String {
         _ => format!("%{byte:02X}"),
     };
     bytes.iter().enumerate().map(escape).collect()
-}
-
-/// Splits a query into logdrive's options and the server's parameters.
-///
-/// A name that resembles an option is an error: the server would ignore it silently.
-pub(super) fn split_query(query: &str) -> Result<(String, String), ConfigError> {
-    let names = || OPTIONS.iter().map(|spec| spec.name);
-    let (mut options, mut forwarded) = (Vec::new(), Vec::new());
-    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-        let name = decode(pair.split('=').next().unwrap_or_default())?;
-        if names().any(|option| option == name) || name.starts_with(additional::PREFIX) {
-            options.push(pair);
-            continue;
-        }
-        let group = match name.split('.').next() {
-            Some("ssl") => Some("tls"),
-            Some("header" | "headers") => Some("http"),
-            group => group,
-        };
-        let hint = match nearest(&name, names()) {
-            Some(option) => format!("did you mean `{option}`?"),
-            None if names().any(|option| option.split('.').next() == group) => {
-                "docs/configuration.md lists all options.".to_owned()
-            }
-            None => {
-                forwarded.push(pair);
-                continue;
-            }
-        };
-        return Err(ConfigError::Url(format!(
-            "unknown option `{}`; {hint} To send it to the server, use http.query",
-            excerpt(&name)
-        )));
-    }
-    Ok((options.join("&"), forwarded.join("&")))
 }

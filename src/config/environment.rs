@@ -2,20 +2,23 @@
 //!
 //! Invariant: a mistyped logdrive variable is never mistaken for an unrelated one.
 
-use crate::config::additional;
 use crate::config::error::nearest;
+use crate::config::option::{DESTINATION_PREFIX, VARIABLE_PREFIX};
 
-/// The prefix of logdrive's variables.
-pub(super) const PREFIX: &str = "LOGDRIVE_";
+/// The prefix of every variable of an additional destination.
+const DESTINATION_VARIABLE_PREFIX: &str = "LOGDRIVE_DESTINATION_";
 
 /// Splits a variable into its destination's option prefix and the main destination's equivalent:
 /// `LOGDRIVE_DESTINATION_A_LEVEL` into `destination.a.` and `LOGDRIVE_LEVEL`.
 pub(super) fn split_destination(variable: &str) -> (String, String) {
-    let Some(rest) = variable.strip_prefix(additional::VARIABLE_PREFIX) else {
+    let Some(rest) = variable.strip_prefix(DESTINATION_VARIABLE_PREFIX) else {
         return (String::new(), variable.to_owned());
     };
     let (name, option) = rest.split_once('_').unwrap_or((rest, "URL"));
-    (format!("{}{}.", additional::PREFIX, name.to_ascii_lowercase()), format!("{PREFIX}{option}"))
+    (
+        format!("{}{}.", DESTINATION_PREFIX, name.to_ascii_lowercase()),
+        format!("{VARIABLE_PREFIX}{option}"),
+    )
 }
 
 /// Returns whether an unknown variable resembles a security option, so ignoring it is unsafe.
@@ -25,8 +28,8 @@ pub(super) fn resembles_security_option<'a>(
 ) -> bool {
     let is_security = |name: &str| ["TLS", "SASL", "REDACT"].iter().any(|it| name.starts_with(it));
     // The common prefix would make unrelated names look similar.
-    let name = variable.trim_start_matches(PREFIX).to_ascii_uppercase();
-    let known = known.map(|known| known.trim_start_matches(PREFIX));
+    let name = variable.trim_start_matches(VARIABLE_PREFIX).to_ascii_uppercase();
+    let known = known.map(|known| known.trim_start_matches(VARIABLE_PREFIX));
     is_security(&name) || nearest(&name, known).is_some_and(|nearest| is_security(&nearest))
 }
 

@@ -1,7 +1,7 @@
 //! The URLs of the local outputs: `file:///PATH`, `stdout://` and `stderr://`.
 
 use crate::config::error::ConfigError;
-use crate::config::url::decode;
+use crate::config::percent::decode;
 use crate::outputs::{Scheme, local};
 use crate::transport::local::Place;
 

@@ -30,18 +30,22 @@ mod headers;
 mod local;
 mod option;
 mod otel;
+mod percent;
 mod request;
 mod settings;
 mod table;
+mod target;
 mod url;
 mod value;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::Path;
+use std::sync::Arc;
 
 pub use crate::batch::Codec;
-pub use crate::config::builder::{Builder, OptionValue};
+use crate::common::ids::DESTINATIONS_MAX;
+pub use crate::config::builder::Builder;
 pub use crate::config::choices::Compression;
 pub use crate::config::choices::Console;
 pub use crate::config::choices::Control;
@@ -59,12 +63,11 @@ pub use crate::config::destination::Destination;
 pub use crate::config::error::ConfigError;
 #[doc(hidden)]
 pub use crate::config::error::did_you_mean;
+use crate::config::option::DESTINATION_PREFIX;
 pub use crate::config::option::OptionSpec;
 #[doc(hidden)]
 pub use crate::config::settings::Role;
 pub use crate::config::settings::Settings;
-pub use crate::config::settings::Target;
-pub use crate::config::settings::TargetMode;
 pub use crate::config::table::BatchSettings;
 pub use crate::config::table::ClientSettings;
 pub use crate::config::table::FleetSettings;
@@ -75,12 +78,16 @@ pub use crate::config::table::SessionSettings;
 pub use crate::config::table::SpoolSettings;
 pub use crate::config::table::TlsSettings;
 pub use crate::config::table::TransportSettings;
+pub use crate::config::target::Target;
+pub use crate::config::target::TargetMode;
 pub use crate::config::value::Accepts;
 pub use crate::config::value::Kind;
+pub use crate::config::value::OptionValue;
 #[doc(hidden)]
 pub use crate::config::value::parse_bytes;
 #[doc(hidden)]
 pub use crate::config::value::parse_duration;
+use crate::record::Severity;
 
 use crate::common::event::Callback;
 use crate::common::event::Event;
@@ -88,7 +95,7 @@ use crate::common::event::EventCallback;
 use crate::common::warning::{Warning, WarningSink};
 pub(crate) use crate::config::endpoint::Api;
 pub(crate) use crate::config::headers::{HeaderTemplate, SecretSource};
-use crate::config::settings::Groups;
+use crate::config::table::Groups;
 pub use crate::outputs::kafka::client::Acks;
 pub use crate::record::directives::{Directives, DirectivesError};
 pub use crate::spool::Sync as SpoolSync;
@@ -197,7 +204,7 @@ impl Config {
     {
         let names: BTreeMap<String, &str> =
             OPTIONS.iter().map(|spec| (spec.environment_variable(), spec.name)).collect();
-        let url_variable = format!("{}{}", environment::PREFIX, URL.to_ascii_uppercase());
+        let url_variable = format!("{}{}", option::VARIABLE_PREFIX, URL.to_ascii_uppercase());
         let mut changed = self.clone();
         let (mut url, mut entries) = (None, Vec::new());
         for (variable, value) in variables {
@@ -205,7 +212,7 @@ impl Config {
             if variable.starts_with(otel::PREFIX) {
                 changed.otel.insert(&variable, &value.as_ref().to_string_lossy());
             }
-            if !variable.starts_with(environment::PREFIX) {
+            if !variable.starts_with(option::VARIABLE_PREFIX) {
                 continue;
             }
             let value = value.as_ref().to_string_lossy().into_owned();
@@ -339,7 +346,7 @@ impl Config {
         {
             config.groups.stream.topic.get_or_insert_with(|| topic.to_owned());
         }
-        let mut settings = config.groups.with_target(target).ok_or(ConfigError::NoTopic)?;
+        let mut settings = Settings::new(config.groups, target).ok_or(ConfigError::NoTopic)?;
         check::check(&settings)?;
         settings.local.identify_stream();
         self.add_destinations(&mut settings)?;
@@ -419,6 +426,178 @@ impl Config {
             *holder = source;
         }
         gives_way
+    }
+
+    /// Sets an option or the URL of the destination `name`, which is created if it is new.
+    fn assign_additional(
+        &mut self,
+        source: Source,
+        (name, option): (&str, &str),
+        value: &str,
+    ) -> Result<(), ConfigError> {
+        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        if !(1..=additional::NAME_BYTES_MAX).contains(&name.len())
+            || !name.chars().all(is_allowed)
+            || name == additional::MAIN
+        {
+            return Err(additional::invalid(
+                "destination",
+                name,
+                "a name of 1 to 32 of a-z, 0-9, `-`; not `main`",
+            ));
+        }
+        if self.overrides.is_some() {
+            return Err(additional::invalid(
+                "destination",
+                name,
+                "it among the main destination's options",
+            ));
+        }
+        let known = self.additional.iter().position(|(known, _)| known == name);
+        let index = known.unwrap_or(self.additional.len());
+        if index + 1 == DESTINATIONS_MAX {
+            return Err(additional::invalid(
+                "destination",
+                name,
+                "at most 7 additional destinations",
+            ));
+        }
+        if known.is_none() {
+            let config = Self { overrides: Some(Vec::new()), ..Self::new() };
+            self.additional.push((name.to_owned(), config));
+        }
+        let (config, url_source) = (&mut self.additional[index].1, source.min(Source::Url));
+        let assigned = match option {
+            URL if value.trim().is_empty() => {
+                if config.gives_way(URL, url_source) {
+                    config.target = None;
+                }
+                Ok(())
+            }
+            URL => config.assign_url(url_source, value),
+            _ => config.assign(source, option, value),
+        };
+        assigned.map_err(|error| error.at(format!("{DESTINATION_PREFIX}{name}")))
+    }
+
+    /// For an additional destination: validates an option, and stores it if its source `wins`.
+    fn note_override(
+        &mut self,
+        spec: &'static OptionSpec,
+        value: &str,
+        wins: bool,
+    ) -> Result<(), ConfigError> {
+        let Some(overrides) = &mut self.overrides else { return Ok(()) };
+        if additional::is_client_wide(spec) {
+            let allowed = "it without the prefix, because it applies to all destinations";
+            return Err(additional::invalid(spec.name, value, allowed));
+        }
+        if spec.name == "level" && value.trim().parse::<Severity>().is_err() {
+            return Err(additional::invalid(
+                spec.name,
+                value,
+                "one of trace, debug, info, warn, error, fatal",
+            ));
+        }
+        overrides.extend(
+            (wins && additional::INHERITED.contains(&spec.group))
+                .then(|| (spec.name, value.into())),
+        );
+        Ok(())
+    }
+
+    /// Returns each additional destination's name and complete configuration.
+    pub(crate) fn additional_destinations(&self) -> Result<Vec<(&str, Self)>, ConfigError> {
+        let mut destinations = Vec::new();
+        for (name, own) in &self.additional {
+            // An empty URL has removed it.
+            if own.target.is_some() || !own.sources.contains_key(URL) {
+                let config = own.inherit(self, name);
+                destinations.push((
+                    name.as_str(),
+                    config.map_err(|it| it.at(format!("{DESTINATION_PREFIX}{name}")))?,
+                ));
+            }
+        }
+        Ok(destinations)
+    }
+
+    fn inherit(&self, main: &Self, name: &str) -> Result<Self, ConfigError> {
+        if self.target.is_none() {
+            return Err(additional::invalid(URL, "", "a URL for this destination"));
+        }
+        if self.groups.client.is_in_memory {
+            return Err(additional::invalid(URL, "memory://", "another scheme"));
+        }
+        let mut config = Self { otel: main.otel.clone(), overrides: None, ..self.clone() };
+        let Groups { client, ring, batch, spool, local, .. } = &mut config.groups;
+        (*client, *ring) = (main.groups.client.clone(), main.groups.ring.clone());
+        (*batch, *spool) = (main.groups.batch.clone(), main.groups.spool.clone());
+        local.is_stream_private = main.groups.local.is_stream_private;
+        client.ignored_variables.clear();
+        (client.is_in_memory, batch.console) = (false, Console::None);
+        // These describe the main destination's servers.
+        (spool.adoption_former_hosts, spool.adoption_insecure_cleartext) = (None, false);
+        spool.order = self.groups.spool.order;
+        for (option, value) in self.overrides.iter().flatten() {
+            config.assign(Source::Setter, option, value)?;
+        }
+        config.assign(Source::Setter, "name", &format!("{}-{name}", main.groups.client.name))?;
+        if let (Some(common), true) =
+            (&main.groups.batch.redact, self.sources.contains_key("redact"))
+        {
+            let own = self.groups.batch.redact.as_deref().unwrap_or_default();
+            config.assign(Source::Setter, "redact", &format!("{common},{own}"))?;
+        }
+        Ok(config)
+    }
+
+    /// Adds the destinations to the settings of the main one, which then describe the whole client.
+    fn add_destinations(&self, client: &mut Settings) -> Result<(), ConfigError> {
+        let mut all = Vec::new();
+        for (name, config) in self.additional_destinations()? {
+            let settings =
+                config.settings().map_err(|it| it.at(format!("{DESTINATION_PREFIX}{name}")))?;
+            let level = config.sources.contains_key("level").then_some(settings.client.level);
+            all.push((name, level, settings));
+        }
+        // `memory://` replaces every destination.
+        if all.is_empty() || client.client.is_in_memory {
+            return Ok(());
+        }
+        all.insert(0, (additional::MAIN, None, client.clone()));
+        let count = all.len();
+        for (index, (name, level, mut settings)) in all.into_iter().enumerate() {
+            let (name, main) = (name.to_owned(), client.client.name.clone());
+            settings.role = Some(Role { client: main, name, index, count, level });
+            if index > 0 {
+                client.client.ignored_variables.append(&mut settings.client.ignored_variables);
+                // A call that formats its message must hide the arguments that any destination
+                // redacts.
+                if let Some(own) = &settings.batch.redact {
+                    let all = client.batch.redact.as_deref().unwrap_or_default();
+                    client.batch.redact = Some(format!("{all},{own}"));
+                }
+            }
+            client.destinations.push(Arc::new(settings));
+        }
+        Ok(())
+    }
+
+    /// Removes the destinations whose URL comes from the environment.
+    #[cfg(feature = "cli")]
+    fn ignore_environment_destinations(&mut self) {
+        let is_explicit = |source: &Source| *source != Source::Environment;
+        self.additional.retain(|(_, config)| match config.sources.get(URL) {
+            Some(source) => is_explicit(source),
+            None => config.sources.values().any(is_explicit),
+        });
+    }
+
+    /// Returns a copy without additional destinations.
+    #[cfg(feature = "cli")]
+    pub(crate) fn main_destination(&self) -> Self {
+        Self { additional: Vec::new(), ..self.clone() }
     }
 }
 

@@ -2,14 +2,18 @@
 //!
 //! Each option's name, type, default, range, documentation and field are declared once, in `table`.
 
-use crate::config::environment::PREFIX;
 use crate::config::error::ConfigError;
 use crate::config::error::excerpt;
-use crate::config::settings::Groups;
+use crate::config::table::Groups;
 use crate::config::value::Accepts;
 use crate::config::value::Confidential;
 use crate::config::value::Value;
 use crate::config::value::advice;
+
+/// The prefix of logdrive's environment variables.
+pub(super) const VARIABLE_PREFIX: &str = "LOGDRIVE_";
+/// The prefix of every option of an additional destination.
+pub(super) const DESTINATION_PREFIX: &str = "destination.";
 
 /// The definition of one option.
 #[doc(hidden)]
@@ -39,7 +43,7 @@ pub struct OptionSpec {
 impl OptionSpec {
     /// The environment variable that sets it: `LOGDRIVE_` and the name, upper case, dots as `_`.
     pub fn environment_variable(&self) -> String {
-        format!("{PREFIX}{}", self.name.replace('.', "_").to_ascii_uppercase())
+        format!("{VARIABLE_PREFIX}{}", self.name.replace('.', "_").to_ascii_uppercase())
     }
 
     /// Parses `text` into the option's field, which is unchanged on error.

@@ -13,8 +13,9 @@ use crate::config::choices::{Discovery, Format, SaslMechanism};
 use crate::config::endpoint::{Api, OTLP_PATH};
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::headers::{HEADERS_MAX, HeaderTemplate};
-use crate::config::settings::Target;
-use crate::config::url::{self, Url, decode};
+use crate::config::percent::decode;
+use crate::config::target::Target;
+use crate::config::url::{self, Url};
 use crate::config::value::Confidential;
 use crate::config::{Config, Source, accepted};
 

@@ -9,9 +9,10 @@ use crate::config::choices::SaslMechanism;
 use crate::config::endpoint::{Api, escape_query};
 use crate::config::error::ConfigError;
 use crate::config::headers::{self, HeaderTemplate, SecretSource, is_credential};
-use crate::config::settings::{Settings, Target};
+use crate::config::percent::decode;
+use crate::config::settings::Settings;
 use crate::config::table::HttpSettings;
-use crate::config::url::decode;
+use crate::config::target::Target;
 use crate::outputs::sasl::Secret;
 
 impl HttpSettings {

@@ -8,72 +8,29 @@ use std::time::Duration;
 
 use crate::common::event::EventCallback;
 use crate::config::accepted;
-use crate::config::choices::Format;
+use crate::config::choices::{Control, Format};
 use crate::config::headers::SecretSource;
 use crate::config::option::OptionSpec;
 use crate::config::table::BatchSettings;
 use crate::config::table::ClientSettings;
 use crate::config::table::FleetSettings;
+use crate::config::table::Groups;
 use crate::config::table::OPTIONS;
 use crate::config::table::RingSettings;
 use crate::config::table::SaslSettings;
 use crate::config::table::SessionSettings;
 use crate::config::table::SpoolSettings;
-use crate::config::table::StreamSettings;
 use crate::config::table::TlsSettings;
 use crate::config::table::TransportSettings;
 use crate::config::table::{HttpSettings, LocalSettings, ProxySettings};
-use crate::config::url;
-use crate::outputs::Scheme;
+use crate::config::target::{Target, parse_proxy};
 use crate::outputs::session;
 use crate::outputs::session::Connect;
-use crate::outputs::session::Routing;
 use crate::record::Severity;
 use crate::record::json::{Schema, Style};
 use crate::sys::standard_stream::StandardStream;
 use crate::transport::host;
 use crate::transport::local::{Place, Rotation};
-
-/// The protocol and servers of a destination.
-#[doc(hidden)]
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
-    /// The output's protocol and routing.
-    pub scheme: &'static Scheme,
-    /// The scheme's routing, as exposed by the public API.
-    pub mode: TargetMode,
-    /// Whether connections are encrypted: the scheme ends in `+tls`.
-    pub tls: bool,
-    /// Distinct host names or addresses, with their ports. IPv6 addresses have no brackets. A local
-    /// output has no hosts.
-    pub hosts: Vec<(String, u16)>,
-}
-
-/// How batches are assigned to servers.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TargetMode {
-    /// The hosts are the bootstrap servers of one cluster, in which each partition has a leader.
-    Kafka,
-    /// The hosts are independent servers, any of which accepts any batch.
-    Receivers,
-}
-
-impl Target {
-    /// Creates a target for `hosts` that use `scheme`.
-    pub fn new(scheme: &'static Scheme, tls: bool, hosts: Vec<(String, u16)>) -> Self {
-        let mode = match scheme.routing {
-            Routing::Partitions => TargetMode::Kafka,
-            Routing::AnyLane => TargetMode::Receivers,
-        };
-        Self { scheme, mode, tls, hosts }
-    }
-
-    /// Returns the scheme's default port.
-    pub fn port(&self) -> u16 {
-        self.scheme.port(self.tls)
-    }
-}
 
 /// A configuration that has passed every check.
 #[doc(hidden)]
@@ -134,6 +91,42 @@ pub struct Role {
 }
 
 impl Settings {
+    /// Combines the groups with `target`. Returns `None` if there is no topic.
+    pub(super) fn new(groups: Groups, target: Target) -> Option<Self> {
+        let by_name = |spec: &OptionSpec| Some((spec.name, (spec.by_name)(&groups)?.to_owned()));
+        let by_name = OPTIONS.iter().filter_map(by_name).collect();
+        let Groups { stream, client, ring, batch, spool, session, fleet, .. } = groups;
+        let Groups { transport, http, local, proxy, tls, sasl, on_event, .. } = groups;
+        let topic = stream.topic?;
+        let (mut client, mut batch) = (client, batch);
+        client.level = client.directives.default_level().unwrap_or(client.level);
+        batch.codec = batch.compression.codec();
+        if target.scheme.makes_documents {
+            // This output builds its documents when it sends, so the spool holds the text form.
+            batch.format = Format::Text;
+        }
+        Some(Self {
+            target,
+            topic,
+            client,
+            ring,
+            batch,
+            spool,
+            session,
+            fleet,
+            transport,
+            http,
+            local,
+            proxy,
+            tls,
+            sasl,
+            by_name,
+            on_event,
+            destinations: Vec::new(),
+            role: None,
+        })
+    }
+
     /// The settings for a later pipeline of the same client, whose standard streams may differ.
     pub(crate) fn for_successor(self: &Arc<Self>) -> Arc<Self> {
         if self.local.stream.is_none() && self.destinations.is_empty() {
@@ -202,11 +195,17 @@ impl Settings {
             http: self.http.request.clone(),
         })
     }
+
+    /// Whether `logdrive level` can reach a client with these settings.
+    #[doc(hidden)]
+    pub fn follows_control(&self) -> bool {
+        self.client.control != Control::Off && !self.client.is_in_memory
+    }
 }
 
 impl ProxySettings {
     pub(crate) fn address(&self) -> Option<(String, u16)> {
-        url::parse_proxy(self.url.as_deref()?)
+        parse_proxy(self.url.as_deref()?)
     }
 
     /// The user name, and where the password is.
@@ -252,62 +251,5 @@ impl BatchSettings {
     pub fn common_attributes(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
         let resource = self.resource.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         self.attributes.iter().flat_map(|text| accepted::attributes(text)).chain(resource)
-    }
-}
-
-/// The settings before a target is known.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Groups {
-    pub(super) stream: StreamSettings,
-    pub(super) client: ClientSettings,
-    pub(super) ring: RingSettings,
-    pub(super) batch: BatchSettings,
-    pub(super) spool: SpoolSettings,
-    pub(super) session: SessionSettings,
-    pub(super) fleet: FleetSettings,
-    pub(super) transport: TransportSettings,
-    pub(super) http: HttpSettings,
-    pub(super) local: LocalSettings,
-    pub(super) proxy: ProxySettings,
-    pub(super) tls: TlsSettings,
-    pub(super) sasl: SaslSettings,
-    pub(super) on_event: Option<EventCallback>,
-}
-
-impl Groups {
-    /// Combines the groups with `target`. Returns `None` if there is no topic.
-    pub(super) fn with_target(self, target: Target) -> Option<Settings> {
-        let by_name = |spec: &OptionSpec| Some((spec.name, (spec.by_name)(&self)?.to_owned()));
-        let by_name = OPTIONS.iter().filter_map(by_name).collect();
-        let Self { stream, client, ring, batch, spool, session, fleet, .. } = self;
-        let Self { transport, http, local, proxy, tls, sasl, on_event, .. } = self;
-        let topic = stream.topic?;
-        let (mut client, mut batch) = (client, batch);
-        client.level = client.directives.default_level().unwrap_or(client.level);
-        batch.codec = batch.compression.codec();
-        if target.scheme.makes_documents {
-            // This output builds its documents when it sends, so the spool holds the text form.
-            batch.format = Format::Text;
-        }
-        Some(Settings {
-            target,
-            topic,
-            client,
-            ring,
-            batch,
-            spool,
-            session,
-            fleet,
-            transport,
-            http,
-            local,
-            proxy,
-            tls,
-            sasl,
-            by_name,
-            on_event,
-            destinations: Vec::new(),
-            role: None,
-        })
     }
 }

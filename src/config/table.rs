@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::batch::Codec;
+use crate::common::event::EventCallback;
 use crate::common::warning::WarningSink;
 use crate::config::accepted::ATTRIBUTES;
 use crate::config::accepted::CLIENT_ID;
@@ -493,4 +494,23 @@ options! {
         /// Allows PLAIN, OAUTHBEARER and `http.headers` to send credentials without TLS.
         insecure_cleartext: bool = ("sasl.insecure_cleartext", "false", Accepts::of(Kind::Flag));
     }
+}
+
+/// The settings before a target is known.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Groups {
+    pub(super) stream: StreamSettings,
+    pub(super) client: ClientSettings,
+    pub(super) ring: RingSettings,
+    pub(super) batch: BatchSettings,
+    pub(super) spool: SpoolSettings,
+    pub(super) session: SessionSettings,
+    pub(super) fleet: FleetSettings,
+    pub(super) transport: TransportSettings,
+    pub(super) http: HttpSettings,
+    pub(super) local: LocalSettings,
+    pub(super) proxy: ProxySettings,
+    pub(super) tls: TlsSettings,
+    pub(super) sasl: SaslSettings,
+    pub(super) on_event: Option<EventCallback>,
 }

@@ -6,12 +6,15 @@
 use crate::config::endpoint::{self, Api};
 use crate::config::error::ConfigError;
 use crate::config::error::excerpt;
+use crate::config::error::nearest;
 use crate::config::local;
-use crate::config::settings::Target;
+use crate::config::option::DESTINATION_PREFIX;
+use crate::config::percent::decode;
+use crate::config::table::OPTIONS;
+use crate::config::target::{Target, parse_hosts};
 use crate::outputs::SCHEMES;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::session::DATED;
-use crate::transport::host::parse_host;
 use crate::transport::local::Place;
 
 /// A URL, taken apart and percent-decoded.
@@ -44,7 +47,7 @@ pub(super) fn parse(url: &str) -> Result<Url, ConfigError> {
     let (topic, options, request) = match Api::of(target.scheme) {
         Some(api) => {
             let (path, topic) = api.split(path, is_prefixed);
-            let (options, query) = endpoint::split_query(query)?;
+            let (options, query) = split_query(query)?;
             (topic, options, request(path, query)?)
         }
         None if path.is_empty() => {
@@ -80,11 +83,6 @@ pub(super) fn parse_otlp_endpoint(url: &str, is_base: bool) -> Result<Url, Confi
     };
     let request = request(Some(path), query.to_owned())?;
     Ok(Url { target, place: None, topic: String::new(), request, parameters: Vec::new() })
-}
-
-/// Reads `http://host:port`.
-pub(super) fn parse_proxy(url: &str) -> Option<(String, u16)> {
-    parse_host(url.trim().strip_prefix("http://")?.trim_end_matches('/'), 80).ok()
 }
 
 /// Returns the scheme, the authority, the path without its first slash, and the query.
@@ -167,21 +165,6 @@ fn schemes() -> String {
     format!("{}, optionally with +tls, or file, stdout or stderr", names.join(", "))
 }
 
-pub(super) fn parse_hosts(authority: &str, port: u16) -> Result<Vec<(String, u16)>, ConfigError> {
-    let mut hosts = Vec::new();
-    for text in authority.split(',').map(str::trim) {
-        let host = parse_host(text, port).map_err(|error| ConfigError::Url(error.to_string()))?;
-        if hosts.contains(&host) {
-            return problem(format!("the host `{}` is given twice", excerpt(text)));
-        }
-        hosts.push(host);
-        if hosts.len() > HOSTS_MAX {
-            return problem(format!("more than {HOSTS_MAX} hosts"));
-        }
-    }
-    Ok(hosts)
-}
-
 fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
     let mut parameters: Vec<(String, String)> = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -201,45 +184,53 @@ fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
     Ok(parameters)
 }
 
-/// Decodes `%XX` escapes. All other characters, including `+`, are unchanged.
-pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        if *first != b'%' {
-            bytes.push(*first);
-            rest = after;
-            continue;
-        }
-        let (Some(high), Some(low)) = (hex(after.first()), hex(after.get(1))) else {
-            return problem(format!("`{}` has a % without two hexadecimal digits", excerpt(text)));
-        };
-        bytes.push(high << 4 | low);
-        rest = &after[2..];
-    }
-    match String::from_utf8(bytes) {
-        Ok(text) => Ok(text),
-        Err(_) => problem(format!("`{}` is not UTF-8 when decoded", excerpt(text))),
-    }
-}
-
-fn hex(byte: Option<&u8>) -> Option<u8> {
-    let digit = char::from(*byte?).to_digit(16)?;
-    u8::try_from(digit).ok()
-}
-
 fn problem<T>(text: String) -> Result<T, ConfigError> {
     Err(ConfigError::Url(text))
 }
 
 const URL_BYTES_MAX: usize = 64 << 10;
-const HOSTS_MAX: usize = 256;
+
+/// Splits a query into logdrive's options and the server's parameters.
+///
+/// A name that resembles an option is an error: the server would ignore it silently.
+fn split_query(query: &str) -> Result<(String, String), ConfigError> {
+    let names = || OPTIONS.iter().map(|spec| spec.name);
+    let (mut options, mut forwarded) = (Vec::new(), Vec::new());
+    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+        let name = decode(pair.split('=').next().unwrap_or_default())?;
+        if names().any(|option| option == name) || name.starts_with(DESTINATION_PREFIX) {
+            options.push(pair);
+            continue;
+        }
+        let group = match name.split('.').next() {
+            Some("ssl") => Some("tls"),
+            Some("header" | "headers") => Some("http"),
+            group => group,
+        };
+        let hint = match nearest(&name, names()) {
+            Some(option) => format!("did you mean `{option}`?"),
+            None if names().any(|option| option.split('.').next() == group) => {
+                "docs/configuration.md lists all options.".to_owned()
+            }
+            None => {
+                forwarded.push(pair);
+                continue;
+            }
+        };
+        return Err(ConfigError::Url(format!(
+            "unknown option `{}`; {hint} To send it to the server, use http.query",
+            excerpt(&name)
+        )));
+    }
+    Ok((options.join("&"), forwarded.join("&")))
+}
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::config::target::HOSTS_MAX;
 
     fn hosts(url: &str) -> Vec<(String, u16)> {
         parse(url).unwrap().target.hosts

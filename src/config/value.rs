@@ -354,6 +354,14 @@ const PAGE_BYTES: u64 = 4 * KIB;
 /// `PATH_MAX` of Linux.
 const PATH_BYTES_MAX: usize = 4096;
 
+/// A value that [`Builder`](crate::config::Builder) accepts for an option of type `T`. For
+/// `Option<T>`, pass a plain `T`.
+pub trait OptionValue<T> {
+    /// Returns the value as [`Config::set`](crate::Config::set) spells it, or `None` if it is not
+    /// UTF-8.
+    fn into_option_text(self) -> Option<String>;
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -72,7 +72,7 @@ impl Adoption {
             shared,
             options,
             searched: roots.searched(),
-            lookout: roots.lookout(),
+            lookout: Lookout::new(&roots),
             roots,
             listed_at: None,
             has_failed: false,
@@ -89,7 +89,7 @@ impl Adoption {
     /// Scans `roots` from now on.
     pub(crate) fn move_to(&mut self, roots: Roots) {
         self.searched = roots.searched();
-        self.lookout = roots.lookout();
+        self.lookout = Lookout::new(&roots);
         self.roots = roots;
         self.unsealed.clear();
         self.waiting.clear();

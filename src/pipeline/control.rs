@@ -5,7 +5,7 @@ use std::panic::RefUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::config::{Control, Settings};
+use crate::config::Settings;
 use crate::record::directives::Directives;
 use crate::record::json;
 use crate::record::volume::parse_rate;
@@ -79,14 +79,6 @@ impl Overrides {
             }
         }
         Ok(overrides)
-    }
-}
-
-impl Settings {
-    /// Whether `logdrive level` can reach a client with these settings.
-    #[doc(hidden)]
-    pub fn follows_control(&self) -> bool {
-        self.client.control != Control::Off && !self.client.is_in_memory
     }
 }
 

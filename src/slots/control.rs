@@ -13,11 +13,10 @@
 use std::fs::OpenOptions;
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use crate::common::checksum::crc32c;
-use crate::slots::Roots;
 use crate::sys::{file, uptime};
 
 /// Located in the application directory. It outlives the slots, so later processes see it too.
@@ -53,12 +52,6 @@ impl Request {
         let mut time = || words.next()?.parse().ok().map(Duration::from_nanos);
         let (from, until) = (time()?, time()?);
         Some(Self { key, from, until, value: words.next()?.to_owned() })
-    }
-}
-
-impl Roots {
-    pub(crate) fn control_file(&self) -> PathBuf {
-        self.ring.join(&self.name).join(CONTROL_FILE)
     }
 }
 

@@ -19,17 +19,15 @@ pub(crate) struct Lookout {
     seen: Option<SystemTime>,
 }
 
-impl Roots {
-    /// Returns a throttle shared by all processes with the same directories and adoption rules.
-    pub(crate) fn lookout(&self) -> Lookout {
-        let key =
-            checksum::crc32c(format!("{} {:?}", self.spool.display(), self.adopter).as_bytes());
-        let mark = self.folder(&self.ring).join(format!("{LOOKED_PREFIX}{key:08x}"));
-        Lookout { mark, seen: None }
-    }
-}
-
 impl Lookout {
+    /// Returns a throttle shared by all processes with the same directories and adoption rules.
+    pub(crate) fn new(roots: &Roots) -> Self {
+        let key =
+            checksum::crc32c(format!("{} {:?}", roots.spool.display(), roots.adopter).as_bytes());
+        let mark = roots.folder(&roots.ring).join(format!("{LOOKED_PREFIX}{key:08x}"));
+        Self { mark, seen: None }
+    }
+
     /// Returns true if no other process has scanned since the last call. Call it once per interval.
     pub(crate) fn is_our_turn(&mut self) -> bool {
         let looked_at = self.looked_at();
@@ -42,7 +40,7 @@ impl Lookout {
     pub(crate) fn note(&mut self) {
         // If the write fails, the others merely scan too. The content is not empty, so that the
         // file system updates the modification time.
-        let _everybody_looks = fs::write(&self.mark, "looked\n");
+        let _others_scan_too = fs::write(&self.mark, "looked\n");
         self.seen = self.looked_at();
     }
 
@@ -61,7 +59,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let roots = Roots::new(Some(dir.path()), None, "test");
         let _slot = roots.create().unwrap();
-        let mut all: Vec<Lookout> = (0..5).map(|_| roots.lookout()).collect();
+        let mut all: Vec<Lookout> = (0..5).map(|_| Lookout::new(&roots)).collect();
         let mut now = SystemTime::UNIX_EPOCH;
         let mut round = |all: &mut [Lookout]| -> Vec<bool> {
             let turn = |one: &mut Lookout| {

@@ -18,6 +18,7 @@ use crate::config::Destination;
 use crate::config::Settings;
 use crate::slots::Slot;
 use crate::slots::SlotError;
+use crate::slots::control::CONTROL_FILE;
 use crate::slots::files::ARENA_FILE;
 use crate::slots::files::DAMAGED_ARENA_FILE;
 use crate::slots::files::DESTINATION_FILE;
@@ -480,6 +481,10 @@ impl Roots {
     pub(super) fn folder(&self, root: &Path) -> PathBuf {
         let application_dir = root.join(&self.name);
         if self.is_addressed { application_dir.join(SLOTS_DIR) } else { application_dir }
+    }
+
+    pub(crate) fn control_file(&self) -> PathBuf {
+        self.ring.join(&self.name).join(CONTROL_FILE)
     }
 }
 

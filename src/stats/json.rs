@@ -2,17 +2,13 @@
 
 use crate::record::json::write_string;
 use crate::stats::Figure;
-use crate::stats::Snapshot;
 use crate::stats::problem::Problem;
 
-impl Snapshot {
-    /// Returns all statistics as one JSON object. Counts by reason are nested objects, and
-    /// `receivers` is an array.
-    pub fn to_json(&self) -> String {
-        let mut out = Vec::new();
-        write(&mut out, &self.figures());
-        String::from_utf8_lossy(&out).into_owned()
-    }
+/// Returns named statistics as a JSON object.
+pub(super) fn object(members: &[(&'static str, Figure<'_>)]) -> String {
+    let mut out = Vec::new();
+    write(&mut out, members);
+    String::from_utf8_lossy(&out).into_owned()
 }
 
 /// Returns `problems` as a JSON array of objects.
@@ -78,8 +74,7 @@ fn write_number(out: &mut Vec<u8>, value: &u64) {
 
 #[cfg(test)]
 mod tests {
-    use crate::stats::ReceiverStats;
-    use crate::stats::Snapshot;
+    use crate::stats::{ReceiverStats, Snapshot};
 
     #[test]
     fn names_reasons_and_receivers_are_there_and_texts_are_escaped() {

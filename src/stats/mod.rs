@@ -413,6 +413,12 @@ impl Snapshot {
     pub fn dropped_total(&self) -> u64 {
         self.sender.dropped.iter().map(|(_, count)| count).sum()
     }
+
+    /// Returns all statistics as one JSON object. Counts by reason are nested objects, and
+    /// `receivers` is an array.
+    pub fn to_json(&self) -> String {
+        json::object(&self.figures())
+    }
 }
 
 /// The value of one statistic in a [`Snapshot`].

@@ -1,0 +1,33 @@
+//! Percent-decoding of the parts of a URL.
+
+use crate::config::error::{ConfigError, excerpt};
+
+/// Decodes `%XX` escapes. All other characters, including `+`, are unchanged.
+pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
+    while let Some((first, after)) = rest.split_first() {
+        if *first != b'%' {
+            bytes.push(*first);
+            rest = after;
+            continue;
+        }
+        let (Some(high), Some(low)) = (hex(after.first()), hex(after.get(1))) else {
+            return Err(ConfigError::Url(format!(
+                "`{}` has a % without two hexadecimal digits",
+                excerpt(text)
+            )));
+        };
+        bytes.push(high << 4 | low);
+        rest = &after[2..];
+    }
+    match String::from_utf8(bytes) {
+        Ok(text) => Ok(text),
+        Err(_) => Err(ConfigError::Url(format!("`{}` is not UTF-8 when decoded", excerpt(text)))),
+    }
+}
+
+fn hex(byte: Option<&u8>) -> Option<u8> {
+    let digit = char::from(*byte?).to_digit(16)?;
+    u8::try_from(digit).ok()
+}
