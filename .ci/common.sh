@@ -23,7 +23,7 @@ workspace=("${locked[@]}" --workspace --features "$features")
 slow_models=(
     a_partition_gets_every_record_once
     receivers_get_every_record_and_each
-    fleet::tests::storm::
+    load_balancer::tests::storm::
     the_backlog_stays_bounded_below
     keyed_records_arrive_once_and_in_order
     spool::tests::every_write::

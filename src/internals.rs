@@ -115,7 +115,9 @@ pub mod ring {
 
 pub mod sender {
     pub mod fleet {
-        pub use crate::sender::fleet::{Action, Batch, Endpoint, Fleet, Options};
+        pub use crate::sender::load_balancer::{
+            Action, Batch, Endpoint, LoadBalancer as Fleet, Options,
+        };
     }
     pub use crate::sender::producer::Sequence;
 }
@@ -132,7 +134,7 @@ pub mod spool {
         };
     }
     pub mod scan {
-        pub use crate::spool::scan::{Sections, Survey, Trust, next_item};
+        pub use crate::spool::scan::{Sections, TailScan as Survey, Trust, next_item};
     }
 }
 

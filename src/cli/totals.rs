@@ -21,7 +21,7 @@ use crate::cli::commands::doctor;
 use crate::cli::figures;
 use crate::cli::processes::Ended;
 use crate::slots::{ENDED_DIR, ENDED_MAX, FiguresReader};
-use crate::sys::file::{open_private, remove_if_there};
+use crate::sys::file::{open_private, remove_if_exists};
 
 const FILE: &str = "totals.json";
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -79,7 +79,7 @@ impl Totals {
         let saved = if self.revision == stored_revision { Ok(()) } else { directory.save(self) };
         // Remove the files even after an error, or they would count both here and as live
         // processes.
-        files.iter().try_for_each(|(path, ..)| remove_if_there(path)).and(saved)
+        files.iter().try_for_each(|(path, ..)| remove_if_exists(path)).and(saved)
     }
 
     /// Adds a process in memory, unless it has been added before.
@@ -151,7 +151,7 @@ impl Directory {
     fn save(&self, totals: &Totals) -> io::Result<()> {
         let path = path_of(&self.handle).join(FILE);
         let temporary = path.with_extension("new");
-        remove_if_there(&temporary)?;
+        remove_if_exists(&temporary)?;
         let mut file = open_private(&temporary, File::options().write(true).create_new(true))?;
         fchown(&file, Some(self.owner), None)?;
         file.write_all(&serde_json::to_vec(totals)?)?;

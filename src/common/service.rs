@@ -8,7 +8,7 @@ use crate::common::stdio;
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
 /// Tells the service manager that the command is ready.
-pub(crate) fn tell_ready() {
+pub(crate) fn notify_ready() {
     // Fails only when no service manager is listening.
     let _ignored = sd_notify::notify(&[NotifyState::Ready]);
 }

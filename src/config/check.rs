@@ -17,7 +17,7 @@ use crate::config::value::display_duration;
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::session::Routing;
 use crate::spool::Sync;
-use crate::transport::local::{Place, Rotation};
+use crate::transport::local::{LocalTarget, Rotation};
 
 const CLEARTEXT: &str = "credentials would be sent unencrypted; use a scheme with +tls, or set \
     sasl.insecure_cleartext=true on a trusted network";
@@ -44,7 +44,7 @@ fn check_local(settings: &Settings) -> Result<(), ConfigError> {
     let (rotation, transport) = (settings.local.rotation(), &settings.transport);
     let rotates = rotation != Rotation::default();
     let (option, advice) = match &settings.local.place {
-        None | Some(Place::Stdout | Place::Stderr) if rotates => {
+        None | Some(LocalTarget::Stdout | LocalTarget::Stderr) if rotates => {
             ("rotate.*", "these options require a file:// URL")
         }
         None => return Ok(()),

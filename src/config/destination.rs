@@ -16,7 +16,7 @@ use crate::outputs::SCHEMES;
 use crate::spool::Sync;
 use crate::sys::standard_stream::StandardStream;
 use crate::transport::host::{authority, parse_host};
-use crate::transport::local::Place;
+use crate::transport::local::LocalTarget;
 
 /// The suffix of a scheme that uses TLS.
 const TLS_SUFFIX: &str = "+tls";
@@ -54,8 +54,10 @@ impl Destination {
         let (target, transport) = (&settings.target, &settings.transport);
         if let Some(place) = &settings.local.place {
             let (scheme, place) = match place {
-                Place::File(path) => ("file".to_owned(), file_place(path)),
-                Place::Stdout | Place::Stderr => (place.to_string(), format!("file=/dev/{place}")),
+                LocalTarget::File(path) => ("file".to_owned(), file_place(path)),
+                LocalTarget::Stdout | LocalTarget::Stderr => {
+                    (place.to_string(), format!("file=/dev/{place}"))
+                }
             };
             let stream = settings.local.stream.map(|it| it.label()).unwrap_or_default();
             return Self { scheme, places: vec![place], stream };

@@ -3,17 +3,17 @@
 use crate::config::error::ConfigError;
 use crate::config::percent::decode;
 use crate::outputs::{Scheme, local};
-use crate::transport::local::Place;
+use crate::transport::local::LocalTarget;
 
 /// The topic unless an option names one. Lines do not show it.
 pub(super) const DEFAULT_TOPIC: &str = "logs";
 
 /// Reads a URL without its query. `None` if the scheme is not local.
-pub(super) fn parse(url: &str) -> Result<Option<(&'static Scheme, Place)>, ConfigError> {
+pub(super) fn parse(url: &str) -> Result<Option<(&'static Scheme, LocalTarget)>, ConfigError> {
     let Some((scheme, rest)) = url.split_once("://") else { return Ok(None) };
     let problem = match (scheme.to_ascii_lowercase().as_str(), rest) {
-        ("stdout", "" | "/") => return Ok(Some((&local::STDOUT, Place::Stdout))),
-        ("stderr", "" | "/") => return Ok(Some((&local::STDERR, Place::Stderr))),
+        ("stdout", "" | "/") => return Ok(Some((&local::STDOUT, LocalTarget::Stdout))),
+        ("stderr", "" | "/") => return Ok(Some((&local::STDERR, LocalTarget::Stderr))),
         ("file", _) => return parse_path(rest).map(|place| Some((&local::FILE, place))),
         ("stdout" | "stderr", _) => "stdout:// and stderr:// take options, but no host or path",
         ("file+tls" | "stdout+tls" | "stderr+tls", _) => "a local output cannot use TLS",
@@ -23,7 +23,7 @@ pub(super) fn parse(url: &str) -> Result<Option<(&'static Scheme, Place)>, Confi
 }
 
 /// Resolves a relative path now, since the working directory may change.
-fn parse_path(text: &str) -> Result<Place, ConfigError> {
+fn parse_path(text: &str) -> Result<LocalTarget, ConfigError> {
     let path = decode(text)?;
     let problem = if !["/", "./", "../"].iter().any(|start| path.starts_with(start)) {
         "expected file:///ABSOLUTE/PATH or file://./RELATIVE/PATH".to_owned()
@@ -33,7 +33,7 @@ fn parse_path(text: &str) -> Result<Place, ConfigError> {
         "the path has a control character".to_owned()
     } else {
         match std::path::absolute(path) {
-            Ok(path) => return Ok(Place::File(path)),
+            Ok(path) => return Ok(LocalTarget::File(path)),
             Err(error) => format!("cannot resolve the relative path: {error}"),
         }
     };
@@ -53,10 +53,13 @@ mod tests {
     fn a_local_url_names_a_place_and_needs_no_topic() {
         let relative = std::env::current_dir().unwrap().join("logs/a.log");
         for (url, place) in [
-            ("file:///var/a%20b@1.log?rotate.bytes=1MiB", Place::File("/var/a b@1.log".into())),
-            ("file://./logs/a.log", Place::File(relative)),
-            ("STDOUT://", Place::Stdout),
-            ("stderr://?format=ecs", Place::Stderr),
+            (
+                "file:///var/a%20b@1.log?rotate.bytes=1MiB",
+                LocalTarget::File("/var/a b@1.log".into()),
+            ),
+            ("file://./logs/a.log", LocalTarget::File(relative)),
+            ("STDOUT://", LocalTarget::Stdout),
+            ("stderr://?format=ecs", LocalTarget::Stderr),
         ] {
             let settings = settings(url).unwrap();
             assert_eq!((settings.local.place, &*settings.topic), (Some(place), DEFAULT_TOPIC));

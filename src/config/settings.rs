@@ -30,7 +30,7 @@ use crate::record::Severity;
 use crate::record::json::{Schema, Style};
 use crate::sys::standard_stream::StandardStream;
 use crate::transport::host;
-use crate::transport::local::{Place, Rotation};
+use crate::transport::local::{LocalTarget, Rotation};
 
 /// A configuration that has passed every check.
 #[doc(hidden)]
@@ -219,8 +219,8 @@ impl ProxySettings {
 impl LocalSettings {
     /// Records which file, pipe or terminal the standard stream currently refers to.
     pub(super) fn identify_stream(&mut self) {
-        self.place = self.place.take().map(Place::resolved);
-        let number = self.place.as_ref().and_then(Place::number);
+        self.place = self.place.take().map(LocalTarget::resolved);
+        let number = self.place.as_ref().and_then(LocalTarget::number);
         self.stream = number.map(|number| StandardStream::identify(number, self.is_stream_private));
     }
 

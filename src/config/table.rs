@@ -60,7 +60,7 @@ use crate::record::Severity;
 use crate::record::directives::Directives;
 use crate::spool::Sync;
 use crate::sys::standard_stream::StandardStream;
-use crate::transport::local::Place;
+use crate::transport::local::LocalTarget;
 
 options! {
     /// The topic while it may still be missing; checked settings hold it as plain text.
@@ -422,7 +422,7 @@ options! {
     }
     and {
         /// Where the URL leads, if it is local.
-        place: Option<Place> = None;
+        place: Option<LocalTarget> = None;
         /// What a standard stream leads to.
         stream: Option<StandardStream> = None;
         /// Whether a standard stream recovers only the records that were meant for it.

@@ -15,7 +15,7 @@ use crate::config::target::{Target, parse_hosts};
 use crate::outputs::SCHEMES;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::session::DATED;
-use crate::transport::local::Place;
+use crate::transport::local::LocalTarget;
 
 /// A URL, taken apart and percent-decoded.
 #[derive(Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(super) struct Url {
     /// Has no hosts for `otlp://`, which takes them from the environment.
     pub(super) target: Target,
     /// Set for a local output, which has no hosts either.
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<LocalTarget>,
     /// Empty if the URL of an HTTP or local output has none.
     pub(super) topic: String,
     pub(super) request: HttpOptions,

@@ -39,7 +39,7 @@ pub(crate) struct Account {
     pub(super) shared: Shared,
     /// The original arena. Use [`Arena::current`], since it may have been replaced.
     pub(super) arena: Arc<Arena>,
-    spool: (spool::StoreKind, Arc<spool::Condition>),
+    spool: (spool::StoreKind, Arc<spool::DiskStatus>),
     spool_bytes_max: u64,
     place_is_passing: bool,
     pub(crate) warnings: Arc<Warnings>,

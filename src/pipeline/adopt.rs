@@ -343,7 +343,7 @@ struct LeftRings {
     /// According to the arena, all record numbers below this were assigned.
     numbered: u64,
     /// The records that the arena marks as resolved.
-    ended: spool::Ended,
+    ended: spool::ResolvedWatermark,
     /// Whether the arena file is a copy, whose original may have been used further.
     is_copy: bool,
 }
@@ -366,7 +366,11 @@ impl LeftRings {
         let (numbered, ended, is_copy) = match route.instance == slot.instance() {
             true => {
                 let (before, doubtful) = progress.ended();
-                (progress.numbered(), spool::Ended { before, doubtful }, arena.is_copy())
+                (
+                    progress.numbered(),
+                    spool::ResolvedWatermark { before, doubtful },
+                    arena.is_copy(),
+                )
             }
             false => Default::default(),
         };

@@ -19,10 +19,10 @@ use crate::pipeline::adoption::Adoption;
 use crate::pipeline::prepare;
 use crate::ring::Arena;
 use crate::sender;
-use crate::sender::Outside;
-use crate::sender::Refusals;
+use crate::sender::RejectionMode;
 use crate::sender::Sender;
-use crate::sender::credentials::Watch;
+use crate::sender::SystemRuntime;
+use crate::sender::credentials::CredentialReloader;
 use crate::slots::Roots;
 use crate::slots::Slot;
 use crate::spool;
@@ -68,7 +68,7 @@ pub(crate) struct Stores {
     reader: spool::Reader,
     options: spool::Options,
     poller: Poller,
-    credentials: Watch,
+    credentials: CredentialReloader,
 }
 
 impl Stores {
@@ -84,7 +84,7 @@ impl Stores {
         let slot = roots.create()?;
         let fill = || {
             let poller = Poller::new().map_err(StartError::io("watch sockets"))?;
-            let credentials = Watch::start(settings, poller.waker())?;
+            let credentials = CredentialReloader::start(settings, poller.waker())?;
             let options = prepare::spool_options(&slot, settings);
             let added = add(&slot)?;
             let spool = spool::create(slot.spool_dir(), slot.instance(), &options)?;
@@ -157,7 +157,7 @@ impl Stores {
         shared: &Shared,
         roots: Roots,
         arena: Option<Arc<Arena>>,
-        refusals: Refusals,
+        refusals: RejectionMode,
     ) -> (spool::Writer, Sender, Adoption) {
         let adoption = Adoption::new(shared.clone(), roots, self.adopt_options(&shared.settings));
         let seed =
@@ -165,14 +165,14 @@ impl Stores {
         let in_flight_bytes_total = self.in_flight_bytes_total(&shared.settings);
         let sender = Sender::new(sender::Parts {
             in_flight_bytes_total,
-            refusals,
+            rejection_mode: refusals,
             own: Source { reader: self.reader, writer: None, slot: self.slot },
             arena: arena.map(|arena| (arena, shared.destination)),
             placement: shared.placement.clone(),
             settings: shared.settings.clone(),
             seed,
             waker: self.poller.waker(),
-            world: Box::new(Outside::new(shared.clock, self.poller)),
+            runtime: Box::new(SystemRuntime::new(shared.clock, self.poller)),
             credentials: self.credentials,
             gate: shared.gate.clone(),
             handover: shared.handover.clone(),

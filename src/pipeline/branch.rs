@@ -17,7 +17,7 @@ use crate::pipeline::warnings::Warnings;
 use crate::pipeline::workers::{self, Workers};
 use crate::pipeline::{StartError, adopt, prepare, reclaim};
 use crate::ring::{Arena, Registry};
-use crate::sender::Refusals;
+use crate::sender::RejectionMode;
 use crate::slots::{Roots, Slot};
 
 /// A branch whose files exist but which is not yet connected to the rings.
@@ -74,7 +74,7 @@ impl Prepared {
             others.iter_mut().for_each(|intake| intake.begin(&stores.slot, shared.clock));
         }
         let (writer, sender, adoption) =
-            stores.assemble(&shared, roots.clone(), Some(arena.clone()), Refusals::Divided);
+            stores.assemble(&shared, roots.clone(), Some(arena.clone()), RejectionMode::Divided);
         let (policy, notifier) = (shared.settings.spool.full, shared.notifier.clone());
         let pressure = Pressure::new(shared.instance, roots, policy, writer.options(), notifier);
         let batcher = Batcher::new(

@@ -128,7 +128,7 @@ pub(crate) fn check_places(settings: &Settings) -> Result<(), StartError> {
 
 /// Checks that a slot can be created, by creating and removing an empty one.
 pub(crate) fn probe(settings: &Settings) -> Result<(), StartError> {
-    let _held_back = signals::hold_back_file_size();
+    let _held_back = signals::block_file_size_signal();
     check_places(settings)?;
     let slot = Roots::of(settings).create()?;
     // If the removal fails, the next process with this name removes the empty slot.
@@ -187,7 +187,7 @@ impl Pipeline {
         clock: Clock,
         mut others: Vec<Box<dyn Intake>>,
     ) -> Result<Self, StartError> {
-        let _held_back = signals::hold_back_file_size();
+        let _held_back = signals::block_file_size_signal();
         // Records from other sources were not logged by this process.
         let pid = others.is_empty().then(std::process::id);
         let (mut prepared, arena, options) = prepare_branches(&settings, clock, pid)?;

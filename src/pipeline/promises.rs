@@ -13,7 +13,7 @@ use crate::links::notifier::Notifier;
 use crate::pipeline::assembly::Shared;
 use crate::slots;
 use crate::slots::Slot;
-use crate::spool::Condition;
+use crate::spool::DiskStatus;
 use crate::sys::file;
 
 /// The user IDs that systemd assigns to units with `DynamicUser=` (systemd.exec(5)).
@@ -22,7 +22,7 @@ const DYNAMIC_USERS: std::ops::RangeInclusive<u32> = 61_184..=65_519;
 /// Watches one spool for reduced crash safety.
 pub(crate) struct Promises {
     notifier: Notifier,
-    spool: Arc<Condition>,
+    spool: Arc<DiskStatus>,
     spool_root: PathBuf,
     /// How many fallbacks to memory have been reported.
     troubles_told: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Promises {
 
 impl Promises {
     /// Emits an event immediately if systemd will delete the slot when the service stops.
-    pub(crate) fn new(shared: &Shared, spool: &Arc<Condition>, slot: &Slot) -> Self {
+    pub(crate) fn new(shared: &Shared, spool: &Arc<DiskStatus>, slot: &Slot) -> Self {
         let (spool, spool_root) = (Arc::clone(spool), root_of(slot.spool_dir()));
         let notifier = shared.notifier.clone();
         let promises = Self { notifier, spool, spool_root, troubles_told: 0 };

@@ -34,7 +34,7 @@ use crate::pipeline::assembly::Shared;
 use crate::pipeline::assembly::Stores;
 use crate::pipeline::prepare;
 use crate::pipeline::threads::Threads;
-pub(crate) use crate::sender::Refusals;
+pub(crate) use crate::sender::RejectionMode;
 use crate::sender::Sender;
 use crate::slots::Roots;
 use crate::spool;
@@ -143,12 +143,12 @@ impl Relay {
     /// Creates a slot with a spool, and starts the threads. On error, nothing is left running.
     ///
     /// The sender thread calls `on_progress` whenever [`Relay::progress`] may have changed. With
-    /// [`Refusals::Returned`], a rejected batch is dropped as a whole. Adopted batches are split
-    /// instead, since no producer waits for their outcome.
+    /// [`RejectionMode::Returned`], a rejected batch is dropped as a whole. Adopted batches are
+    /// split instead, since no producer waits for their outcome.
     pub(crate) fn start(
         settings: Arc<Settings>,
         clock: Clock,
-        refusals: Refusals,
+        refusals: RejectionMode,
         on_progress: impl Fn() + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
         if !settings.destinations.is_empty() {

@@ -90,7 +90,7 @@ impl Stopping {
 
     fn end(mut self, deadline: Duration, awaits_recovery: bool) -> bool {
         // The final ledger is written on the application's thread, which must not get SIGXFSZ.
-        let _held_back = signals::hold_back_file_size();
+        let _held_back = signals::block_file_size_signal();
         let clock = self.main.shared.clock;
         let start = clock.moment();
         let rest = &|| deadline.saturating_sub(clock.moment().since(start));

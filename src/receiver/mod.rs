@@ -56,7 +56,7 @@ use mio::Poll;
 use mio::Waker;
 
 use crate::common::clock::Clock;
-use crate::pipeline::relay::Refusals;
+use crate::pipeline::relay::RejectionMode;
 use crate::pipeline::relay::Relay;
 use crate::receiver::auth::Authenticator;
 use crate::receiver::control::Control;
@@ -257,12 +257,12 @@ fn start_relay(
     }
     settings.spool.dir.get_or_insert_with(|| options.dir.clone());
     let refusals = match forward.acknowledge {
-        Acknowledge::Delivered => Refusals::Returned,
+        Acknowledge::Delivered => RejectionMode::Returned,
         Acknowledge::Stored => {
             // An acknowledged batch must survive a crash, so disable the memory fallback. A full
             // disk then rejects batches.
             settings.spool.memory_bytes_max = Some(0);
-            Refusals::Divided
+            RejectionMode::Divided
         }
     };
     let control = Arc::clone(control);

@@ -154,7 +154,7 @@ fn delete(dir: &Path, paths: &[PathBuf], counters: &Counters) -> io::Result<()> 
         let bytes = fs::metadata(path)?.len();
         fs::remove_file(path)?;
         for beside in [layout::torn_path(path), layout::doubt_path(path)] {
-            file::remove_if_there(&beside)?;
+            file::remove_if_exists(&beside)?;
         }
         stats::add(&counters.deleted_bytes, bytes);
     }

@@ -337,7 +337,7 @@ impl Arena {
     pub fn count_refused_without_ring(&self, reason: Refusal) {
         let slot = layout::REFUSED_WITHOUT_RING_AT + reason as usize * 8;
         let counter = if reason == Refusal::Closed {
-            crate::sys::exit::note_refused_as_closed();
+            crate::sys::exit::warn_refused_after_exit();
             &self.refused_as_closed
         } else {
             self.memory.word(slot)

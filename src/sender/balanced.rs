@@ -17,7 +17,7 @@ use crate::sender::backlog::{self, Position};
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Batch, Encoding, Selection};
 use crate::sender::context::{Context, Rejection};
-use crate::sender::fleet::{LaneState, LaneView, Target};
+use crate::sender::load_balancer::{LaneState, LaneView, Target};
 use crate::sender::payload::{BuildError, Payload};
 use crate::sender::producer::{Idempotence, ProducerIdManager, Sequence};
 use crate::sender::retry::Verdict;

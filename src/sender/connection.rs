@@ -19,7 +19,7 @@ use crate::outputs::session::Room;
 use crate::outputs::session::Session;
 use crate::outputs::transmit::Transmit;
 use crate::sender::encoders::{Encoders, JobHandle};
-use crate::sender::fleet::Target;
+use crate::sender::load_balancer::Target;
 use crate::sender::payload::Payload;
 use crate::sender::runtime::Stream;
 use crate::transport::tls::TlsError;

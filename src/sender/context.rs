@@ -12,7 +12,7 @@ use crate::outputs::session::{Answer, Offer, Outgoing, Retriable, RetryHint};
 use crate::sender::backlog::{Backlog, OWN};
 use crate::sender::batch::{Batch, Selection, Sent};
 use crate::sender::events::ServerError;
-use crate::sender::fleet;
+use crate::sender::load_balancer;
 use crate::sender::payload::{Payload, PayloadBuilder};
 use crate::sender::pool::ConnectionPool;
 use crate::sender::producer::Sequence;
@@ -25,7 +25,7 @@ const BYTES_PER_SECOND_MIN: usize = 2_000;
 
 /// Which process splits a rejected batch of our own spool to find its invalid records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refusals {
+pub(crate) enum RejectionMode {
     /// This process splits it and delivers the valid records.
     Divided,
     /// This process is a relay, and returns the rejection to the producer of the batch.
@@ -59,7 +59,7 @@ pub(super) struct Context {
     pub(super) backlog: Backlog,
     pub(super) payloads: PayloadBuilder,
     pub(super) placement: Arc<Placement>,
-    pub(super) refusals: Refusals,
+    pub(super) rejection_mode: RejectionMode,
     /// Outcomes and the latest error of each topic, until the event loop takes them.
     pub(super) settlements: Vec<Settlement>,
     pub(super) errors: BTreeMap<String, ServerError>,
@@ -89,14 +89,14 @@ impl Context {
     }
 
     /// Allocates the token of the next attempt. `bytes` is an estimate of its size.
-    pub(super) fn reservation(&mut self, bytes: usize) -> fleet::Batch {
+    pub(super) fn reservation(&mut self, bytes: usize) -> load_balancer::Batch {
         self.last_token += 1;
-        fleet::Batch { token: self.last_token, bytes: bytes as u32, records: 0 }
+        load_balancer::Batch { token: self.last_token, bytes: bytes as u32, records: 0 }
     }
 
     /// Whether a rejected batch goes back to its producer as a whole.
     pub(super) fn is_returned(&self, selection: &Selection) -> bool {
-        self.refusals == Refusals::Returned && selection.spool == OWN
+        self.rejection_mode == RejectionMode::Returned && selection.spool == OWN
     }
 
     pub(super) fn is_divisible(&mut self, selection: &Selection) -> bool {
@@ -160,7 +160,9 @@ impl Context {
         batch.attempts += 1;
         self.retries += u64::from(batch.attempts > 1);
         let records = payload.record_count();
-        self.pool.balancer.resize(lane, fleet::Batch { token, bytes: bytes as u32, records });
+        self.pool
+            .balancer
+            .resize(lane, load_balancer::Batch { token, bytes: bytes as u32, records });
         if self.settings.target.scheme.is_numbered {
             // A batch that the server may already have cannot be split. In case the link has become
             // too slow for it, its deadline doubles with each lost attempt after the first.

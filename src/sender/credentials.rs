@@ -148,7 +148,7 @@ struct ReloadState {
 }
 
 /// Holds the current credentials, and starts a reload at each interval.
-pub(crate) struct Watch {
+pub(crate) struct CredentialReloader {
     shared: Arc<Mutex<ReloadState>>,
     waker: Waker,
     interval: Duration,
@@ -165,7 +165,7 @@ pub(crate) struct Watch {
     pub last_failure: String,
 }
 
-impl Watch {
+impl CredentialReloader {
     /// Reads the credentials from files and the environment. A token command runs later, at the
     /// first poll.
     pub(crate) fn start(settings: &Settings, waker: Waker) -> Result<Self, CredentialsError> {
@@ -227,7 +227,7 @@ impl Watch {
         has_changed
     }
 
-    /// When to call [`Watch::poll`] without a wake-up.
+    /// When to call [`CredentialReloader::poll`] without a wake-up.
     pub(crate) fn poll_timeout(&self) -> Option<Moment> {
         self.reload_at
     }

@@ -8,7 +8,7 @@ use std::io;
 use crate::common::ids::EndpointId;
 use crate::config::Discovery;
 use crate::config::Settings;
-use crate::sender::fleet;
+use crate::sender::load_balancer;
 use crate::transport::Waker;
 use crate::transport::discovery;
 use crate::transport::discovery::FileSource;
@@ -27,7 +27,7 @@ pub(crate) struct Hosts {
     known: Vec<Option<(String, u16)>>,
     starts_failed: u64,
     /// In priority order.
-    standby: Vec<fleet::Endpoint>,
+    standby: Vec<load_balancer::Endpoint>,
     /// How many standbys are in use.
     promoted: usize,
 }
@@ -41,7 +41,7 @@ impl Hosts {
         let known = settings.target.hosts.iter().filter(|_| are_receivers);
         let known = known.cloned().map(Some).collect();
         let standby = (FIRST_STANDBY..).zip(settings.standby());
-        let standby = standby.map(|(index, (host, port))| fleet::Endpoint {
+        let standby = standby.map(|(index, (host, port))| load_balancer::Endpoint {
             id: host_endpoint(index),
             host,
             port,
@@ -54,7 +54,7 @@ impl Hosts {
     ///
     /// Failing hosts stay in the load balancer, which probes each with one batch. Failback
     /// therefore needs an acknowledgement, not just an open port.
-    pub(crate) fn fail_over(&mut self, balancer: &fleet::Fleet) -> bool {
+    pub(crate) fn fail_over(&mut self, balancer: &load_balancer::LoadBalancer) -> bool {
         if self.standby.is_empty() {
             return false;
         }
@@ -67,7 +67,7 @@ impl Hosts {
         std::mem::replace(&mut self.promoted, promoted) != promoted
     }
 
-    pub(super) fn standby(&self, id: EndpointId) -> Option<&fleet::Endpoint> {
+    pub(super) fn standby(&self, id: EndpointId) -> Option<&load_balancer::Endpoint> {
         self.standby.iter().find(|host| host.id == id)
     }
 
@@ -107,10 +107,10 @@ impl Hosts {
     }
 
     /// Returns the primary hosts and the standbys that are in use.
-    pub(crate) fn endpoints(&self) -> Vec<fleet::Endpoint> {
+    pub(crate) fn endpoints(&self) -> Vec<load_balancer::Endpoint> {
         let numbered = self.known.iter().enumerate();
         let hosts = numbered.filter_map(|(index, host)| Some((index, host.as_ref()?)));
-        let endpoint = |(index, (host, port)): (usize, &(String, u16))| fleet::Endpoint {
+        let endpoint = |(index, (host, port)): (usize, &(String, u16))| load_balancer::Endpoint {
             id: host_endpoint(index),
             host: host.clone(),
             port: *port,
@@ -120,7 +120,7 @@ impl Hosts {
 
     /// Replaces the hosts in `endpoints`, whose IDs may have been reused, by the current ones.
     /// Brokers from cluster metadata stay.
-    pub(crate) fn replace_in(&self, endpoints: &mut Vec<fleet::Endpoint>) {
+    pub(crate) fn replace_in(&self, endpoints: &mut Vec<load_balancer::Endpoint>) {
         endpoints.retain(|known| !is_host(known.id));
         endpoints.extend(self.endpoints());
     }
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
     use crate::common::ids::Moment;
     use crate::config::Config;
-    use crate::sender::fleet::Fleet;
+    use crate::sender::load_balancer::LoadBalancer;
     use crate::transport::Poller;
     use std::time::Duration;
 
@@ -198,9 +198,10 @@ mod tests {
             let known = names.iter().map(|name| Some(((*name).to_owned(), 9092)));
             Hosts { known: known.collect(), ..Hosts::default() }
         };
-        let broker = fleet::Endpoint { id: EndpointId(7), host: "broker".to_owned(), port: 9092 };
+        let broker =
+            load_balancer::Endpoint { id: EndpointId(7), host: "broker".to_owned(), port: 9092 };
         let mut endpoints = vec![broker];
-        let mut balancer = Fleet::new(Moment(0), fleet::Options::default(), 1);
+        let mut balancer = LoadBalancer::new(Moment(0), load_balancer::Options::default(), 1);
         for names in [["a", "b", "c"].as_slice(), &["d", "e", "f"], &["g"]] {
             listing(names).replace_in(&mut endpoints);
             balancer.set_endpoints(Moment(0), &endpoints).unwrap();
@@ -224,7 +225,7 @@ mod tests {
         let mut hosts = Hosts::new(&settings);
         let listed = |hosts: &Hosts| {
             let endpoints = hosts.endpoints();
-            let shown = |e: &fleet::Endpoint| (e.host.clone(), e.id);
+            let shown = |e: &load_balancer::Endpoint| (e.host.clone(), e.id);
             endpoints.iter().map(shown).collect::<Vec<_>>()
         };
         let id = |index| host_endpoint(index);

@@ -43,8 +43,8 @@ pub(crate) mod credentials;
 pub(crate) mod dead_letters;
 mod encoders;
 mod events;
-pub(crate) mod fleet;
 pub(crate) mod hosts;
+pub(crate) mod load_balancer;
 mod local;
 mod options;
 mod partitioned;
@@ -78,7 +78,7 @@ use crate::links::placement::Placement;
 use crate::links::topic_loads::TopicLoads;
 use crate::ring::Arena;
 use crate::slots::Roots;
-use crate::spool::{DropReason, Ended, Resolution};
+use crate::spool::{DropReason, Resolution, ResolvedWatermark};
 use crate::stats::blocked::SenderSnapshot;
 use crate::stats::refusal_reports::Fate;
 use crate::stats::{Counters, SenderStats};
@@ -86,9 +86,9 @@ use crate::sys::file;
 use crate::transport::Waker;
 use backlog::{Backlog, OWN};
 use batch::Selection;
-pub(crate) use context::Refusals;
+pub(crate) use context::RejectionMode;
 use context::{Context, Rejection, Settlement};
-use credentials::Watch;
+use credentials::CredentialReloader;
 use dead_letters::{DeadLetters, REJECTED_HEADER};
 use events::EventEmitter;
 use payload::{Payload, PayloadBuilder};
@@ -96,8 +96,8 @@ use pool::ConnectionPool;
 use quota::Compactor;
 pub(crate) use quota::evict_orphan;
 use router::Router;
-pub(crate) use runtime::Outside;
 use runtime::Runtime;
+pub(crate) use runtime::SystemRuntime;
 
 /// The pause after a poller error, and between attempts to repair a failing disk.
 const FAILURE_PAUSE: Duration = Duration::from_millis(250);
@@ -120,20 +120,20 @@ pub(crate) struct Parts {
     pub arena: Option<(Arc<Arena>, usize)>,
     pub placement: Arc<Placement>,
     pub settings: Arc<Settings>,
-    pub world: Box<dyn Runtime>,
+    pub runtime: Box<dyn Runtime>,
     /// Wakes the sender.
     pub waker: Waker,
     /// Differs between processes, so that their random choices do too.
     pub seed: u64,
     /// TLS roots and client credentials.
-    pub credentials: Watch,
+    pub credentials: CredentialReloader,
     /// Tracks pending flush requests.
     pub gate: Arc<Gate>,
     /// Carries flags and adopted spools from the other pipeline threads.
     pub handover: Arc<Handover>,
     pub counters: Arc<Counters>,
     pub notifier: Notifier,
-    pub refusals: Refusals,
+    pub rejection_mode: RejectionMode,
     /// Limit on the unacknowledged bytes of all lanes.
     pub in_flight_bytes_total: u64,
 }
@@ -165,8 +165,8 @@ pub(crate) struct Sender {
 
 impl Sender {
     pub(crate) fn new(parts: Parts) -> Self {
-        let Parts { mut own, arena, placement, settings, world: runtime, credentials, .. } = parts;
-        let Parts { gate, handover, counters, notifier, refusals, waker, seed, .. } = parts;
+        let Parts { mut own, arena, placement, settings, runtime, credentials, .. } = parts;
+        let Parts { gate, handover, counters, notifier, rejection_mode, waker, seed, .. } = parts;
         own.reader.set_created_ms(runtime.wall_ms());
         let dead_letters =
             DeadLetters::new(own.slot.application_dir(), settings.spool.dead_letters_bytes_max);
@@ -185,7 +185,7 @@ impl Sender {
             settings: Arc::clone(&settings),
             payloads: PayloadBuilder::default(),
             placement,
-            refusals,
+            rejection_mode,
             settlements: Vec::new(),
             errors: BTreeMap::new(),
             cluster_change: None,
@@ -410,7 +410,8 @@ impl Sender {
         self.emit_events();
         if let Some((arena, destination)) = &self.arena {
             // After a crash, this shows which records of in-memory segments were not lost.
-            let Ended { before, doubtful } = self.cx.backlog.own().reader.ended_records();
+            let ResolvedWatermark { before, doubtful } =
+                self.cx.backlog.own().reader.ended_records();
             arena.current().progress(*destination).store_ended(before, doubtful);
         }
         let (stats, blocked) = (self.stats(), self.router.blocked(&self.cx));

@@ -2,7 +2,7 @@
 
 use crate::config::Settings;
 use crate::outputs::session::Routing;
-use crate::sender::fleet;
+use crate::sender::load_balancer;
 
 /// Batches in flight per lane. This bounds the bookkeeping; the working limit is in bytes.
 const IN_FLIGHT_BATCHES_MAX: usize = 4096;
@@ -14,7 +14,10 @@ const DEFAULT_GROWTH_MAX: u64 = 4;
 /// A broker detects duplicates only among this many recent batches of a partition.
 const PARTITION_BATCHES_MAX: usize = 5;
 
-pub(super) fn balancer_options(settings: &Settings, in_flight_bytes_total: u64) -> fleet::Options {
+pub(super) fn balancer_options(
+    settings: &Settings,
+    in_flight_bytes_total: u64,
+) -> load_balancer::Options {
     let (fleet, scheme) = (&settings.fleet, settings.target.scheme);
     // Receivers have no partitions, so a lowered limit applies to the whole lane.
     let configured = fleet.lane_batches_in_flight_max as usize;
@@ -23,7 +26,7 @@ pub(super) fn balancer_options(settings: &Settings, in_flight_bytes_total: u64) 
         && configured < PARTITION_BATCHES_MAX;
     // Failback needs a lane to retry the primary while another serves the standby.
     let lanes_min = 1 + u32::from(settings.transport.standby.is_some());
-    fleet::Options {
+    load_balancer::Options {
         lanes: fleet.lanes.map_or(0, |lanes| lanes.max(lanes_min) as usize),
         lanes_max: fleet.lanes_max.max(lanes_min) as usize,
         one_lane_per_endpoint: scheme.routing == Routing::Partitions,

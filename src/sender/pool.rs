@@ -25,16 +25,16 @@ use crate::outputs::session::Routing;
 use crate::outputs::session::Session;
 use crate::sender::connection::Connection;
 use crate::sender::connection::ConnectionError;
-use crate::sender::credentials::Watch;
+use crate::sender::credentials::CredentialReloader;
 use crate::sender::encoders::Encoders;
-use crate::sender::fleet;
-use crate::sender::fleet::Action;
-use crate::sender::fleet::CloseReason;
-use crate::sender::fleet::Endpoint;
-use crate::sender::fleet::Fleet;
-use crate::sender::fleet::{LaneState, SERVERS_MAX, Target};
 use crate::sender::hosts::Hosts;
 use crate::sender::hosts::is_host;
+use crate::sender::load_balancer;
+use crate::sender::load_balancer::Action;
+use crate::sender::load_balancer::CloseReason;
+use crate::sender::load_balancer::Endpoint;
+use crate::sender::load_balancer::LoadBalancer;
+use crate::sender::load_balancer::{LaneState, SERVERS_MAX, Target};
 use crate::sender::options::balancer_options;
 use crate::sender::payload::Payload;
 use crate::sender::runtime::Runtime;
@@ -70,13 +70,13 @@ pub(crate) struct ConnectionPool {
     waker: Waker,
     resolver: Resolver,
     resolved_at: Option<Moment>,
-    pub(super) credentials: Watch,
+    pub(super) credentials: CredentialReloader,
     pub(super) hosts: Hosts,
     pub(super) endpoints: Vec<Endpoint>,
-    pub(super) balancer: Fleet,
+    pub(super) balancer: LoadBalancer,
     /// The balancer's random seed.
     seed: u64,
-    balancer_options: fleet::Options,
+    balancer_options: load_balancer::Options,
     connections: Vec<Option<Connection>>,
     /// The unanswered attempts of closed connections. `None` if no connection has closed since
     /// [`ConnectionPool::take_lost`].
@@ -98,7 +98,7 @@ impl ConnectionPool {
         settings: Arc<Settings>,
         runtime: Box<dyn Runtime>,
         waker: Waker,
-        credentials: Watch,
+        credentials: CredentialReloader,
         seed: u64,
         in_flight_bytes_total: u64,
     ) -> Self {
@@ -113,7 +113,7 @@ impl ConnectionPool {
             credentials,
             endpoints: hosts.endpoints(),
             hosts,
-            balancer: Fleet::new(runtime.now(), balancer_options.clone(), seed),
+            balancer: LoadBalancer::new(runtime.now(), balancer_options.clone(), seed),
             balancer_options,
             settings,
             runtime,
@@ -138,7 +138,7 @@ impl ConnectionPool {
         self.connections.clear();
         self.lost = None;
         self.seed = self.seed.wrapping_add(1);
-        self.balancer = Fleet::new(now, self.balancer_options.clone(), self.seed);
+        self.balancer = LoadBalancer::new(now, self.balancer_options.clone(), self.seed);
     }
 
     /// Closes every connection gracefully.
@@ -199,7 +199,7 @@ impl ConnectionPool {
     pub(super) fn assign(
         &mut self,
         now: Moment,
-        batch: fleet::Batch,
+        batch: load_balancer::Batch,
         offer: &Offer<'_>,
         joins: Option<LaneId>,
         allows: impl Fn(Target) -> bool,
@@ -221,7 +221,7 @@ impl ConnectionPool {
     pub(super) fn assign_leader(
         &mut self,
         now: Moment,
-        batch: fleet::Batch,
+        batch: load_balancer::Batch,
         offer: &Offer<'_>,
         leaders: &[EndpointId],
         partitions: &[i32],

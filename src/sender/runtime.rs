@@ -68,19 +68,19 @@ pub(crate) trait Stream: Send {
 }
 
 /// The system clock and real sockets.
-pub(crate) struct Outside {
+pub(crate) struct SystemRuntime {
     clock: Clock,
     poller: Poller,
     check_at: Moment,
 }
 
-impl Outside {
+impl SystemRuntime {
     pub(crate) fn new(clock: Clock, poller: Poller) -> Self {
         Self { clock, poller, check_at: Moment(0) }
     }
 }
 
-impl Runtime for Outside {
+impl Runtime for SystemRuntime {
     fn now(&self) -> Moment {
         self.clock.moment()
     }

@@ -123,7 +123,7 @@ pub(super) fn remove(application_dir: &Path, instance: InstanceId) {
         let _ = std::fs::rename(&path, ended);
     }
     // A leftover file is harmless, since it belongs to no slot.
-    let _left = file::remove_if_there(&path);
+    let _left = file::remove_if_exists(&path);
     if let Some(dir) = path.parent() {
         let _has_others = std::fs::remove_dir(dir);
     }

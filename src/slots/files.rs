@@ -21,7 +21,7 @@ use crate::slots::figures;
 use crate::slots::inherited::LOSSES_FILE;
 use crate::spool;
 use crate::sys::file;
-use crate::sys::file::remove_if_there;
+use crate::sys::file::remove_if_exists;
 use crate::sys::lock::LOCK_FILE;
 
 /// The subdirectory of an application directory that holds its slots.
@@ -70,7 +70,7 @@ const NAMES_BYTES_MAX: u64 = 2 * libc::PATH_MAX as u64;
 pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
     let files = [ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE, DESTINATION_FILE, LOCK_FILE];
     for name in files {
-        remove_if_there(&dir.join(name))?;
+        remove_if_exists(&dir.join(name))?;
     }
     match fs::remove_dir(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -153,8 +153,8 @@ pub(crate) fn holds_slot_files(dir: &Path) -> bool {
 /// Removes a directory that holds no data. The lock file is removed last.
 pub(crate) fn remove_empty(dir: &Path) -> io::Result<()> {
     if is_empty_but_for_the_lock(dir) {
-        remove_if_there(&dir.join(DESTINATION_FILE))?;
-        remove_if_there(&dir.join(LOCK_FILE))?;
+        remove_if_exists(&dir.join(DESTINATION_FILE))?;
+        remove_if_exists(&dir.join(LOCK_FILE))?;
         match fs::remove_dir(dir) {
             // Another process may be removing the directory at the same time.
             Err(error) if !is_gone_or_in_other_hands(&error) => return Err(error),
@@ -257,7 +257,7 @@ pub(crate) fn write_slot_file(spool_dir: &Path, ring_dir: &Path, owner: &str) ->
     // The rename is atomic, so a crash leaves the old file intact.
     let written = fs::write(&fresh, &text).and_then(|()| fs::rename(&fresh, &path));
     let Err(error) = written else { return Ok(()) };
-    let _in_the_way_of_nothing = remove_if_there(&fresh);
+    let _in_the_way_of_nothing = remove_if_exists(&fresh);
     // Overwriting an allocated block works even on a full disk.
     overwrite(&path, &text).map_err(|_as_before| error)
 }

@@ -49,7 +49,7 @@ use crate::sys::faults::Point;
 use crate::sys::faults::crash_point;
 use crate::sys::file;
 use crate::sys::file::FileSystem;
-use crate::sys::file::remove_if_there;
+use crate::sys::file::remove_if_exists;
 use crate::sys::lock::LOCK_FILE;
 use crate::sys::lock::SlotLock;
 use crate::sys::process;
@@ -374,7 +374,7 @@ impl Roots {
         }
         write_slot_file(dir, dir, NOBODY)?;
         // This file is removed last, so that one of the two always makes the rings discoverable.
-        remove_if_there(&dir.join(SPOOL_DIR_FILE))
+        remove_if_exists(&dir.join(SPOOL_DIR_FILE))
     }
 
     pub(super) fn lost_rings(&self) -> Vec<InstanceId> {
@@ -525,7 +525,7 @@ pub(crate) fn check_chosen(
     for (option, dir) in dirs {
         let Some(dir) = dir else { continue };
         let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-        file::check_place(&absolute.join(name)).map_err(|source| {
+        file::check_creatable(&absolute.join(name)).map_err(|source| {
             let (path, user) = (dir.to_owned(), file::effective_user());
             SlotError::Unusable { option, path, source, user }
         })?;

@@ -36,7 +36,7 @@ use crate::slots::roots::random_instance;
 use crate::sys::faults::Point;
 use crate::sys::faults::crash_point;
 use crate::sys::file;
-use crate::sys::file::remove_if_there;
+use crate::sys::file::remove_if_exists;
 use crate::sys::lock::SlotLock;
 use crate::sys::process;
 
@@ -162,7 +162,7 @@ impl Slot {
 
     /// Removes the arena, all of whose records are in the spool or accounted for.
     pub(crate) fn remove_arena(&self) -> io::Result<()> {
-        remove_if_there(&self.arena_path())
+        remove_if_exists(&self.arena_path())
     }
 
     /// Renames an unreadable arena and saves its ring positions, because the spool that has them
@@ -222,15 +222,15 @@ impl Slot {
             return Ok(());
         }
         self.remove_arena()?;
-        remove_if_there(&self.ring_dir.join(POSITIONS_FILE))?;
+        remove_if_exists(&self.ring_dir.join(POSITIONS_FILE))?;
         if self.ring_dir != self.spool_dir && self.ring_dir.is_dir() {
-            remove_if_there(&self.ring_dir.join(SPOOL_DIR_FILE))?;
+            remove_if_exists(&self.ring_dir.join(SPOOL_DIR_FILE))?;
             remove_empty(&self.ring_dir)?;
         }
         // This directory remains if the disk was too full to finish creating it.
         remove_unused(&self.unfinished_dir())?;
-        remove_if_there(&self.spool_dir.join(LOSSES_FILE))?;
-        remove_if_there(&self.spool_dir.join(SLOT_FILE))?;
+        remove_if_exists(&self.spool_dir.join(LOSSES_FILE))?;
+        remove_if_exists(&self.spool_dir.join(SLOT_FILE))?;
         crash_point(Point::SlotEmptied);
         remove_empty(&self.spool_dir)?;
         (self.ring_lock, self.spool_locks) = (None, Vec::new());

@@ -10,7 +10,7 @@ use crate::sys::mutex::Mutex;
 /// Whether the spool has fallen back to memory, and related counters. Any value can change at any
 /// time.
 #[derive(Debug, Default)]
-pub struct Condition {
+pub struct DiskStatus {
     /// Set by the writer or the reader, and cleared by the writer.
     is_memory_mode: AtomicBool,
     /// The number of times that memory mode was entered.
@@ -25,7 +25,7 @@ pub struct Condition {
     why: Mutex<String>,
 }
 
-impl Condition {
+impl DiskStatus {
     /// Whether new segments are in memory, because the disk refuses them.
     pub fn is_memory_mode(&self) -> bool {
         // Acquire: pairs with the store in `enter_memory_mode`.

@@ -98,7 +98,7 @@ mod unreadable;
 mod writer;
 
 pub(crate) use crate::spool::compact::ThinnedFrame;
-pub(crate) use crate::spool::disk_status::Condition;
+pub(crate) use crate::spool::disk_status::DiskStatus;
 pub(crate) use crate::spool::format::MIXED_KEYS;
 pub(crate) use crate::spool::frame::Frame;
 pub(crate) use crate::spool::index::{Entry, QueueClass, QueueInfo, QueueKey, Queueing};
@@ -113,7 +113,7 @@ pub(crate) use crate::spool::segment::SEGMENT_EXTENSION;
 pub(crate) use crate::spool::segment::occupied_bytes;
 pub use crate::spool::store::StoreKind;
 pub use crate::spool::types::*;
-pub(crate) use crate::spool::unreadable::Ended;
+pub(crate) use crate::spool::unreadable::ResolvedWatermark;
 pub use crate::spool::writer::Writer;
 
 /// A recovered spool, and the position that its previous owner had reached.

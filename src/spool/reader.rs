@@ -28,7 +28,7 @@ use crate::spool::scan::{Item, Trust};
 use crate::spool::segment::Segment;
 use crate::spool::segment_state::{Content, FrameTotals, LogPosition, SegmentState};
 use crate::spool::send_log::{EntryId, SavedBatch};
-use crate::spool::unreadable::Ended;
+use crate::spool::unreadable::ResolvedWatermark;
 use crate::spool::{Damage, Resolution, SendState, SpoolError, Totals};
 use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
@@ -65,7 +65,7 @@ pub struct Reader {
     /// The end of the recovered log, until its last segment is indexed.
     recovered_end: Option<LogPosition>,
     /// The records that were resolved when the previous owner died, according to its arena.
-    ended_before: Ended,
+    ended_before: ResolvedWatermark,
     /// Losses that the dead owner may not have reported.
     adopted_losses: LostRanges,
     /// Losses of other instances, which are reported with those of an adopted spool.
@@ -91,7 +91,7 @@ impl Reader {
             legacy_send_states: Vec::new(),
             batch_changes: None,
             account_unknown: log.ledger.account_unknown,
-            ended_before: Ended::default(),
+            ended_before: ResolvedWatermark::default(),
             adopted_losses: log.ledger.lost.clone(),
             inherited_losses: Vec::new(),
             log,
@@ -150,10 +150,10 @@ impl Reader {
 
     /// Returns the resolved records, which recovery must not report as lost if their segments were
     /// only in memory.
-    pub fn ended_records(&self) -> Ended {
+    pub fn ended_records(&self) -> ResolvedWatermark {
         let unresolved = self.index.queues().map(|(_, queue)| queue.oldest.first_record);
         let before = unresolved.chain(self.log.first_lost).fold(self.position.record, u64::min);
-        Ended { before, doubtful: self.log.unreadable.envelope.clone() }
+        ResolvedWatermark { before, doubtful: self.log.unreadable.envelope.clone() }
     }
 
     /// Returns the batch numbers up to which all batches are resolved, and up to which all are
@@ -219,7 +219,7 @@ impl Reader {
 
     /// Declares which records were resolved when the previous owner died. Missing ones among them
     /// count as unconfirmed rather than lost.
-    pub fn expect_ended(&mut self, ended: Ended) {
+    pub fn expect_ended(&mut self, ended: ResolvedWatermark) {
         self.ended_before = ended;
     }
 

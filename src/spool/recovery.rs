@@ -43,7 +43,7 @@ use crate::spool::ledger::Ledger;
 use crate::spool::quarantine::Quarantine;
 use crate::spool::relocate::COPY_FILE;
 use crate::spool::scan::Sections;
-use crate::spool::scan::Survey;
+use crate::spool::scan::TailScan;
 use crate::spool::segment::NEW_SEGMENT_FILE;
 use crate::spool::segment::SEGMENT_EXTENSION;
 use crate::spool::segment::Segment;
@@ -75,7 +75,7 @@ pub(crate) struct RecoveredSegments {
     /// Segments that may hold unresolved frames.
     pub tracked: VecDeque<SegmentState>,
     /// The end of the log and its source positions.
-    pub tail: Survey,
+    pub tail: TailScan,
     /// Number of the next segment.
     pub next_segment: u64,
     /// The total size of the remaining files.
@@ -228,7 +228,7 @@ fn scan_tail(
     tracked: &mut VecDeque<SegmentState>,
     segment_bytes: &mut u64,
     report: &mut Report,
-) -> Result<(Survey, Option<u64>), SpoolError> {
+) -> Result<(TailScan, Option<u64>), SpoolError> {
     let mut index = tracked.len();
     let mut tail_unknown = false;
     while index > 0 {
@@ -242,7 +242,7 @@ fn scan_tail(
             let is_trimmable = is_trimmable && !tail_unknown && index + 1 == tracked.len();
             let end = sections.ranges.back().filter(|_| is_trimmable).map(|last| last.end);
             let bytes = end.map(|end| end.next_multiple_of(DATA_START) as u64);
-            return Ok((Survey { tail_unknown, ..tail }, bytes));
+            return Ok((TailScan { tail_unknown, ..tail }, bytes));
         }
         if sections.ranges.is_empty() {
             // The segment was activated, but the process died before its first group.
@@ -251,7 +251,7 @@ fn scan_tail(
             tracked.remove(index);
         }
     }
-    Ok((Survey { tail_unknown, ..Survey::default() }, None))
+    Ok((TailScan { tail_unknown, ..TailScan::default() }, None))
 }
 
 /// Scans a whole segment. The flag says whether it can be truncated after its last section.
@@ -259,18 +259,18 @@ fn scan_segment(
     directory: &Directory,
     path: &Path,
     address: &Address,
-) -> Result<(Sections, Survey, bool), SpoolError> {
+) -> Result<(Sections, TailScan, bool), SpoolError> {
     let opened = retry_read(|| Segment::open(directory, path.to_owned(), *address));
     let segment = Arc::new(opened.map_err(SpoolError::io("open", path))?);
     let bytes = retry_read(|| segment.load(0..segment.view.len()));
     let bytes = bytes.map_err(SpoolError::io("read", path))?;
     let sections = Sections::of(&bytes, address, segment.committed());
-    let mut tail = Survey::of(&bytes, address, &sections);
+    let mut tail = TailScan::of(&bytes, address, &sections);
     let summary = Summary::read(&bytes);
     let is_trimmable = summary.is_none() && !segment.is_dead();
     if let Some(Summary { end, .. }) = summary {
         let LogPosition { group: next_group, record: next_record, batches } = end;
-        tail = Survey { items: 1, next_group, next_record, batches, ..Survey::default() };
+        tail = TailScan { items: 1, next_group, next_record, batches, ..TailScan::default() };
     } else {
         // Only the summary knew how many records were omitted after the last frame.
         tail.tail_unknown |= segment.compacted().is_some();

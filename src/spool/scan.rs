@@ -149,7 +149,7 @@ impl Sections {
 
 /// The end of an instance's log, as found in its newest segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Survey {
+pub struct TailScan {
     /// The number of valid groups and frames.
     pub items: usize,
     /// The highest position for each part of each source.
@@ -164,14 +164,14 @@ pub struct Survey {
     pub tail_unknown: bool,
 }
 
-impl Survey {
+impl TailScan {
     /// Reads the whole segment.
     pub fn of<S: ScanSource + ?Sized>(
         source: &S,
         address: &Address,
         sections: &Sections,
-    ) -> Survey {
-        let mut tail = Survey { tail_unknown: !sections.committed_fits, ..Survey::default() };
+    ) -> TailScan {
+        let mut tail = TailScan { tail_unknown: !sections.committed_fits, ..TailScan::default() };
         let mut positions = BTreeMap::<PartId, u64>::new();
         for section in &sections.ranges {
             let mut offset = section.start;

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use crossbeam_queue::ArrayQueue;
 use crossbeam_queue::SegQueue;
 
-use crate::spool::disk_status::Condition;
+use crate::spool::disk_status::DiskStatus;
 use crate::spool::segment::FreeSegment;
 use crate::spool::segment::Segment;
 use crate::spool::store::CopiedRange;
@@ -44,7 +44,7 @@ pub(crate) struct SharedState {
     new_segments: SegQueue<Arc<Segment>>,
     /// Released segments for the writer to reuse.
     free: ArrayQueue<FreeSegment>,
-    disk_status: Arc<Condition>,
+    disk_status: Arc<DiskStatus>,
     /// A new directory for the writer, after the reader has moved the spool.
     new_dir: Mutex<Option<PathBuf>>,
     /// A copy of the newest group and its segment number, if segments are not mapped.
@@ -96,7 +96,7 @@ impl SharedState {
         newest.take_if(is_wanted).map(|(_, copied)| copied)
     }
 
-    pub(crate) fn disk_status(&self) -> &Arc<Condition> {
+    pub(crate) fn disk_status(&self) -> &Arc<DiskStatus> {
         &self.disk_status
     }
 

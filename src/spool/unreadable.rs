@@ -10,7 +10,7 @@ use std::ops::Range;
 /// Which of an instance's records are resolved. The arena stores this, so that recovery can tell
 /// which missing records were lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ended {
+pub struct ResolvedWatermark {
     /// All records below this number are resolved, except in `doubtful`. None of them is a loss
     /// that was known only to the process.
     pub before: u64,
@@ -18,7 +18,7 @@ pub struct Ended {
     pub doubtful: Range<u64>,
 }
 
-impl Ended {
+impl ResolvedWatermark {
     /// Splits missing records into the count of those that were resolved, and the lost ranges.
     pub fn split(&self, records: Range<u64>) -> (u64, Vec<Range<u64>>) {
         let clamp = |record: u64| record.clamp(records.start, records.end);
@@ -77,7 +77,7 @@ mod tests {
 
     /// How many have ended, and the bounds of what is lost.
     fn split(before: u64, doubtful: Range<u64>, records: Range<u64>) -> (u64, Vec<(u64, u64)>) {
-        let (ended, lost) = Ended { before, doubtful }.split(records);
+        let (ended, lost) = ResolvedWatermark { before, doubtful }.split(records);
         (ended, lost.into_iter().map(|range| (range.start, range.end)).collect())
     }
 

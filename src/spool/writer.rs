@@ -18,7 +18,7 @@ use crate::common::ids::SourcePosition;
 use crate::spool::active::ActiveSegment;
 use crate::spool::active::Plan;
 use crate::spool::disk::Directory;
-use crate::spool::disk_status::Condition;
+use crate::spool::disk_status::DiskStatus;
 use crate::spool::format::Address;
 use crate::spool::format::DATA_START;
 use crate::spool::ledger::LEDGER_FILE;
@@ -112,7 +112,7 @@ impl Writer {
     }
 
     /// Returns the status of the disk, which other threads may read.
-    pub fn condition(&self) -> Arc<Condition> {
+    pub fn condition(&self) -> Arc<DiskStatus> {
         Arc::clone(self.shared.disk_status())
     }
 
@@ -195,7 +195,7 @@ impl Writer {
     /// be allocated (see [`Writer::prepare`]) or synced.
     ///
     /// If the disk fails, the group goes to a segment in memory, which does not survive a crash.
-    /// [`Condition::is_memory_mode`] reports that.
+    /// [`DiskStatus::is_memory_mode`] reports that.
     ///
     /// # Errors
     ///

@@ -31,7 +31,7 @@ pub(crate) fn register(handler: extern "C" fn(), last_handler: fn()) {
     unsafe { libc::atexit(handler) };
 }
 
-/// Enables the warning of [`note_refused_as_closed`], once no thread is left to issue warnings.
+/// Enables the warning of [`warn_refused_after_exit`], once no thread is left to issue warnings.
 pub(crate) fn warn_of_late_records() {
     // Relaxed: publishes nothing.
     WARNS_OF_LATE_RECORDS.store(true, Ordering::Relaxed);
@@ -40,7 +40,7 @@ pub(crate) fn warn_of_late_records() {
 /// Prints a warning for the first record that is refused because the exit handler closed its
 /// client.
 #[cold]
-pub(crate) fn note_refused_as_closed() {
+pub(crate) fn warn_refused_after_exit() {
     // Relaxed: only elects one thread.
     if WARNS_OF_LATE_RECORDS.swap(false, Ordering::Relaxed) {
         let _errno = errno::save();

@@ -73,7 +73,7 @@ pub(crate) fn check_private_directory(path: &Path) -> io::Result<()> {
 ///
 /// Only permanent obstacles: a file in the way, a missing permission, or a pseudo file system.
 /// Conditions that may pass, such as a full or read-only disk, are not errors.
-pub(crate) fn check_place(path: &Path) -> io::Result<()> {
+pub(crate) fn check_creatable(path: &Path) -> io::Result<()> {
     let made = create_parents(path);
     for dir in path.ancestors() {
         match std::fs::metadata(dir) {
@@ -241,7 +241,7 @@ pub(crate) fn open_private(path: &Path, options: &mut OpenOptions) -> io::Result
 }
 
 /// Removes a file if it exists.
-pub(crate) fn remove_if_there(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_if_exists(path: &Path) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _removed_or_absent => Ok(()),

@@ -53,7 +53,7 @@ pub(crate) struct FileSizeGuard {
 
 /// Blocks SIGXFSZ in the calling thread, so that a write beyond `RLIMIT_FSIZE` fails instead of
 /// killing the host. The kernel sends this signal only to the writing thread (setrlimit(2)).
-pub(crate) fn hold_back_file_size() -> FileSizeGuard {
+pub(crate) fn block_file_size_signal() -> FileSizeGuard {
     let mut set = MaybeUninit::<libc::sigset_t>::uninit();
     let mut pending = MaybeUninit::<libc::sigset_t>::uninit();
     let mut previous = MaybeUninit::<libc::sigset_t>::uninit();
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn the_signal_of_a_file_that_is_too_large_does_not_get_through() {
-        let held = hold_back_file_size();
+        let held = block_file_size_signal();
         // SAFETY: the signal's number is valid; it is blocked, and taken back below.
         unsafe { libc::raise(libc::SIGXFSZ) };
         // The default action would end this process here.

@@ -201,7 +201,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     let print = move || log(&warnings, &observer, retention);
     let printer = std::thread::Builder::new().name("reports".to_owned()).spawn(print)?;
     announce(receiver.local_addr())?;
-    service::tell_ready();
+    service::notify_ready();
     let stats = receiver.wait()?;
     // An empty message ends the printer thread. Dropping the sender would not, because observers
     // hold clones of it.

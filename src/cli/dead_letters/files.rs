@@ -71,7 +71,7 @@ pub(super) fn retain(path: &Path, remaining: &Remaining) -> io::Result<()> {
     }
     let temporary = path.with_file_name("remaining.new");
     let result = copy(path, &temporary, remaining).and_then(|()| fs::rename(&temporary, path));
-    result.and(file::remove_if_there(&temporary))
+    result.and(file::remove_if_exists(&temporary))
 }
 
 fn copy(from: &Path, to: &Path, remaining: &Remaining) -> io::Result<()> {

@@ -23,7 +23,7 @@ use crate::common::plural::counted;
 use crate::common::stdio;
 use crate::config::Settings;
 use crate::inspect::catalogue::{Catalogue, Entry};
-use crate::pipeline::relay::{Discarded, Incoming, IngestError, Refusals, Relay};
+use crate::pipeline::relay::{Discarded, Incoming, IngestError, RejectionMode, Relay};
 use crate::stats::Counters;
 use crate::sys::signals;
 use crate::{Client, Snapshot, slots};
@@ -45,7 +45,7 @@ type Sent = Vec<(Entry, Option<u64>)>;
 pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn Error>> {
     options.topic.map_or(Ok(()), Client::check_stream_name)?;
     // This thread writes the spool, and a file size limit must not kill it.
-    let _held = signals::hold_back_file_size();
+    let _held = signals::block_file_size_signal();
     let _lock = files::lock(root)?;
     let (settings, found) = (Arc::new(settings(root, &options.target)?), find(root)?);
     let level = settings.batch.codec_level.map(u32::cast_signed);
@@ -125,7 +125,7 @@ struct Replay {
 impl Replay {
     fn start(settings: Arc<Settings>, deadline: Duration) -> Result<Self, Box<dyn Error>> {
         let (is_stopping, clock) = (delivery::stop_flag()?, Clock::start());
-        let relay = Relay::start(settings, clock, Refusals::Divided, || {})?;
+        let relay = Relay::start(settings, clock, RejectionMode::Divided, || {})?;
         let (start, pending) = (clock.moment(), Vec::new());
         Ok(Self {
             relay,

@@ -6,15 +6,15 @@ use super::*;
 use crate::config::Config;
 use crate::transport::Poller;
 
-fn watch(options: &str) -> (Poller, Result<Watch, CredentialsError>) {
+fn watch(options: &str) -> (Poller, Result<CredentialReloader, CredentialsError>) {
     let poller = Poller::new().unwrap();
     let url = format!("receivers://h/t?sasl.insecure_cleartext=true&{options}");
     let settings = Config::from_url(&url).unwrap().settings().unwrap();
-    let watch = Watch::start(&settings, poller.waker());
+    let watch = CredentialReloader::start(&settings, poller.waker());
     (poller, watch)
 }
 
-fn secret_of(watch: &Watch) -> Vec<u8> {
+fn secret_of(watch: &CredentialReloader) -> Vec<u8> {
     match watch.keyring().and_then(|keyring| keyring.sasl.as_deref()) {
         Some(Credentials::Plain { password, .. }) => password.expose().to_vec(),
         Some(Credentials::OauthBearer { token, .. }) => token.expose().to_vec(),
@@ -23,7 +23,7 @@ fn secret_of(watch: &Watch) -> Vec<u8> {
 }
 
 /// Looks once more, and waits until that is over.
-fn reload(poller: &mut Poller, watch: &mut Watch, now: Moment) -> bool {
+fn reload(poller: &mut Poller, watch: &mut CredentialReloader, now: Moment) -> bool {
     let mut has_changed = watch.poll(now);
     poller.wait(Some(Duration::from_secs(30)), |_| {}).unwrap();
     has_changed |= watch.poll(now);

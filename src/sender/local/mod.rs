@@ -17,7 +17,7 @@ use crate::sender::events::ServerError;
 use crate::spool::{DropReason, Resolution};
 use crate::stats::ReceiverStats;
 use crate::sys::standard_stream::{PinnedStream, StandardStream};
-use crate::transport::local::Place;
+use crate::transport::local::LocalTarget;
 use writer::{Job, Outcome, Writer};
 
 /// How often the progress within a frame is stored. After a crash, a standard stream repeats the
@@ -34,7 +34,7 @@ struct InFlight {
 }
 
 pub(super) struct LocalRouter {
-    place: Place,
+    place: LocalTarget,
     pinned: Option<Arc<PinnedStream>>,
     /// Started by the first frame.
     writer: Option<Writer>,
@@ -47,7 +47,7 @@ pub(super) struct LocalRouter {
 }
 
 impl LocalRouter {
-    pub(super) fn new(place: Place, stream: Option<StandardStream>, is_relay: bool) -> Self {
+    pub(super) fn new(place: LocalTarget, stream: Option<StandardStream>, is_relay: bool) -> Self {
         let address = place.to_string();
         Self {
             place,

@@ -18,7 +18,7 @@ use crate::sys::signals;
 use crate::sys::standard_stream::PinnedStream;
 use crate::sys::thread::Thread;
 use crate::transport::Waker;
-use crate::transport::local::{Place, Sink, count_lines};
+use crate::transport::local::{LocalTarget, Sink, count_lines};
 
 /// Lines are rendered until they exceed this, and then written.
 const CHUNK_BYTES: usize = 512 << 10;
@@ -71,7 +71,7 @@ pub(super) struct Writer {
 impl Writer {
     /// `sender` is woken after each job.
     pub(super) fn start(
-        place: Place,
+        place: LocalTarget,
         pinned: Option<Arc<PinnedStream>>,
         settings: &Settings,
         sender: Waker,

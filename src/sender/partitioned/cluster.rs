@@ -13,8 +13,8 @@ use crate::outputs::session::{self, Broker};
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::connection::{Connection, ConnectionError};
 use crate::sender::context::Context;
-use crate::sender::fleet::Endpoint;
 use crate::sender::hosts::{broker_endpoint, is_host};
+use crate::sender::load_balancer::Endpoint;
 
 /// While no broker is reachable, the hosts of the URL and one more broker are tried this often.
 const BOOTSTRAP_INTERVAL: Duration = Duration::from_secs(1);

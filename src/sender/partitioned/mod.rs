@@ -23,8 +23,8 @@ use crate::outputs::session::{
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Batch, Encoding, Selection};
 use crate::sender::context::{Context, Rejection};
-use crate::sender::fleet::LaneState;
 use crate::sender::hosts::broker_endpoint;
+use crate::sender::load_balancer::LaneState;
 use crate::sender::payload::{BuildError, Payload, UnpackedFrame, WINDOW_BYTES_MAX};
 use crate::sender::producer::{Idempotence, ProducerIdManager};
 use crate::sender::retry::{self, DENIED_PAUSE, NO_TIME, Verdict};

@@ -12,7 +12,7 @@ use fastrand::Rng;
 use crate::common::ids::Moment;
 use crate::config::Settings;
 use crate::sender::backoff::Limits;
-use crate::sender::fleet::Target;
+use crate::sender::load_balancer::Target;
 use crate::spool::QueueKey;
 
 /// A queue tolerates this many consecutive failures that a record may have caused, because finding

@@ -37,9 +37,9 @@ use crate::pipeline::prepare;
 use crate::record;
 use crate::ring::Slice;
 use crate::sender::Parts;
-use crate::sender::Refusals;
+use crate::sender::RejectionMode;
 use crate::sender::Sender;
-use crate::sender::credentials::Watch;
+use crate::sender::credentials::CredentialReloader;
 use crate::sender::runtime::Runtime;
 use crate::sender::runtime::Stream;
 use crate::slots::Roots;
@@ -115,15 +115,15 @@ impl Client {
             arena: None,
             placement: shared.placement.clone(),
             settings: settings.clone(),
-            world: Box::new(runtime),
+            runtime: Box::new(runtime),
             waker: poller.waker(),
             seed: id as u64,
-            credentials: Watch::start(&settings, poller.waker()).unwrap(),
+            credentials: CredentialReloader::start(&settings, poller.waker()).unwrap(),
             gate: shared.gate.clone(),
             handover: shared.handover.clone(),
             counters,
             notifier: shared.notifier.clone(),
-            refusals: Refusals::Divided,
+            rejection_mode: RejectionMode::Divided,
             in_flight_bytes_total: options.bytes_max / 4,
         });
         sender.cx.pool.start(sender.cx.pool.now());

@@ -61,15 +61,15 @@ impl Site {
             own: Source { reader, writer: None, slot },
             arena: None,
             placement: Arc::new(Placement::new(false)),
-            credentials: Watch::start(&settings, poller.waker()).unwrap(),
+            credentials: CredentialReloader::start(&settings, poller.waker()).unwrap(),
             settings,
             seed,
-            world: Box::new(outdoors.clone()),
+            runtime: Box::new(outdoors.clone()),
             waker: poller.waker(),
             gate: Arc::default(),
             notifier: Notifier::new(None, counters.clone()),
             counters,
-            refusals: Refusals::Divided,
+            rejection_mode: RejectionMode::Divided,
             in_flight_bytes_total: options.bytes_max / 4,
         });
         sender.cx.pool.start(outdoors.now());

@@ -14,7 +14,7 @@ use crate::common::loss;
 use crate::common::loss::{Cause, DropReason, Loss};
 use crate::record::{Record, Severity};
 use crate::ring::Slice;
-use crate::sys::file::remove_if_there;
+use crate::sys::file::remove_if_exists;
 
 /// Maximum number of reports taken over from earlier runs.
 const INHERITED_MAX: usize = 1_024;
@@ -97,7 +97,7 @@ impl DropReports {
         let bytes: Vec<u8> = pending.flat_map(|entry| entry.loss.to_header()).collect();
         let Some(path) = self.path.as_ref().filter(|_| bytes != self.saved) else { return Ok(()) };
         if bytes.is_empty() {
-            remove_if_there(path)?;
+            remove_if_exists(path)?;
         } else {
             let temporary = path.with_extension("new");
             fs::write(&temporary, &bytes)?;

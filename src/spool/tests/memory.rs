@@ -113,7 +113,7 @@ fn what_was_in_memory_alone_is_lost_also_where_the_disk_never_took_anything() {
     let root = private_dir().unwrap();
     let dir = root.path().join(INSTANCE.to_string());
     let mut recovered = recover(&dir, &options(8)).unwrap();
-    recovered.reader.expect_ended(Ended { before: 2, ..Ended::default() });
+    recovered.reader.expect_ended(ResolvedWatermark { before: 2, ..ResolvedWatermark::default() });
     recovered.reader.expect_records_through(5);
     assert!(recovered.reader.next().is_none());
     assert_eq!(recovered.reader.take_damage().unwrap().records, 2..5);
@@ -148,7 +148,7 @@ fn what_had_ended_before_the_crash_is_no_loss() {
     fs::remove_file(dir.path().join(segment::segment_name(1))).unwrap();
     drop((writer, reader, frames));
     let mut recovered = recover(dir.path(), &options(8)).unwrap();
-    recovered.reader.expect_ended(Ended { before: 4, ..Ended::default() });
+    recovered.reader.expect_ended(ResolvedWatermark { before: 4, ..ResolvedWatermark::default() });
     recovered.reader.expect_records_through(6);
     assert_eq!(drain(&mut recovered.reader).iter().map(check).collect::<Vec<_>>(), [(2, 1)]);
     assert_eq!(recovered.reader.take_damage().unwrap().records, 4..6);

@@ -17,7 +17,7 @@ use flate2::write::GzEncoder;
 use crate::common::clock::{UtcMillis, parse_rfc3339};
 use crate::common::own_thread;
 use crate::sys::descriptor::Descriptor;
-use crate::sys::file::{remove_if_there, sync_directory};
+use crate::sys::file::{remove_if_exists, sync_directory};
 use crate::sys::file_lock::FileLock;
 use crate::sys::mutex::Mutex;
 use crate::sys::thread::Thread;
@@ -138,8 +138,8 @@ fn list(path: &Path) -> io::Result<BTreeSet<u64>> {
 
 fn prune(path: &Path, keep: usize) -> io::Result<()> {
     for time_ms in list(path)?.into_iter().rev().skip(keep) {
-        remove_if_there(&name(path, time_ms, ""))?;
-        remove_if_there(&name(path, time_ms, GZIP))?;
+        remove_if_exists(&name(path, time_ms, ""))?;
+        remove_if_exists(&name(path, time_ms, GZIP))?;
     }
     Ok(())
 }
@@ -167,7 +167,7 @@ fn compress_all(path: &Path, state: &Mutex<State>) -> io::Result<()> {
         copy_access(lock.file()?, &lock_path, &model, LOCK_MODE_MAX);
     }
     let partial = companion(path, "logdrive-partial");
-    remove_if_there(&partial)?;
+    remove_if_exists(&partial)?;
     for time_ms in list(path)?.into_iter().rev().skip(1) {
         let plain = name(path, time_ms, "");
         let result = compress(&plain, &partial, state).and_then(|()| {
@@ -177,7 +177,7 @@ fn compress_all(path: &Path, state: &Mutex<State>) -> io::Result<()> {
             sync_directory(&path.with_file_name("."))?;
             fs::remove_file(&plain)
         });
-        remove_if_there(&partial)?;
+        remove_if_exists(&partial)?;
         match result {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _compressed_or_gone => {}

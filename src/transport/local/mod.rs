@@ -30,7 +30,7 @@ const LOCK_MODE_MAX: u32 = 0o660;
 
 /// Where a local output writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum LocalTarget {
     /// A file, by its absolute path.
     File(PathBuf),
     /// The process's standard output.
@@ -39,7 +39,7 @@ pub enum Place {
     Stderr,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for LocalTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => path.display().fmt(f),
@@ -52,9 +52,9 @@ impl fmt::Display for Place {
 /// A record's instance and number.
 pub(crate) type RecordId = (InstanceId, u64);
 
-/// Writes lines to a [`Place`].
+/// Writes lines to a [`LocalTarget`].
 pub(crate) struct Sink {
-    place: Place,
+    place: LocalTarget,
     pinned: Option<Arc<PinnedStream>>,
     file: LogFile,
     stream: Stream,
@@ -62,7 +62,7 @@ pub(crate) struct Sink {
 
 impl Sink {
     /// Opens nothing. With `syncs`, lines in a file count as written once they are on the disk.
-    pub(crate) fn new(place: Place, rotation: Rotation, syncs: bool) -> Self {
+    pub(crate) fn new(place: LocalTarget, rotation: Rotation, syncs: bool) -> Self {
         Self { place, pinned: None, file: LogFile::new(rotation, syncs), stream: Stream::default() }
     }
 
@@ -80,10 +80,10 @@ impl Sink {
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
         match (&self.place, &self.pinned) {
-            (Place::File(path), _) if is_special(path) => {
+            (LocalTarget::File(path), _) if is_special(path) => {
                 self.stream.write_special(path, lines, is_cancelled)
             }
-            (Place::File(path), _) => self.file.write(path, first, lines, is_cancelled),
+            (LocalTarget::File(path), _) => self.file.write(path, first, lines, is_cancelled),
             (_, Some(pinned)) => self.stream.write_pinned(pinned, lines, is_cancelled),
             (_, None) => Err(io::ErrorKind::NotConnected.into()),
         }
@@ -101,7 +101,7 @@ impl Sink {
     }
 }
 
-impl Place {
+impl LocalTarget {
     /// The descriptor of a standard stream.
     pub(crate) fn number(&self) -> Option<RawFd> {
         match self {

@@ -27,7 +27,7 @@ impl Site {
 
     /// A process that writes `lines` and ends.
     fn write(&self, rotation: Rotation, (instance, mut number): RecordId, mut lines: &str) {
-        let mut sink = Sink::new(Place::File(self.path.clone()), rotation, false);
+        let mut sink = Sink::new(LocalTarget::File(self.path.clone()), rotation, false);
         while !lines.is_empty() {
             let done = sink.write((instance, number), lines.as_bytes(), &false.into()).unwrap();
             number += count_lines(&lines.as_bytes()[..done]);
@@ -115,7 +115,7 @@ fn an_interrupted_write_loses_no_line_when_another_program_changes_the_file() {
 fn a_receipt_outlives_its_file_and_a_busy_neighbour() {
     let site = Site::new();
     site.write(Rotation::default(), (DEAD, 0), LINES);
-    let mut sink = Sink::new(Place::File(site.path.clone()), Rotation::default(), false);
+    let mut sink = Sink::new(LocalTarget::File(site.path.clone()), Rotation::default(), false);
     for number in (0..2200).step_by(2) {
         sink.write((OTHER, number), b"other\n", &false.into()).unwrap();
         sink.finish_batch((OTHER, number + 1));
@@ -132,7 +132,7 @@ fn a_corrupt_journal_is_replaced_and_a_newer_one_is_refused() {
     fs::write(&journal, [0xff; 70_000]).unwrap();
     site.write(Rotation::default(), (DEAD, 0), LINES);
     fs::write(&journal, "LDJ2").unwrap();
-    let mut sink = Sink::new(Place::File(site.path.clone()), Rotation::default(), false);
+    let mut sink = Sink::new(LocalTarget::File(site.path.clone()), Rotation::default(), false);
     let error = sink.write((OTHER, 0), b"x\n", &false.into()).unwrap_err();
     assert!(error.to_string().contains("newer version"), "{error}");
     assert_eq!(site.contents(), [LINES]);

@@ -1,15 +1,15 @@
 //! Checks a file or standard stream.
 
 use crate::cli::commands::doctor::{Findings, MEBIBYTE, file_system};
-use crate::transport::local::Place;
+use crate::transport::local::LocalTarget;
 
-pub(super) fn check(findings: &mut Findings, place: &Place) {
+pub(super) fn check(findings: &mut Findings, place: &LocalTarget) {
     if let Err(error) = place.probe() {
         return findings.bad(format!("{place} is not writable: {error}"));
     }
     let system = match place {
-        Place::File(path) => path.parent().and_then(file_system),
-        Place::Stdout | Place::Stderr => None,
+        LocalTarget::File(path) => path.parent().and_then(file_system),
+        LocalTarget::Stdout | LocalTarget::Stderr => None,
     };
     let free = system.map(|it| format!(": {} MiB free", it.free_bytes / MEBIBYTE));
     findings.good(format!("{place} is writable{}", free.unwrap_or_default()));

@@ -9,7 +9,7 @@ use super::connection::{Connection, Probe, Result};
 use super::{Findings, POLL_INTERVAL, http, kafka};
 use crate::common::clock::Clock;
 use crate::config::{Api, Discovery, Settings};
-use crate::sender::credentials::{Keyring, Watch};
+use crate::sender::credentials::{CredentialReloader, Keyring};
 use crate::sender::hosts::Hosts;
 use crate::transport::Poller;
 use crate::transport::host::authority;
@@ -77,7 +77,7 @@ impl Check<'_> {
     fn discover(&self, findings: &mut Findings) -> Result<(Keyring, Vec<Server>)> {
         let (mut poller, clock) = (Poller::new()?, Clock::start());
         let deadline = clock.moment().after(self.timeout);
-        let mut watch = Watch::start(self.settings, poller.waker())?;
+        let mut watch = CredentialReloader::start(self.settings, poller.waker())?;
         let mut hosts = Hosts::new(self.settings);
         hosts.start(self.settings, poller.waker());
         let mut is_listed = self.settings.transport.discovery == Discovery::Hosts;

@@ -40,7 +40,7 @@ pub(super) fn run(plan: Plan, arguments: &Arguments) -> Result<Outcome, Box<dyn 
         let views = running.views.clone();
         metrics::serve_beside(address, move || view::page(&views.lock()))?;
     }
-    service::tell_ready();
+    service::notify_ready();
     // Relaxed: signal flags publish no other data.
     while !stop.load(Ordering::Relaxed) {
         thread::sleep(POLL_INTERVAL);

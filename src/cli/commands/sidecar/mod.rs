@@ -18,7 +18,7 @@ use crate::record::line;
 use crate::sidecar::files::config::TailFlags;
 use crate::sidecar::files::preview;
 use crate::transport::host::authority;
-use crate::transport::local::Place;
+use crate::transport::local::LocalTarget;
 
 /// Collect logs from files, the journal, syslog, HTTP and OpenTelemetry.
 ///
@@ -103,8 +103,8 @@ fn describe(plan: &Plan) -> Result<String, Box<dyn Error>> {
             None => format!("/{topic}"),
         };
         let to = match &settings.local.place {
-            Some(Place::File(path)) => format!("{scheme}://{}", path.display()),
-            Some(Place::Stdout | Place::Stderr) => format!("{scheme}://"),
+            Some(LocalTarget::File(path)) => format!("{scheme}://{}", path.display()),
+            Some(LocalTarget::Stdout | LocalTarget::Stderr) => format!("{scheme}://"),
             None => format!("{scheme}://{hosts}{path}"),
         };
         text.push_str(&format!("{to}, spool {}\n", spool.display()));

@@ -24,7 +24,7 @@ use crate::sidecar::files::config::Tail;
 use crate::sidecar::journal::Journal;
 use crate::sidecar::listen::Listen;
 use crate::sidecar::listen::Protocol;
-use crate::transport::local::Place;
+use crate::transport::local::LocalTarget;
 
 /// The sidecar's default options. A checkpoint must not be more durable than its records, and log
 /// files survive a reboot, so the spool is on disk and synced. The rings are small because sources
@@ -183,7 +183,8 @@ fn plan(file: File) -> Result<Plan, Box<dyn Error>> {
         tail.warnings().iter().for_each(|text| service::warn(text));
         tail.rules(None)?;
         let destination = find(&mut plan, &tail.destination)?;
-        if let Some(Place::File(path)) = destination.client.config()?.settings()?.local.place {
+        if let Some(LocalTarget::File(path)) = destination.client.config()?.settings()?.local.place
+        {
             tail.exclude_output(&path);
         }
         destination.files.push(tail);

@@ -1,7 +1,7 @@
 //! Equal receivers get equal shares; unequal ones get what they can take.
 
 use super::simulation::*;
-use crate::sender::fleet::Options;
+use crate::sender::load_balancer::Options;
 
 #[test]
 fn equal_receivers_get_equal_shares_under_light_and_heavy_load() {

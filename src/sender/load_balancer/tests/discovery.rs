@@ -5,12 +5,12 @@ use fastrand::Rng;
 
 use crate::common::ids::EndpointId;
 use crate::common::ids::Moment;
-use crate::sender::fleet::Action;
-use crate::sender::fleet::Endpoint;
-use crate::sender::fleet::Fleet;
-use crate::sender::fleet::Options;
-use crate::sender::fleet::Target;
-use crate::sender::fleet::server::ServerState;
+use crate::sender::load_balancer::Action;
+use crate::sender::load_balancer::Endpoint;
+use crate::sender::load_balancer::LoadBalancer;
+use crate::sender::load_balancer::Options;
+use crate::sender::load_balancer::Target;
+use crate::sender::load_balancer::server::ServerState;
 
 #[test]
 fn a_hundred_changed_answers_lose_nothing_and_stall_nobody() {
@@ -99,7 +99,7 @@ fn an_answer_about_the_host_that_an_endpoint_had_before_is_not_taken_for_that_of
         let named = |host: &str| Endpoint { id: EndpointId(0), host: host.to_owned(), port: 9092 };
         let (former, present) = (named("former"), named("present"));
         let now = Moment(1);
-        let mut balancer = Fleet::new(now, Options::default(), 1);
+        let mut balancer = LoadBalancer::new(now, Options::default(), 1);
         balancer.set_endpoints(now, std::slice::from_ref(&former)).unwrap();
         let resolve = Action::Resolve(EndpointId(0));
         assert_eq!(balancer.poll_action(), Some(resolve));
@@ -136,7 +136,7 @@ fn kafka_mode_keeps_one_lane_per_endpoint_and_obeys_the_leaders() {
         balancer.lanes().filter_map(|lane| lane.target).map(|target| target.endpoint.0).collect();
     endpoints_of_lanes.sort_unstable();
     assert_eq!(endpoints_of_lanes, [0, 1, 2]);
-    let batch = crate::sender::fleet::Batch { token: 1, bytes: 1000, records: 1 };
+    let batch = crate::sender::load_balancer::Batch { token: 1, bytes: 1000, records: 1 };
     let lane = balancer.assign(now, batch, Some(&[EndpointId(2)]), |_| true).unwrap();
     let target = balancer.lanes().find(|view| view.id == lane).and_then(|view| view.target);
     assert_eq!(target, Some(Target { endpoint: EndpointId(2), address: address(2) }));

@@ -2,7 +2,7 @@
 
 use crate::common::ids::EndpointId;
 use crate::common::ids::LaneId;
-use crate::sender::fleet::Target;
+use crate::sender::load_balancer::Target;
 
 /// An instruction for the driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Action {
         /// The lane.
         lane: LaneId,
     },
-    /// Resolve the host of `Fleet::endpoint`, without blocking the sender's thread.
+    /// Resolve the host of `LoadBalancer::endpoint`, without blocking the sender's thread.
     Resolve(EndpointId),
 }
 
@@ -57,7 +57,7 @@ pub enum CloseReason {
     HeartbeatMissed,
     /// The lane reconnects, possibly to another server.
     Rebind,
-    /// `Fleet::shutdown` was called.
+    /// `LoadBalancer::shutdown` was called.
     Shutdown,
 }
 

@@ -15,22 +15,24 @@
 //!
 //! # Calling order
 //!
-//! The methods of [`Fleet`] fall into four groups, as in quinn-proto:
+//! The methods of [`LoadBalancer`] fall into four groups, as in quinn-proto:
 //!
-//! * `handle_*` methods report events. Call [`Fleet::handle_timeout`] at the time that
-//!   [`Fleet::poll_timeout`] returns; extra calls are harmless.
-//! * Commands: [`Fleet::set_endpoints`], [`Fleet::assign`] and [`Fleet::shutdown`].
+//! * `handle_*` methods report events. Call [`LoadBalancer::handle_timeout`] at the time that
+//!   [`LoadBalancer::poll_timeout`] returns; extra calls are harmless.
+//! * Commands: [`LoadBalancer::set_endpoints`], [`LoadBalancer::assign`] and
+//!   [`LoadBalancer::shutdown`].
 //! * After an event or command, call `poll_action` until it returns `None`, then `poll_timeout`.
-//! * Getters for statistics: [`Fleet::lanes`] and [`Fleet::candidates`].
+//! * Getters for statistics: [`LoadBalancer::lanes`] and [`LoadBalancer::candidates`].
 //!
 //! The driver must eventually answer each [`Action`]:
 //!
-//! * `Resolve` with [`Fleet::handle_resolved`] or [`Fleet::handle_resolve_failed`]. If the
-//!   endpoint's host has changed meanwhile, the answer is ignored and another `Resolve` is issued.
-//! * `Connect` with [`Fleet::handle_connected`] and then [`Fleet::handle_ready`], or with
-//!   [`Fleet::handle_connecting_failed`].
-//! * `Close` with [`Fleet::handle_closed`], even if the socket is already gone. This cancels any
-//!   other answer that the lane owes.
+//! * `Resolve` with [`LoadBalancer::handle_resolved`] or [`LoadBalancer::handle_resolve_failed`].
+//!   If the endpoint's host has changed meanwhile, the answer is ignored and another `Resolve` is
+//!   issued.
+//! * `Connect` with [`LoadBalancer::handle_connected`] and then [`LoadBalancer::handle_ready`], or
+//!   with [`LoadBalancer::handle_connecting_failed`].
+//! * `Close` with [`LoadBalancer::handle_closed`], even if the socket is already gone. This cancels
+//!   any other answer that the lane owes.
 //!
 //! Events that do not fit a lane's state are ignored, so late ones are harmless. If `now` goes
 //! backwards, time is treated as standing still.
@@ -56,12 +58,12 @@ use crate::common::ids::{EndpointId, LaneId, Moment};
 use crate::common::sort::CollectTree;
 use crate::common::sort::Sort;
 use crate::sender::backoff::Limits;
-use crate::sender::fleet::endpoint::EndpointState;
-use crate::sender::fleet::lane::{InFlight, Lane, Phase};
-use crate::sender::fleet::meter::AckHistogram;
-use crate::sender::fleet::rebind_limit::RebindLimit;
-use crate::sender::fleet::server::{Server, ServerState};
-use crate::sender::fleet::view::ServerView;
+use crate::sender::load_balancer::endpoint::EndpointState;
+use crate::sender::load_balancer::lane::{InFlight, Lane, Phase};
+use crate::sender::load_balancer::meter::AckHistogram;
+use crate::sender::load_balancer::rebind_limit::RebindLimit;
+use crate::sender::load_balancer::server::{Server, ServerState};
+use crate::sender::load_balancer::view::ServerView;
 
 mod action;
 mod endpoint;
@@ -110,7 +112,7 @@ const SHARE_BYTES_MIN: u64 = 1 << 20;
 /// `now` never decreases. Every event ends with `advance`, which handles all timers up to `now`.
 /// Only `set_phase` changes `Server::lanes`.
 #[derive(Debug)]
-pub struct Fleet {
+pub struct LoadBalancer {
     options: Options,
     now: Moment,
     random: Rng,
@@ -126,7 +128,7 @@ pub struct Fleet {
     scales_out_at: Moment,
 }
 
-impl Fleet {
+impl LoadBalancer {
     /// Creates a load balancer without endpoints. `seed` drives jitter and tie-breaking. It must
     /// differ between processes, or they all reconnect at the same time.
     pub fn new(now: Moment, options: Options, seed: u64) -> Self {
@@ -145,7 +147,8 @@ impl Fleet {
         }
     }
 
-    /// Drains and closes all lanes permanently. The shutdown is complete when [`Fleet::is_idle`].
+    /// Drains and closes all lanes permanently. The shutdown is complete when
+    /// [`LoadBalancer::is_idle`].
     pub fn shutdown(&mut self, now: Moment) {
         self.observe(now);
         self.is_shutting_down = true;
@@ -281,7 +284,7 @@ impl Fleet {
         self.actions.pop_front()
     }
 
-    /// When to call [`Fleet::handle_timeout`]; `None` if only an event can change anything.
+    /// When to call [`LoadBalancer::handle_timeout`]; `None` if only an event can change anything.
     pub fn poll_timeout(&self) -> Option<Moment> {
         let lanes = self.lanes.iter().flat_map(|lane| lane.timer(&self.options)).flatten();
         let servers = self.servers.values().map(|server| server.available_at);
@@ -432,7 +435,7 @@ impl Fleet {
     }
 }
 
-impl Fleet {
+impl LoadBalancer {
     /// Returns all lanes, in order of ID.
     pub fn lanes(&self) -> impl Iterator<Item = LaneView> {
         self.lanes.iter().enumerate().map(|(index, lane)| LaneView {
@@ -493,7 +496,7 @@ impl Fleet {
         self.lane_index(lane).map_or(Duration::ZERO, |index| self.lanes[index].oldest_age(now))
     }
 
-    /// Whether all lanes are idle, which completes a [`Fleet::shutdown`].
+    /// Whether all lanes are idle, which completes a [`LoadBalancer::shutdown`].
     pub fn is_idle(&self) -> bool {
         self.lanes.iter().all(|lane| lane.state() == LaneState::Idle)
     }
@@ -503,7 +506,7 @@ impl Fleet {
 ///
 /// `EndpointState::addresses` counts the endpoint's servers that are not removed. A server is
 /// forgotten only when no lane uses it, and a failed lookup removes nothing.
-impl Fleet {
+impl LoadBalancer {
     /// Replaces the endpoints. Lanes to unchanged endpoints stay connected, and the others drain.
     pub fn set_endpoints(
         &mut self,
@@ -640,7 +643,7 @@ impl Fleet {
 /// The number of lanes.
 ///
 /// Idle lanes are reused before new ones are added, so their number never exceeds the peak demand.
-impl Fleet {
+impl LoadBalancer {
     /// Adds or retires lanes after a change of the endpoints or addresses, or at shutdown.
     fn adjust_lane_count(&mut self) {
         if self.options.one_lane_per_endpoint {
@@ -791,7 +794,7 @@ impl Fleet {
 /// No server gets more than `ceil(lanes / addresses)` lanes, so the lanes of a failed server wait
 /// for it instead of crowding the others. At most `concurrent_connects_max` lanes connect at a
 /// time.
-impl Fleet {
+impl LoadBalancer {
     /// Advances each disconnected lane through backoff, name lookup and the choice of a server.
     fn advance_connecting(&mut self) {
         self.resolve_unknown_endpoints();
@@ -908,7 +911,7 @@ impl Fleet {
 /// At most `max(1, lanes / 4)` lanes are rebinding at a time, counted from the start of the drain
 /// until they are ready again. The last ready lane of several drains only if its server was
 /// removed.
-impl Fleet {
+impl LoadBalancer {
     /// Rebinds a lane as soon as the limit on concurrent rebinds allows, for example because its
     /// credentials were replaced or will expire.
     pub fn renew(&mut self, now: Moment, lane: LaneId) {
@@ -1035,7 +1038,7 @@ impl Fleet {
 /// A lane is skipped if it is not ready, or if its window or its server's is full. A *stalled*
 /// lane, whose oldest batch is older than half the acknowledgement deadline, is skipped unless all
 /// are stalled. Batches are never queued here.
-impl Fleet {
+impl LoadBalancer {
     /// Reserves the best lane for a batch, which then counts as in flight. Returns `None` if no
     /// lane can take it; try again after the next event.
     ///

@@ -2,12 +2,12 @@
 
 use super::simulation::*;
 use crate::common::ids::Moment;
-use crate::sender::fleet::Action;
-use crate::sender::fleet::Batch;
-use crate::sender::fleet::CloseReason;
-use crate::sender::fleet::LaneState;
-use crate::sender::fleet::Options;
-use crate::sender::fleet::server::ServerState;
+use crate::sender::load_balancer::Action;
+use crate::sender::load_balancer::Batch;
+use crate::sender::load_balancer::CloseReason;
+use crate::sender::load_balancer::LaneState;
+use crate::sender::load_balancer::Options;
+use crate::sender::load_balancer::server::ServerState;
 
 #[test]
 fn a_dead_receiver_takes_nothing_and_the_others_do_not_notice() {

@@ -9,11 +9,11 @@ use super::simulation::address;
 use crate::common::ids::EndpointId;
 use crate::common::ids::LaneId;
 use crate::common::ids::Moment;
-use crate::sender::fleet::Action;
-use crate::sender::fleet::Batch;
-use crate::sender::fleet::Endpoint;
-use crate::sender::fleet::Fleet;
-use crate::sender::fleet::Options;
+use crate::sender::load_balancer::Action;
+use crate::sender::load_balancer::Batch;
+use crate::sender::load_balancer::Endpoint;
+use crate::sender::load_balancer::LoadBalancer;
+use crate::sender::load_balancer::Options;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -79,7 +79,7 @@ fn options() -> impl Strategy<Value = Options> {
 /// What the driver believes: where each token is.
 struct Model {
     options: Options,
-    balancer: Fleet,
+    balancer: LoadBalancer,
     now: Moment,
     next_token: u64,
     lanes: BTreeMap<LaneId, Vec<Batch>>,
@@ -87,7 +87,7 @@ struct Model {
 
 impl Model {
     fn new(options: Options, seed: u64) -> Self {
-        let balancer = Fleet::new(Moment(0), options.clone(), seed);
+        let balancer = LoadBalancer::new(Moment(0), options.clone(), seed);
         Self { options, balancer, now: Moment(0), next_token: 0, lanes: BTreeMap::new() }
     }
 

@@ -1,7 +1,7 @@
 //! A thousand producers whose receivers are all restarted at once.
 
 use super::simulation::*;
-use crate::sender::fleet::Options;
+use crate::sender::load_balancer::Options;
 
 #[test]
 fn a_thousand_fleets_reconnect_within_the_formula_and_evenly() {

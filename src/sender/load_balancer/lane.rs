@@ -10,13 +10,13 @@ use std::time::Duration;
 use crate::common::ids::EndpointId;
 use crate::common::ids::Moment;
 use crate::sender::backoff::Backoff;
-use crate::sender::fleet::CloseReason;
-use crate::sender::fleet::Options;
-use crate::sender::fleet::meter::Latency;
-use crate::sender::fleet::meter::RecentLoad;
-use crate::sender::fleet::meter::Totals;
-use crate::sender::fleet::rebind_limit::RebindLimit;
-use crate::sender::fleet::server::Target;
+use crate::sender::load_balancer::CloseReason;
+use crate::sender::load_balancer::Options;
+use crate::sender::load_balancer::meter::Latency;
+use crate::sender::load_balancer::meter::RecentLoad;
+use crate::sender::load_balancer::meter::Totals;
+use crate::sender::load_balancer::rebind_limit::RebindLimit;
+use crate::sender::load_balancer::server::Target;
 
 /// In Kafka mode, a lane without a batch for this long is *quiet*. A large cluster has many of
 /// them.

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use crate::common::ids::LaneId;
-use crate::sender::fleet::LaneState;
-use crate::sender::fleet::Target;
-use crate::sender::fleet::meter::Totals;
-use crate::sender::fleet::server::ServerState;
+use crate::sender::load_balancer::LaneState;
+use crate::sender::load_balancer::Target;
+use crate::sender::load_balancer::meter::Totals;
+use crate::sender::load_balancer::server::ServerState;
 
 /// A snapshot of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

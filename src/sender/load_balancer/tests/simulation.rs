@@ -16,12 +16,12 @@ use fastrand::Rng;
 use crate::common::ids::EndpointId;
 use crate::common::ids::LaneId;
 use crate::common::ids::Moment;
-use crate::sender::fleet::Action;
-use crate::sender::fleet::Batch;
-use crate::sender::fleet::CloseReason;
-use crate::sender::fleet::Endpoint;
-use crate::sender::fleet::Fleet;
-use crate::sender::fleet::Options;
+use crate::sender::load_balancer::Action;
+use crate::sender::load_balancer::Batch;
+use crate::sender::load_balancer::CloseReason;
+use crate::sender::load_balancer::Endpoint;
+use crate::sender::load_balancer::LoadBalancer;
+use crate::sender::load_balancer::Options;
 
 pub(super) struct Receiver {
     pub(super) is_up: bool,
@@ -43,7 +43,7 @@ struct Connection {
 }
 
 pub(super) struct Host {
-    pub(super) balancer: Fleet,
+    pub(super) balancer: LoadBalancer,
     connections: BTreeMap<LaneId, Connection>,
     closing: BTreeMap<LaneId, CloseReason>,
     queue: VecDeque<(Batch, Moment)>,
@@ -129,7 +129,7 @@ impl Network {
             self.endpoints_by_id.insert(EndpointId(0), (0..self.receivers.len()).collect());
         }
         let seed = self.random.u64(..);
-        let mut balancer = Fleet::new(self.now, options, seed);
+        let mut balancer = LoadBalancer::new(self.now, options, seed);
         balancer.set_endpoints(self.now, &endpoints(self.endpoints_by_id.keys())).unwrap();
         self.hosts.push(Host {
             balancer,

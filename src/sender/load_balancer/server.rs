@@ -16,10 +16,10 @@ use crate::common::ids::EndpointId;
 use crate::common::ids::Moment;
 use crate::sender::backoff::Backoff;
 use crate::sender::backoff::Limits;
-use crate::sender::fleet::meter::Latency;
-use crate::sender::fleet::meter::RecentLoad;
-use crate::sender::fleet::meter::Totals;
-use crate::sender::fleet::window::Window;
+use crate::sender::load_balancer::meter::Latency;
+use crate::sender::load_balancer::meter::RecentLoad;
+use crate::sender::load_balancer::meter::Totals;
+use crate::sender::load_balancer::window::Window;
 
 /// Identifies a server: one address of one endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

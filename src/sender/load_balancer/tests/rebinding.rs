@@ -2,7 +2,7 @@
 
 use super::simulation::*;
 use crate::common::ids::EndpointId;
-use crate::sender::fleet::Options;
+use crate::sender::load_balancer::Options;
 
 const PERIOD: u64 = 20;
 
