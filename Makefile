@@ -13,7 +13,7 @@ CHECKS := $(TEST) $(LINT) $(BINDINGS) $(PEERS) $(SYSTEM)
 TASKS := setup soak miri audit release bench bench-bindings
 
 .PHONY: help demo demo-control install test lint test-bindings test-peers test-system test-all \
-	docs-generate header-generate $(CHECKS) $(TASKS)
+	format docs-generate header-generate $(CHECKS) $(TASKS)
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' Makefile
@@ -50,6 +50,9 @@ bench-bindings: ## the overhead of each binding, with its limits
 
 $(CHECKS) $(TASKS):
 	@.ci/$@
+
+format: ## format the Rust code, with one import per module
+	cargo fmt --all -- --config imports_granularity=Module
 
 docs-generate: ## regenerate docs/configuration.md from the option table
 	LOGDRIVE_DOCS_WRITE=1 cargo test --test configuration_docs

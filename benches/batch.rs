@@ -7,17 +7,10 @@ use std::fs;
 use std::hint::black_box;
 use std::time::Instant;
 
-use logdrive::batch::Builder;
-use logdrive::batch::Codec;
-use logdrive::batch::Compressor;
-use logdrive::batch::HEADER_BYTES;
-use logdrive::batch::Record;
-use logdrive::batch::RecordHeader;
-use logdrive::batch::Validation;
-use logdrive::batch::bind;
-use logdrive::batch::validate;
-use logdrive::ids::BatchIdentity;
-use logdrive::ids::InstanceId;
+use logdrive::batch::{
+    Builder, Codec, Compressor, HEADER_BYTES, Record, RecordHeader, Validation, bind, validate,
+};
+use logdrive::ids::{BatchIdentity, InstanceId};
 
 const ROUNDS: usize = 9;
 const BATCH_BYTES: usize = 1 << 20;

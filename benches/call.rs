@@ -22,13 +22,9 @@ use std::hint::black_box;
 use std::process::Command;
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
 use logdrive::clock::Clock;
-use support::Options;
-use support::Receiver;
-use support::median;
+use logdrive::{Client, Config, Severity};
+use support::{Options, Receiver, median};
 
 /// Calls per second over all threads, and where each begins with cold caches.
 const RATE: u64 = 100_000;

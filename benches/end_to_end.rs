@@ -12,13 +12,8 @@ mod support;
 
 use std::process::Command;
 
-use support::Options;
-use support::Receiver;
-use support::link;
-use support::median;
-use support::shipping;
-use support::shipping::Load;
-use support::shipping::Used;
+use support::shipping::{Load, Used};
+use support::{Options, Receiver, link, median, shipping};
 
 const OPTIONS: [&str; 12] = [
     "quick", "date", "runs", "records", "bytes", "codec", "threads", "workers", "validate", "link",

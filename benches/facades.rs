@@ -12,15 +12,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use log::Log;
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
 use logdrive::clock::Clock;
-use logdrive::facade;
+use logdrive::{Client, Config, Severity, facade};
 use slog::o;
-use support::Options;
-use support::Receiver;
-use support::median;
+use support::{Options, Receiver, median};
 use tracing_subscriber::layer::SubscriberExt;
 
 const BURST_CALLS: usize = 64;

@@ -3,20 +3,12 @@
 //! Behind a mapping and behind `pwrite`, batch by batch in turns, in memory (tmpfs) and in the
 //! directory of `TMPDIR`. Prints the medians and how many times a mapping `pwrite` takes.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use logdrive::ids::InstanceId;
-use logdrive::ids::Moment;
+use logdrive::ids::{InstanceId, Moment};
 use logdrive::internals::spool;
-use logdrive::internals::spool::Batch;
-use logdrive::internals::spool::Group;
-use logdrive::internals::spool::Options;
-use logdrive::internals::spool::Reader;
-use logdrive::internals::spool::Resolution;
-use logdrive::internals::spool::StoreKind;
-use logdrive::internals::spool::Writer;
+use logdrive::internals::spool::{Batch, Group, Options, Reader, Resolution, StoreKind, Writer};
 
 const BATCHES: u64 = 4000;
 

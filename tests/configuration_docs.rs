@@ -6,13 +6,10 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 use std::ffi::OsString;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use logdrive::Config;
-use logdrive::config::OPTIONS;
-use logdrive::config::OptionSpec;
-use logdrive::config::{Accepts, Kind};
+use logdrive::config::{Accepts, Kind, OPTIONS, OptionSpec};
 
 /// Of a line of the documentation.
 const COLUMNS_MAX: usize = 100;

@@ -7,14 +7,10 @@ mod support;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Event;
-use logdrive::Severity;
+use logdrive::{Client, Config, Event, Severity};
 use support::ReceiverProcess;
 use support::process::{fork, status_of, wait_for};
 use support::site::slots_below;

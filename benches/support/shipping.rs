@@ -4,16 +4,11 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::process::Command;
 use std::str::FromStr;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
-use super::corpus;
-use super::cpu_seconds;
-use super::private_mib;
+use super::{corpus, cpu_seconds, private_mib};
 
 /// Far above what any run takes: a run that is stuck ends with a message.
 const DEADLINE: Duration = Duration::from_secs(60);

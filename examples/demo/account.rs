@@ -4,8 +4,7 @@
 //! logged: so every single line that is missing, repeated or changed is found.
 
 use std::error::Error;
-use std::hash::DefaultHasher;
-use std::hash::Hasher;
+use std::hash::{DefaultHasher, Hasher};
 use std::path::PathBuf;
 
 use logdrive::inspect::catalogue::Catalogue;

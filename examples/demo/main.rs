@@ -14,14 +14,11 @@ mod screen;
 use std::error::Error;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
 use logdrive::clock::Clock;
+use logdrive::{Client, Config, Severity};
 
 use crate::account::Logged;
 use crate::lines::Lines;

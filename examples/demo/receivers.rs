@@ -2,20 +2,14 @@
 
 use std::error::Error;
 use std::io;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use logdrive::receiver::Options;
-use logdrive::receiver::Receiver;
+use logdrive::receiver::{Options, Receiver};
 
 /// First argument of the process that is to be killed.
 pub const CHILD: &str = "--as-receiver";

@@ -2,16 +2,14 @@
 
 use std::fmt::Write as _;
 use std::io;
-use std::io::IsTerminal;
-use std::io::Write as _;
+use std::io::{IsTerminal, Write as _};
 use std::time::Duration;
 
 use logdrive::Snapshot;
 
-use crate::RATE;
-use crate::THREADS;
 use crate::account::Verdict;
 use crate::receivers::Receivers;
+use crate::{RATE, THREADS};
 
 /// Pause between two drawings, on a terminal and elsewhere.
 const REDRAW: Duration = Duration::from_millis(200);

@@ -8,12 +8,8 @@
 use std::error::Error;
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::facade;
-use tiny_http::Method;
-use tiny_http::Request;
-use tiny_http::Response;
-use tiny_http::Server;
+use logdrive::{Client, facade};
+use tiny_http::{Method, Request, Response, Server};
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;

@@ -8,20 +8,11 @@
 
 use thiserror::Error;
 
-use crate::batch::RECORDS_BYTES_MAX_HARD;
-use crate::batch::codec::Codec;
-use crate::batch::codec::CompressError;
-use crate::batch::codec::Compressor;
-use crate::batch::codec::Hint;
-use crate::batch::format::HEADER_BYTES;
-use crate::batch::format::Header;
-use crate::batch::format::LENGTH_OVERHEAD_BYTES;
-use crate::batch::identity;
-use crate::batch::identity::IDENTITY_BYTES;
-use crate::batch::identity::IDENTITY_NAME;
-use crate::batch::reader;
+use crate::batch::codec::{Codec, CompressError, Compressor, Hint};
+use crate::batch::format::{HEADER_BYTES, Header, LENGTH_OVERHEAD_BYTES};
+use crate::batch::identity::{IDENTITY_BYTES, IDENTITY_NAME};
 use crate::batch::reader::RecordProblem;
-use crate::batch::varint;
+use crate::batch::{RECORDS_BYTES_MAX_HARD, identity, reader, varint};
 use crate::common::checksum;
 use crate::common::ids::BatchIdentity;
 use crate::record::plan::Rendered;

@@ -34,42 +34,17 @@ pub mod varint;
 #[cfg(test)]
 mod tests;
 
-pub use builder::Builder;
-pub use builder::CommonHeaders;
-pub use builder::Record;
-pub use builder::RecordHeader;
-pub use builder::SealError;
-pub use builder::Sealed;
-pub use codec::Codec;
-pub use codec::CompressError;
-pub use codec::Compressor;
-pub use codec::DecompressError;
-pub use codec::LevelError;
-pub use codec::decompress;
-pub use format::CrcMismatch;
-pub use format::HEADER_BYTES;
-pub use format::Header;
-pub use format::HeaderError;
-pub use format::MAGIC_V2;
-pub use format::bind;
-pub use format::set_base_offset;
-pub use format::set_leader_epoch;
-pub use format::verify_crc;
+pub use builder::{Builder, CommonHeaders, Record, RecordHeader, SealError, Sealed};
+pub use codec::{Codec, CompressError, Compressor, DecompressError, LevelError, decompress};
+pub use format::{
+    CrcMismatch, HEADER_BYTES, Header, HeaderError, MAGIC_V2, bind, set_base_offset,
+    set_leader_epoch, verify_crc,
+};
 pub use identity::identity;
-pub use reader::RecordError;
-pub use reader::RecordIter;
-pub use reader::RecordView;
-pub use split::Rewrite;
-pub use split::SplitBatch;
-pub use split::SplitError;
-pub use split::Times;
-pub use split::cut;
-pub use split::cut_each;
-pub use split::split;
+pub use reader::{RecordError, RecordIter, RecordView};
+pub use split::{Rewrite, SplitBatch, SplitError, Times, cut, cut_each, split};
 pub(crate) use unpacked::Unpacked;
-pub use validate::BatchError;
-pub use validate::Validation;
-pub use validate::validate;
+pub use validate::{BatchError, Validation, validate};
 
 /// The size limit of a batch that is sent, including its header.
 ///

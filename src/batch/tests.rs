@@ -9,8 +9,7 @@ use proptest::prelude::*;
 
 use crate::batch::*;
 use crate::common::checksum;
-use crate::common::ids::BatchIdentity;
-use crate::common::ids::InstanceId;
+use crate::common::ids::{BatchIdentity, InstanceId};
 
 const T0: i64 = 1_700_000_000_000;
 const LIMIT: usize = RECORDS_BYTES_MAX_HARD;

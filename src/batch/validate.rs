@@ -6,16 +6,9 @@
 
 use thiserror::Error;
 
-use crate::batch::codec::Codec;
-use crate::batch::codec::DecompressError;
-use crate::batch::codec::decompress;
-use crate::batch::format::CrcMismatch;
-use crate::batch::format::HEADER_BYTES;
-use crate::batch::format::Header;
-use crate::batch::format::HeaderError;
-use crate::batch::format::verify_crc;
-use crate::batch::reader::RecordError;
-use crate::batch::reader::RecordIter;
+use crate::batch::codec::{Codec, DecompressError, decompress};
+use crate::batch::format::{CrcMismatch, HEADER_BYTES, Header, HeaderError, verify_crc};
+use crate::batch::reader::{RecordError, RecordIter};
 
 /// How thoroughly a batch is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

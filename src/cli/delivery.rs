@@ -5,21 +5,16 @@
 //! were read but not accepted are counted as refused.
 
 use std::io;
-use std::io::IsTerminal;
-use std::io::Write as _;
+use std::io::{IsTerminal, Write as _};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::Client;
-use crate::Code;
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
 use crate::common::stdio;
-use crate::config;
-use signal_hook::consts::SIGINT;
-use signal_hook::consts::SIGTERM;
+use crate::{Client, Code, config};
+use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::cli::summary::Summary;
 

@@ -7,18 +7,14 @@ use crate::common::clock::Clock;
 use crate::common::loss::DropReason;
 use crate::pipeline;
 use crate::pipeline::intake::Unread;
-use crate::receiver::Refusal;
-use crate::receiver::Stats;
+use crate::receiver::{Refusal, Stats};
 use crate::stats::ANSWER_SECONDS;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::sys::file::FileSystem;
 use serde_json::Value;
 
-use crate::cli::metrics::Kind;
-use crate::cli::metrics::Kind::Counter;
-use crate::cli::metrics::Kind::Gauge;
-use crate::cli::metrics::Page;
-use crate::cli::metrics::Sample;
+use crate::cli::metrics::Kind::{Counter, Gauge};
+use crate::cli::metrics::{Kind, Page, Sample};
 
 /// Receiver addresses per name whose counters outlive their processes.
 const ENDED_RECEIVERS_MAX: usize = 256;

@@ -3,17 +3,10 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::Severity;
 use crate::batch::RecordView;
 use crate::common::clock::Clock;
-use crate::config;
-use chrono::DateTime;
-use chrono::Days;
-use chrono::Local;
-use chrono::NaiveDate;
-use chrono::NaiveDateTime;
-use chrono::NaiveTime;
-use chrono::TimeZone;
+use crate::{Severity, config};
+use chrono::{DateTime, Days, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
 use memchr::memmem;
 
 use crate::cli::record_json::SEVERITY_NAME;

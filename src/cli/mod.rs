@@ -29,9 +29,7 @@ mod wrong_dir;
 
 use std::process::ExitCode;
 
-use clap::CommandFactory as _;
-use clap::Parser;
-use clap::Subcommand;
+use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::common::stdio;
 use commands::{

@@ -4,8 +4,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
 
-use toml::Table;
-use toml::Value;
+use toml::{Table, Value};
 
 const COMMAND: &str = "receive";
 const OPTION: &str = "--config";

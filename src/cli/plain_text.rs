@@ -5,9 +5,7 @@
 //! one layer of compression, so memory is bounded.
 
 use std::io;
-use std::io::Cursor;
-use std::io::ErrorKind;
-use std::io::Read;
+use std::io::{Cursor, ErrorKind, Read};
 
 use encoding_rs::{Decoder, Encoding, UTF_16BE, UTF_16LE};
 use flate2::read::MultiGzDecoder;

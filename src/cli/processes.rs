@@ -2,28 +2,22 @@
 //!
 //! It only reads files, and takes no locks.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::InstanceId;
 use crate::cli::health;
 use crate::cli::sites::Site;
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
 use crate::inspect::spool;
-use crate::slots;
-use crate::slots::FiguresReader;
-use crate::slots::FoundSlot;
-use crate::slots::Owner;
+use crate::slots::{FiguresReader, FoundSlot, Owner};
 use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::problem::Problem;
 use crate::sys::file::effective_user;
+use crate::{InstanceId, slots};
 use serde_json::Value;
 
 /// The path of the tmpfs, relative to a root directory.

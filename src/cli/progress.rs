@@ -1,8 +1,7 @@
 //! A progress line on standard error for long reads.
 
 use std::io;
-use std::io::IsTerminal;
-use std::io::Write as _;
+use std::io::{IsTerminal, Write as _};
 use std::time::Duration;
 
 use crate::common::clock::Clock;

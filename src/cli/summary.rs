@@ -8,8 +8,7 @@ use crate::Snapshot;
 use crate::common::plural::counted;
 use crate::stats::ReceiverStats;
 
-use crate::cli::Outcome;
-use crate::cli::json;
+use crate::cli::{Outcome, json};
 
 /// The final statistics of one client, or the sum over several consecutive ones.
 #[derive(Default, Serialize)]

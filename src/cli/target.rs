@@ -1,8 +1,7 @@
 //! The destination and client options of `ship`, `drain` and `sidecar`.
 
 use std::error::Error;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Once;
 
 use crate::Config;
@@ -112,11 +111,9 @@ pub(crate) fn prepare(config: &mut Config) -> Result<(), ConfigError> {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::RingFull;
-    use crate::config::SpoolFull;
+    use crate::config::{RingFull, SpoolFull};
 
-    use super::SHIP;
-    use super::Target;
+    use super::{SHIP, Target};
 
     #[test]
     fn a_url_overrides_the_defaults_and_a_set_option_the_url() {

@@ -1,7 +1,6 @@
 //! Diagnostics for directories without receiver data, and for segments that readers skip.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::log_files::layout;
 use crate::log_files::layout::TopicPartition;

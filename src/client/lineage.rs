@@ -10,12 +10,8 @@
 //! Invariants: a node is used only in the process that created it, and nothing that belongs to
 //! another process is freed, sent or unlocked.
 
-use std::sync::Arc;
-use std::sync::MutexGuard;
-use std::sync::Weak;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
 use crate::client::flush::Flushes;
@@ -24,18 +20,13 @@ use crate::common::error::Code;
 use crate::common::ids::StreamId;
 use crate::config::Settings;
 use crate::pipeline;
-use crate::pipeline::Pipeline;
-use crate::pipeline::StartError;
 use crate::pipeline::control::Controlled;
-use crate::pipeline::exit;
 use crate::pipeline::intake::Intake;
-use crate::ring::Arena;
-use crate::ring::Refusal;
-use crate::ring::Registry;
-use crate::sys::cancel;
-use crate::sys::fork;
+use crate::pipeline::{Pipeline, StartError, exit};
+use crate::ring::{Arena, Refusal, Registry};
 use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
+use crate::sys::{cancel, fork};
 
 /// The delay before a child retries after failing to start its pipeline.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

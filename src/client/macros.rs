@@ -218,9 +218,7 @@ levels! { $
 mod tests {
     use proptest::prelude::*;
 
-    use crate::Client;
-    use crate::Severity;
-    use crate::TestClient;
+    use crate::{Client, Severity, TestClient};
 
     /// Logs a statement whose text is made in the call, and one whose text is made later; both are
     /// what `format!` makes of it.

@@ -20,28 +20,22 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crate::client::lineage::Lineage;
-use crate::client::lineage::Node;
-use crate::client::logger::Calls;
-use crate::client::logger::Logger;
-use crate::common::error::Code;
-use crate::common::error::Error;
+use crate::client::lineage::{Lineage, Node};
+use crate::client::logger::{Calls, Logger};
+use crate::common::error::{Code, Error};
 use crate::common::ids::StreamId;
 use crate::common::names;
 use crate::common::warning::Warning;
-use crate::config::Builder;
-use crate::config::Config;
-use crate::config::Control;
+use crate::config::{Builder, Config, Control};
 use crate::pipeline::StartError;
 use crate::pipeline::account::Account;
 use crate::pipeline::intake::Intake;
 use crate::pipeline::stop::FlushRequest;
 use crate::record::Severity;
 use crate::ring::Consumer;
-use crate::stats::Health;
-use crate::stats::Snapshot;
 use crate::stats::health::records;
 use crate::stats::monitor::Check;
+use crate::stats::{Health, Snapshot};
 use crate::sys::mutex::Mutex;
 
 /// The stream of the URL's topic.

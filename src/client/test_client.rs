@@ -8,10 +8,8 @@ use crate::client::Client;
 use crate::common::error::Error;
 use crate::common::sort::Sort;
 use crate::config::Config;
-use crate::record::Reader;
-use crate::record::RecordView;
-use crate::record::Severity;
 use crate::record::value::FieldsBuf;
+use crate::record::{Reader, RecordView, Severity};
 use crate::ring::consumer::Limits;
 use crate::ring::slice::{Slice, ticks_of};
 

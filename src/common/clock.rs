@@ -6,9 +6,7 @@
 //!   batcher converts them to wall-clock time with a recent [`Calibration`].
 
 use std::fmt;
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use crate::common::ids::Moment;
 use crate::sys::set_once::SetOnce;

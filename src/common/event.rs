@@ -1,8 +1,7 @@
 //! Events for the application's callback: connection changes, losses and spool state.
 
 use std::fmt;
-use std::panic::RefUnwindSafe;
-use std::panic::UnwindSafe;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use crate::common::ids::InstanceId;

@@ -4,16 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::batch::Codec;
-use crate::config::choices::Discovery;
-use crate::config::choices::Format;
-use crate::config::choices::SaslMechanism;
-use crate::config::choices::SpoolOrder;
+use crate::config::choices::{Discovery, Format, SaslMechanism, SpoolOrder};
 use crate::config::endpoint::Api;
 use crate::config::error::ConfigError;
 use crate::config::headers;
 use crate::config::settings::Settings;
-use crate::config::value::display_bytes;
-use crate::config::value::display_duration;
+use crate::config::value::{display_bytes, display_duration};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::session::Routing;
 use crate::spool::Sync;

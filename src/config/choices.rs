@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use crate::batch::Codec;
-use crate::config::value::Kind;
-use crate::config::value::OptionValue;
-use crate::config::value::Value;
-use crate::config::value::is_word;
+use crate::config::value::{Kind, OptionValue, Value, is_word};
 use crate::outputs::kafka::client::Acks;
 use crate::record::Severity;
 use crate::record::directives::Directives;

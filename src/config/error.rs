@@ -4,8 +4,7 @@
 
 use std::io;
 
-use crate::common::error::Code;
-use crate::common::error::Error;
+use crate::common::error::{Code, Error};
 
 /// An invalid configuration. The failed operation has no effect.
 #[derive(Debug, thiserror::Error)]

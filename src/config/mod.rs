@@ -46,20 +46,11 @@ use std::sync::Arc;
 pub use crate::batch::Codec;
 use crate::common::ids::DESTINATIONS_MAX;
 pub use crate::config::builder::Builder;
-pub use crate::config::choices::Compression;
-pub use crate::config::choices::Console;
-pub use crate::config::choices::Control;
-pub use crate::config::choices::Discovery;
-pub use crate::config::choices::Format;
-pub use crate::config::choices::RingFull;
-pub use crate::config::choices::SaslMechanism;
-pub use crate::config::choices::SpoolFull;
-pub use crate::config::choices::SpoolOrder;
-pub use crate::config::choices::SpoolStore;
-pub use crate::config::choices::Template;
-pub use crate::config::choices::Timestamps;
-pub use crate::config::destination::Adopter;
-pub use crate::config::destination::Destination;
+pub use crate::config::choices::{
+    Compression, Console, Control, Discovery, Format, RingFull, SaslMechanism, SpoolFull,
+    SpoolOrder, SpoolStore, Template, Timestamps,
+};
+pub use crate::config::destination::{Adopter, Destination};
 pub use crate::config::error::ConfigError;
 #[doc(hidden)]
 pub use crate::config::error::did_you_mean;
@@ -68,30 +59,19 @@ pub use crate::config::option::OptionSpec;
 #[doc(hidden)]
 pub use crate::config::settings::Role;
 pub use crate::config::settings::Settings;
-pub use crate::config::table::BatchSettings;
-pub use crate::config::table::ClientSettings;
-pub use crate::config::table::FleetSettings;
-pub use crate::config::table::OPTIONS;
-pub use crate::config::table::RingSettings;
-pub use crate::config::table::SaslSettings;
-pub use crate::config::table::SessionSettings;
-pub use crate::config::table::SpoolSettings;
-pub use crate::config::table::TlsSettings;
-pub use crate::config::table::TransportSettings;
-pub use crate::config::target::Target;
-pub use crate::config::target::TargetMode;
-pub use crate::config::value::Accepts;
-pub use crate::config::value::Kind;
-pub use crate::config::value::OptionValue;
+pub use crate::config::table::{
+    BatchSettings, ClientSettings, FleetSettings, OPTIONS, RingSettings, SaslSettings,
+    SessionSettings, SpoolSettings, TlsSettings, TransportSettings,
+};
+pub use crate::config::target::{Target, TargetMode};
 #[doc(hidden)]
 pub use crate::config::value::parse_bytes;
 #[doc(hidden)]
 pub use crate::config::value::parse_duration;
+pub use crate::config::value::{Accepts, Kind, OptionValue};
 use crate::record::Severity;
 
-use crate::common::event::Callback;
-use crate::common::event::Event;
-use crate::common::event::EventCallback;
+use crate::common::event::{Callback, Event, EventCallback};
 use crate::common::warning::{Warning, WarningSink};
 pub(crate) use crate::config::endpoint::Api;
 pub(crate) use crate::config::headers::{HeaderTemplate, SecretSource};

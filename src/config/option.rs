@@ -2,13 +2,9 @@
 //!
 //! Each option's name, type, default, range, documentation and field are declared once, in `table`.
 
-use crate::config::error::ConfigError;
-use crate::config::error::excerpt;
+use crate::config::error::{ConfigError, excerpt};
 use crate::config::table::Groups;
-use crate::config::value::Accepts;
-use crate::config::value::Confidential;
-use crate::config::value::Value;
-use crate::config::value::advice;
+use crate::config::value::{Accepts, Confidential, Value, advice};
 
 /// The prefix of logdrive's environment variables.
 pub(super) const VARIABLE_PREFIX: &str = "LOGDRIVE_";

@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::common::names::SERVICE_NAME;
-use crate::common::names::is_topic;
+use crate::common::names::{SERVICE_NAME, is_topic};
 use crate::common::sort::Sort;
 use crate::config::choices::{Discovery, Format, SaslMechanism};
 use crate::config::endpoint::{Api, OTLP_PATH};

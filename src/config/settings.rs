@@ -11,18 +11,11 @@ use crate::config::accepted;
 use crate::config::choices::{Control, Format};
 use crate::config::headers::SecretSource;
 use crate::config::option::OptionSpec;
-use crate::config::table::BatchSettings;
-use crate::config::table::ClientSettings;
-use crate::config::table::FleetSettings;
-use crate::config::table::Groups;
-use crate::config::table::OPTIONS;
-use crate::config::table::RingSettings;
-use crate::config::table::SaslSettings;
-use crate::config::table::SessionSettings;
-use crate::config::table::SpoolSettings;
-use crate::config::table::TlsSettings;
-use crate::config::table::TransportSettings;
-use crate::config::table::{HttpSettings, LocalSettings, ProxySettings};
+use crate::config::table::{
+    BatchSettings, ClientSettings, FleetSettings, Groups, HttpSettings, LocalSettings, OPTIONS,
+    ProxySettings, RingSettings, SaslSettings, SessionSettings, SpoolSettings, TlsSettings,
+    TransportSettings,
+};
 use crate::config::target::{Target, parse_proxy};
 use crate::outputs::session;
 use crate::outputs::session::Connect;

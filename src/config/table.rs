@@ -9,51 +9,18 @@ use std::time::Duration;
 use crate::batch::Codec;
 use crate::common::event::EventCallback;
 use crate::common::warning::WarningSink;
-use crate::config::accepted::ATTRIBUTES;
-use crate::config::accepted::CLIENT_ID;
-use crate::config::accepted::COMMAND;
-use crate::config::accepted::DIRECTIVES;
-use crate::config::accepted::NAME;
-use crate::config::accepted::PLACES;
-use crate::config::accepted::RATE;
-use crate::config::accepted::RECORDED;
-use crate::config::accepted::REDACT;
-use crate::config::accepted::SERVER_NAME;
-use crate::config::accepted::TOPIC;
-use crate::config::accepted::USERNAME;
-use crate::config::accepted::VARIABLE;
-use crate::config::accepted::ZOOKEEPER_PATH;
-use crate::config::accepted::bytes;
-use crate::config::accepted::choice;
-use crate::config::accepted::count;
-use crate::config::accepted::duration;
-use crate::config::accepted::micros;
-use crate::config::accepted::range;
-use crate::config::accepted::{HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY, PROXY, SASL_EXTENSIONS};
-use crate::config::choices::Compression;
-use crate::config::choices::Console;
-use crate::config::choices::Control;
-use crate::config::choices::Discovery;
-use crate::config::choices::Format;
-use crate::config::choices::RingFull;
-use crate::config::choices::SYNCS;
-use crate::config::choices::SaslMechanism;
-use crate::config::choices::SpoolFull;
-use crate::config::choices::SpoolOrder;
-use crate::config::choices::SpoolStore;
-use crate::config::choices::Template;
-use crate::config::choices::Timestamps;
+use crate::config::accepted::{
+    ATTRIBUTES, CLIENT_ID, COMMAND, DIRECTIVES, HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY, NAME,
+    PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME, TOPIC, USERNAME, VARIABLE,
+    ZOOKEEPER_PATH, bytes, choice, count, duration, micros, range,
+};
+use crate::config::choices::{
+    Compression, Console, Control, Discovery, Format, RingFull, SYNCS, SaslMechanism, SpoolFull,
+    SpoolOrder, SpoolStore, Template, Timestamps,
+};
 use crate::config::headers::HeaderTemplate;
-use crate::config::option::OptionSpec;
-use crate::config::option::options;
-use crate::config::value::Accepts;
-use crate::config::value::ByName;
-use crate::config::value::Confidential;
-use crate::config::value::GIB;
-use crate::config::value::KIB;
-use crate::config::value::Kind;
-use crate::config::value::MIB;
-use crate::config::value::Value;
+use crate::config::option::{OptionSpec, options};
+use crate::config::value::{Accepts, ByName, Confidential, GIB, KIB, Kind, MIB, Value};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::HttpOptions;
 use crate::record::Severity;

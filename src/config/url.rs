@@ -4,9 +4,7 @@
 //! syntax. An error never includes an authority with a user part, which may hold a password.
 
 use crate::config::endpoint::{self, Api};
-use crate::config::error::ConfigError;
-use crate::config::error::excerpt;
-use crate::config::error::nearest;
+use crate::config::error::{ConfigError, excerpt, nearest};
 use crate::config::local;
 use crate::config::option::DESTINATION_PREFIX;
 use crate::config::percent::decode;

@@ -7,10 +7,7 @@
 //! not listed atomically. Data appended during the check may therefore fill gaps, but never adds
 //! new ones.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::HashMap;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -22,15 +19,10 @@ use crate::inspect::collisions::{self, Repeated, Spans};
 pub use crate::inspect::damage::Damage;
 use crate::inspect::ranges::Ranges;
 use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
-use crate::inspect::source;
-use crate::inspect::source::SourceError;
-use crate::inspect::source::SourceFile;
-use crate::inspect::survey;
+use crate::inspect::source::{SourceError, SourceFile};
 use crate::inspect::survey::Owner;
-use crate::log_files::Deleted;
-use crate::log_files::Found;
-use crate::log_files::StoredBatch;
-use crate::log_files::layout;
+use crate::inspect::{source, survey};
+use crate::log_files::{Deleted, Found, StoredBatch, layout};
 
 /// The verification result for one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]

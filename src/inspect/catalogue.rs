@@ -4,20 +4,16 @@
 //! record, and their records by number, so a producer's order holds across directories. Foreign
 //! records follow, by directory, partition and offset.
 
-use std::collections::HashMap;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
 use crate::common::ids::InstanceId;
 use crate::inspect::duplicates::ForeignBatchId;
 use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
-use crate::inspect::source;
-use crate::inspect::source::SourceError;
-use crate::inspect::source::SourceFile;
-use crate::inspect::survey;
+use crate::inspect::source::{SourceError, SourceFile};
 use crate::inspect::survey::Owner;
-use crate::log_files::Found;
-use crate::log_files::StoredBatch;
+use crate::inspect::{source, survey};
+use crate::log_files::{Found, StoredBatch};
 
 /// A run of consecutive records in one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,9 +5,7 @@
 //! sequence. Two generations bound the memory: when the newer one exceeds `REMEMBERED_MAX` entries,
 //! the older one is discarded.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 
 use crate::batch::Header;

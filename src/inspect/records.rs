@@ -2,24 +2,15 @@
 //!
 //! Memory is bounded by `OPEN_FILES_MAX` open files and one decompressed batch.
 
-use std::collections::HashMap;
-use std::collections::hash_map;
+use std::collections::{HashMap, hash_map};
 use std::path::PathBuf;
 
-use crate::batch::DecompressError;
-use crate::batch::RecordError;
-use crate::batch::RecordIter;
-use crate::batch::RecordView;
-use crate::inspect::catalogue::Catalogue;
-use crate::inspect::catalogue::Entry;
+use crate::batch::{DecompressError, RecordError, RecordIter, RecordView};
+use crate::inspect::catalogue::{Catalogue, Entry};
 use crate::inspect::snapshot::ListedFile;
-use crate::inspect::source;
-use crate::inspect::source::SourceError;
-use crate::inspect::source::SourceFile;
-use crate::inspect::survey;
-use crate::log_files::Found;
-use crate::log_files::SegmentReader;
-use crate::log_files::StoredBatch;
+use crate::inspect::source::{SourceError, SourceFile};
+use crate::inspect::{source, survey};
+use crate::log_files::{Found, SegmentReader, StoredBatch};
 
 /// The maximum number of segment files open at once.
 const OPEN_FILES_MAX: usize = 64;

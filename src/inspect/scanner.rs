@@ -6,11 +6,9 @@
 //! partitions, and files recreated under an old name. One file is open at a time.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
-use std::collections::HashMap;
+use std::collections::{BinaryHeap, HashMap};
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use crate::inspect::snapshot::{self, ListedFile};

@@ -1,13 +1,10 @@
 //! Lists and reads the segment files of receiver directories, one file at a time.
 
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use crate::log_files::Found;
-use crate::log_files::SegmentReader;
-use crate::log_files::layout;
 use crate::log_files::layout::TopicPartition;
+use crate::log_files::{Found, SegmentReader, layout};
 
 /// A directory or file cannot be read.
 #[derive(Debug, thiserror::Error)]

@@ -5,12 +5,7 @@
 //! Records that no identity covers are foreign.
 
 use crate::batch;
-use crate::batch::Codec;
-use crate::batch::DecompressError;
-use crate::batch::Header;
-use crate::batch::RecordError;
-use crate::batch::RecordIter;
-use crate::batch::RecordView;
+use crate::batch::{Codec, DecompressError, Header, RecordError, RecordIter, RecordView};
 use crate::common::ids::InstanceId;
 use crate::common::loss;
 

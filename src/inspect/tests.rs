@@ -1,31 +1,18 @@
 //! Tests of record ownership and output order, on constructed batches.
 
 use std::io::Write;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::batch;
-use crate::batch::Builder;
-use crate::batch::Codec;
-use crate::batch::Compressor;
-use crate::batch::HEADER_BYTES;
-use crate::batch::Header;
-use crate::batch::Record;
-use crate::batch::RecordHeader;
 use crate::batch::identity::IDENTITY_NAME;
-use crate::common::ids::BatchIdentity;
-use crate::common::ids::InstanceId;
+use crate::batch::{Builder, Codec, Compressor, HEADER_BYTES, Header, Record, RecordHeader};
+use crate::common::ids::{BatchIdentity, InstanceId};
 use crate::inspect::account::Account;
 use crate::inspect::catalogue::Catalogue;
-use crate::inspect::records;
-use crate::inspect::records::CataloguedRecord;
-use crate::inspect::records::ReadError;
-use crate::inspect::survey;
-use crate::inspect::survey::LOSS_NAME;
-use crate::inspect::survey::Loss;
-use crate::inspect::survey::Owner;
-use crate::inspect::survey::Run;
+use crate::inspect::records::{CataloguedRecord, ReadError};
+use crate::inspect::survey::{LOSS_NAME, Loss, Owner, Run};
 use crate::inspect::timeline::Timeline;
+use crate::inspect::{records, survey};
 use crate::log_files::layout;
 
 /// The value of an identity header.

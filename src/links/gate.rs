@@ -7,14 +7,11 @@
 //! A relay instead waits for individual batches, so that one blocked batch does not delay the
 //! responses to other producers. It registers a watcher, which is called only on progress.
 
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::sys::mutex::Condvar;
-use crate::sys::mutex::Mutex;
+use crate::sys::mutex::{Condvar, Mutex};
 
 /// Served flush requests that are tracked separately. Further ones complete together.
 const SERVED_MAX: usize = 1024;

@@ -5,11 +5,8 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
-use std::sync::MutexGuard;
-use std::sync::OnceLock;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{MutexGuard, OnceLock};
 use std::thread::{self, Thread};
 
 use thiserror::Error;
@@ -18,8 +15,7 @@ use crate::common::ids::InstanceId;
 use crate::common::loss::{Cause, Loss};
 use crate::links::losses::Losses;
 use crate::links::topic_loads::TopicLoads;
-use crate::slots::Roots;
-use crate::slots::Slot;
+use crate::slots::{Roots, Slot};
 use crate::spool;
 use crate::sys::mutex::Mutex;
 

@@ -11,16 +11,12 @@
 //! A relay also looks up why a record was lost, in a longer history of [`CAUSES_MAX`] ranges.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
-use crate::common::ids::InstanceId;
-use crate::common::ids::StreamId;
+use crate::common::ids::{InstanceId, StreamId};
 use crate::common::loss;
-use crate::common::loss::Cause;
-use crate::common::loss::Loss;
-use crate::record::Record;
-use crate::record::Severity;
+use crate::common::loss::{Cause, Loss};
+use crate::record::{Record, Severity};
 use crate::ring::Slice;
 
 /// The limit on the client's own ranges, about 80 KiB. Reported ranges are kept too, so that later

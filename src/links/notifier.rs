@@ -14,21 +14,17 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
-use std::sync::Arc;
-use std::sync::MutexGuard;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, MutexGuard};
 use std::thread::ThreadId;
 use std::time::Duration;
 
-use crate::common::event::Event;
-use crate::common::event::EventCallback;
+use crate::common::event::{Event, EventCallback};
 use crate::common::loss::Loss;
 use crate::common::own_thread;
 use crate::links::supervise;
 use crate::stats::Counters;
-use crate::sys::mutex::Condvar;
-use crate::sys::mutex::Mutex;
+use crate::sys::mutex::{Condvar, Mutex};
 
 /// The queue's capacity. Further events are dropped and counted in `Snapshot::events_lost`.
 const QUEUE_EVENTS_MAX: usize = 1024;
@@ -224,8 +220,7 @@ impl Shared {
 mod tests {
     use super::*;
     use crate::common::ids::InstanceId;
-    use crate::common::loss::Cause;
-    use crate::common::loss::DropReason;
+    use crate::common::loss::{Cause, DropReason};
     use std::sync::mpsc;
 
     const PATIENCE: Duration = Duration::from_secs(60);

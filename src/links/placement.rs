@@ -5,12 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use crate::common::ids::STREAMS_MAX;
-use crate::common::ids::StreamId;
+use crate::common::ids::{STREAMS_MAX, StreamId};
 use crate::outputs::kafka::murmur2::murmur2;
 use crate::sys::mutex::Mutex;
 

@@ -3,8 +3,7 @@
 //! A panic is caught and counted, and the thread's body runs again on the same state.
 
 use std::io;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 

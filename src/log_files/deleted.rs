@@ -8,12 +8,10 @@
 //! An instance's records are spread over several receivers. A lower-numbered record that is in no
 //! directory was therefore either deleted or never received; the two cannot be distinguished.
 
-use std::fs;
 use std::fs::OpenOptions;
-use std::io;
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::path::Path;
+use std::{fs, io};
 
 use crate::common::ids::InstanceId;
 use crate::log_files::open_private;

@@ -13,8 +13,7 @@
 //! Only names that pass [`names::is_topic`] become paths, so a topic name from the network cannot
 //! escape the directory.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::common::names;
 use crate::common::sort::Sort;

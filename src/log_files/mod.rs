@@ -10,10 +10,6 @@ mod reader;
 mod segment;
 
 pub(crate) use deleted::Deleted;
-pub use reader::BATCH_BYTES_MAX;
 pub(crate) use reader::End;
-pub use reader::Found;
-pub use reader::SegmentReader;
-pub use reader::StoredBatch;
-pub(crate) use segment::Segment;
-pub(crate) use segment::open_private;
+pub use reader::{BATCH_BYTES_MAX, Found, SegmentReader, StoredBatch};
+pub(crate) use segment::{Segment, open_private};

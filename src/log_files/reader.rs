@@ -5,20 +5,14 @@
 //! searched for byte by byte, so that damage never hides later data. Memory is bounded by
 //! [`BATCH_BYTES_MAX`] and the file size, and a search by `SEARCH_BYTES_MAX`.
 
-use std::fs::File;
-use std::fs::Metadata;
-use std::fs::OpenOptions;
+use std::fs::{File, Metadata, OpenOptions};
 use std::io;
-use std::io::BufReader;
-use std::io::Read;
-use std::io::Seek;
-use std::io::SeekFrom;
+use std::io::{BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
 use crate::batch;
-use crate::batch::HEADER_BYTES;
-use crate::batch::Header;
 use crate::batch::format::LENGTH_OVERHEAD_BYTES;
+use crate::batch::{HEADER_BYTES, Header};
 use crate::sys::file;
 
 /// The size above which a batch is treated as damage. It exceeds what any receiver accepts.

@@ -4,20 +4,12 @@
 //! write or sync leaves the end of the file unknown, so after an error the caller must
 //! [`abandon`](Segment::abandon) the segment and never write to it again.
 
-use std::fs::File;
-use std::fs::Metadata;
-use std::fs::OpenOptions;
-use std::fs::Permissions;
+use std::fs::{File, Metadata, OpenOptions, Permissions};
 use std::io;
-use std::io::IoSlice;
-use std::io::Seek;
-use std::io::SeekFrom;
-use std::io::Write;
+use std::io::{IoSlice, Seek, SeekFrom, Write};
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 
 use crate::batch;
 use crate::batch::HEADER_BYTES;

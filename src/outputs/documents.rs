@@ -52,11 +52,7 @@ pub(crate) fn style(options: &Options) -> Style {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::Builder;
-    use crate::batch::Compressor;
-    use crate::batch::Header;
-    use crate::batch::Record;
-    use crate::batch::RecordIter;
+    use crate::batch::{Builder, Compressor, Header, Record, RecordIter};
     use crate::common::ids::BatchIdentity;
     use crate::common::names::SEVERITY_HEADER;
     use std::collections::BTreeSet;

@@ -2,16 +2,12 @@
 
 use std::time::Duration;
 
-use crate::batch::Header;
-use crate::batch::RecordIter;
+use crate::batch::{Header, RecordIter};
 use crate::common::warning::WEB_PAGE_WARNING;
 use crate::outputs::decoder::Decoder;
-use crate::outputs::documents;
-use crate::outputs::http;
 use crate::outputs::http::{Reply, Service};
-use crate::outputs::session::Answer;
-use crate::outputs::session::Routing;
-use crate::outputs::session::Scheme;
+use crate::outputs::session::{Answer, Routing, Scheme};
+use crate::outputs::{documents, http};
 use crate::record::json::{Encoder, Style};
 
 /// A web page has one of these tags within its first [`PAGE_START_BYTES`].

@@ -1,11 +1,8 @@
 //! Reads stored batches for the outputs that re-encode them.
 
 use crate::batch;
-use crate::batch::Header;
-use crate::batch::RecordView;
-use crate::common::names::SEVERITY_HEADER;
-use crate::common::names::TIME_HEADER;
-use crate::common::names::is_reserved;
+use crate::batch::{Header, RecordView};
+use crate::common::names::{SEVERITY_HEADER, TIME_HEADER, is_reserved};
 use crate::outputs::transmit::TransmitBatch;
 
 /// The limit on the decompressed records of a batch.

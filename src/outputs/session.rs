@@ -17,11 +17,8 @@ use crate::batch::HEADER_BYTES;
 use crate::common::ids::Moment;
 pub(crate) use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::{CustomHeader, HttpOptions};
-use crate::outputs::sasl::Credentials;
-use crate::outputs::sasl::NONCE_BYTES;
-use crate::outputs::transmit::Job;
-use crate::outputs::transmit::Transmit;
-use crate::outputs::transmit::TransmitBatch;
+use crate::outputs::sasl::{Credentials, NONCE_BYTES};
+use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
 
 /// A URL scheme and the properties of its protocol.
 pub struct Scheme {

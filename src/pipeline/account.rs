@@ -14,18 +14,13 @@ use crate::pipeline::promises;
 use crate::pipeline::warnings::Warnings;
 use crate::record::json;
 use crate::record::volume::{SiteCount, SiteCounts};
-use crate::ring::Arena;
-use crate::ring::Refusal;
-use crate::ring::Registry;
-use crate::slots::FiguresWriter;
-use crate::slots::Roots;
+use crate::ring::{Arena, Refusal, Registry};
+use crate::slots::{FiguresWriter, Roots};
 use crate::spool;
-use crate::stats::Health;
-use crate::stats::Snapshot;
 use crate::stats::json::problems_to_json;
 use crate::stats::monitor::Check;
-use crate::sys::file;
-use crate::sys::process;
+use crate::stats::{Health, Snapshot};
+use crate::sys::{file, process};
 
 /// The time between two writes of the statistics file.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -14,26 +14,17 @@
 //! slot on tmpfs, and from a full tmpfs to one on disk, so both locations are searched. Orphans of
 //! other destinations are reported and left alone.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
-use std::mem;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
-use std::thread;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
+use std::{mem, thread};
 
 use crate::common::event::Event;
-use crate::common::ids::InstanceId;
-use crate::common::ids::Moment;
-use crate::pipeline::adopt::AdoptError;
-use crate::pipeline::adopt::Adopting;
-use crate::pipeline::adopt::Options;
+use crate::common::ids::{InstanceId, Moment};
+use crate::pipeline::adopt::{AdoptError, Adopting, Options};
 use crate::pipeline::assembly::Shared;
-use crate::slots::Lookout;
-use crate::slots::Roots;
-use crate::stats::OTHER_DESTINATION;
-use crate::stats::UNREADABLE_RINGS;
+use crate::slots::{Lookout, Roots};
+use crate::stats::{OTHER_DESTINATION, UNREADABLE_RINGS};
 
 /// The delay before a failed adoption is retried. The cause, such as low memory, may be temporary.
 const RETRY_AFTER: Duration = Duration::from_secs(60);

@@ -6,30 +6,21 @@ use std::sync::Arc;
 
 use crate::common::clock::Clock;
 use crate::common::ids::InstanceId;
-use crate::config::Settings;
-use crate::config::SpoolFull;
+use crate::config::{Settings, SpoolFull};
 use crate::links::gate::Gate;
-use crate::links::handover::Handover;
-use crate::links::handover::Source;
+use crate::links::handover::{Handover, Source};
 use crate::links::notifier::Notifier;
 use crate::links::placement::Placement;
-use crate::pipeline::StartError;
-use crate::pipeline::adopt;
 use crate::pipeline::adoption::Adoption;
-use crate::pipeline::prepare;
+use crate::pipeline::{StartError, adopt, prepare};
 use crate::ring::Arena;
-use crate::sender;
-use crate::sender::RejectionMode;
-use crate::sender::Sender;
-use crate::sender::SystemRuntime;
 use crate::sender::credentials::CredentialReloader;
-use crate::slots::Roots;
-use crate::slots::Slot;
-use crate::spool;
+use crate::sender::{RejectionMode, Sender, SystemRuntime};
+use crate::slots::{Roots, Slot};
 use crate::stats::Counters;
 use crate::sys::guard;
-use crate::transport::Poller;
-use crate::transport::Waker;
+use crate::transport::{Poller, Waker};
+use crate::{sender, spool};
 
 /// The limit on bytes in flight if the spool is read with `pread`, which copies them to memory.
 const COPIED_BYTES_MAX: u64 = 8 << 20;

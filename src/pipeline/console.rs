@@ -11,17 +11,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::clock::Calibration;
-use crate::common::clock::UtcMillis;
+use crate::common::clock::{Calibration, UtcMillis};
 use crate::links::supervise;
 use crate::pipeline::mapping;
-use crate::record::Reader;
-use crate::record::line;
 use crate::record::value::FieldsBuf;
+use crate::record::{Reader, line};
 use crate::ring::Slice;
 use crate::stats::Counters;
-use crate::sys::mutex::Condvar;
-use crate::sys::mutex::Mutex;
+use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::stderr;
 
 /// The limit on buffered output.
@@ -147,8 +144,7 @@ impl Shared {
 mod tests {
     use super::*;
     use crate::common::ids::StreamId;
-    use crate::record::Record;
-    use crate::record::Severity;
+    use crate::record::{Record, Severity};
     use std::sync::mpsc;
 
     const LONG: Duration = Duration::from_secs(60);

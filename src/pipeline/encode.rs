@@ -11,37 +11,23 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-use crate::batch;
-use crate::batch::Builder;
-use crate::batch::Codec;
-use crate::batch::Compressor;
-use crate::batch::SealError;
-use crate::batch::Sealed;
+use crate::batch::{Builder, Codec, Compressor, SealError, Sealed};
 use crate::common::clock::Calibration;
-use crate::common::ids::BatchIdentity;
-use crate::common::ids::InstanceId;
-use crate::common::ids::STREAMS_MAX;
-use crate::common::ids::SourcePosition;
-use crate::common::ids::StreamId;
-use crate::common::names::HOST_NAME;
-use crate::common::names::PROCESS_ID;
+use crate::common::ids::{BatchIdentity, InstanceId, STREAMS_MAX, SourcePosition, StreamId};
+use crate::common::names::{HOST_NAME, PROCESS_ID};
 use crate::config::Settings;
 use crate::links::placement;
 use crate::links::placement::Placement;
 use crate::outputs::kafka::murmur2::partition_of;
 use crate::pipeline::mapping::Mapping;
-use crate::record;
-use crate::record::ParseError;
-use crate::record::Reader;
-use crate::record::RecordView;
-use crate::record::Severity;
 use crate::record::site::Call;
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::volume::{SiteCounts, Tally};
+use crate::record::{ParseError, Reader, RecordView, Severity};
 use crate::ring::Slice;
-use crate::spool;
 use crate::spool::CommitError;
 use crate::transport::host;
+use crate::{batch, record, spool};
 
 /// The limit on a batch's uncompressed size, however well its records compress.
 pub(crate) const SLICE_BYTES_MAX: usize = 2 << 20;

@@ -27,24 +27,18 @@ use crate::config::Settings;
 use crate::pipeline::account::Account;
 use crate::pipeline::branch::{Branch, Prepared};
 use crate::pipeline::control::Controlled;
-use crate::pipeline::intake::Intake;
-use crate::pipeline::intake::Rings;
+use crate::pipeline::intake::{Intake, Rings};
 use crate::pipeline::recovery::Recovery;
-use crate::pipeline::stop::FlushRequest;
-use crate::pipeline::stop::Stopping;
-use crate::pipeline::stop::StoppingDestination;
+use crate::pipeline::stop::{FlushRequest, Stopping, StoppingDestination};
 use crate::pipeline::warnings::Warnings;
-use crate::ring;
-use crate::ring::Arena;
-use crate::ring::Registry;
+use crate::ring::{Arena, Registry};
 use crate::sender::credentials::CredentialsError;
-use crate::slots;
-use crate::slots::Roots;
-use crate::slots::SlotError;
+use crate::slots::{Roots, SlotError};
 use crate::spool::SpoolError;
 use crate::stats::Snapshot;
 use crate::sys::mapping::Mapping;
 use crate::sys::signals;
+use crate::{ring, slots};
 
 pub(crate) mod account;
 pub(crate) mod adopt;
@@ -76,9 +70,7 @@ mod warnings;
 mod workers;
 
 pub(crate) use crate::ring::Refusal;
-pub(crate) use crate::sender::dead_letters::ACTIVE_SEGMENT;
-pub(crate) use crate::sender::dead_letters::DEAD_LETTERS_DIR;
-pub(crate) use crate::sender::dead_letters::REJECTED_HEADER;
+pub(crate) use crate::sender::dead_letters::{ACTIVE_SEGMENT, DEAD_LETTERS_DIR, REJECTED_HEADER};
 
 /// The reason why a pipeline could not start. No threads or files are left behind.
 #[derive(Debug, Error)]

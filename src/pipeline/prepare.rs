@@ -11,28 +11,21 @@
 //!
 //! Invariant: a client's arena and spool never exceed the limits computed here.
 
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
 use crate::common::ids::InstanceId;
-use crate::config::Settings;
-use crate::config::SpoolStore;
+use crate::config::{Settings, SpoolStore};
 use crate::links::placement::Placement;
 use crate::outputs::session::Routing;
 use crate::pipeline::StartError;
-use crate::record;
-use crate::ring;
-use crate::ring::Arena;
-use crate::ring::Route;
-use crate::slots;
-use crate::slots::Roots;
-use crate::slots::Slot;
-use crate::spool;
+use crate::ring::{Arena, Route};
+use crate::slots::{Roots, Slot};
 use crate::sys::file::FileSystem;
 use crate::sys::mapping::Mapping;
 use crate::sys::memory;
+use crate::{record, ring, slots, spool};
 
 const MIB: u64 = 1 << 20;
 const KIB: u64 = 1 << 10;

@@ -8,8 +8,7 @@
 use std::time::Duration;
 
 use crate::common::event::Event;
-use crate::common::ids::InstanceId;
-use crate::common::ids::Moment;
+use crate::common::ids::{InstanceId, Moment};
 use crate::config::SpoolFull;
 use crate::links::handover::Handover;
 use crate::links::notifier::Notifier;
@@ -189,8 +188,7 @@ mod tests {
     use super::*;
     use crate::common::event::EventCallback;
     use std::io;
-    use std::sync::Arc;
-    use std::sync::mpsc;
+    use std::sync::{Arc, mpsc};
 
     const OWN: InstanceId = InstanceId([1; 16]);
 

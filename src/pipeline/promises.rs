@@ -3,8 +3,7 @@
 //! The spool detects disk errors itself, and this module only reports them. The corresponding
 //! events for the arena come from `intake::rings`.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::common::event::Event;

@@ -16,31 +16,24 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use crate::batch::HEADER_BYTES;
-use crate::batch::Header;
+use crate::batch::{HEADER_BYTES, Header};
 use crate::common::checksum;
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
 use crate::common::loss::Cause;
-use crate::config::Adopter;
-use crate::config::Settings;
+use crate::config::{Adopter, Settings};
 use crate::links::gate::Gate;
-use crate::links::handover::Handover;
-use crate::links::handover::Source;
+use crate::links::handover::{Handover, Source};
 use crate::links::placement::{self, ANY};
-use crate::pipeline;
-use crate::pipeline::StartError;
-use crate::pipeline::assembly::Shared;
-use crate::pipeline::assembly::Stores;
-use crate::pipeline::prepare;
+use crate::pipeline::assembly::{Shared, Stores};
 use crate::pipeline::threads::Threads;
+use crate::pipeline::{StartError, prepare};
 pub(crate) use crate::sender::RejectionMode;
 use crate::sender::Sender;
 use crate::slots::Roots;
-use crate::spool;
-use crate::spool::CommitError;
-use crate::spool::DropReason;
+use crate::spool::{CommitError, DropReason};
 use crate::stats::Counters;
+use crate::{pipeline, spool};
 
 /// A sealed batch received from a producer.
 #[derive(Clone, Copy, Debug)]

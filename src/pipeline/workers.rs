@@ -7,23 +7,17 @@
 //! At most two slices per worker are in progress.
 
 use std::collections::BTreeMap;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
-use std::sync::Arc;
-use std::sync::OnceLock;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crossbeam_queue::ArrayQueue;
 
 use crate::batch::Codec;
-use crate::config::BatchSettings;
-use crate::config::Format;
+use crate::config::{BatchSettings, Format};
 use crate::links::supervise;
-use crate::pipeline::encode::Encoder;
-use crate::pipeline::encode::SealedGroup;
-use crate::pipeline::encode::Ticket;
+use crate::pipeline::encode::{Encoder, SealedGroup, Ticket};
 use crate::record::volume::SiteCounts;
 use crate::ring::Slice;
 use crate::stats::Counters;

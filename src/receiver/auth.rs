@@ -6,8 +6,7 @@
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,16 +15,11 @@ use zeroize::Zeroizing;
 
 use crate::common::ids::Moment;
 use crate::outputs::kafka::broker::Broker;
-use crate::outputs::sasl::Users;
-use crate::outputs::sasl::UsersError;
+use crate::outputs::sasl::{Users, UsersError};
 use crate::receiver::options::Options;
-use crate::transport::Socket;
-use crate::transport::private_file;
 use crate::transport::private_file::Unreadable;
-use crate::transport::tls::Acceptor;
-use crate::transport::tls::Files;
-use crate::transport::tls::Material;
-use crate::transport::tls::TlsError;
+use crate::transport::tls::{Acceptor, Files, Material, TlsError};
+use crate::transport::{Socket, private_file};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 

@@ -9,9 +9,7 @@ use std::time::Duration;
 
 use crate::common::ids::Moment;
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::fetch::PartitionFound;
-use crate::outputs::kafka::wire::fetch::PartitionWanted;
-use crate::outputs::kafka::wire::fetch::Request;
+use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted, Request};
 use crate::outputs::kafka::wire::list_offsets;
 use crate::outputs::kafka::wire::list_offsets::EARLIEST;
 use crate::receiver::fetch;

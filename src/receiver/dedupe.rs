@@ -8,8 +8,7 @@
 //!
 //! The window holds at most `producers_max` producers of `batches_max` batches, at 24 bytes each.
 
-use std::collections::HashMap;
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 
 use crate::batch::Header;
 

@@ -10,45 +10,30 @@
 //! * A connection is in `holding` exactly while one of its responses waits for a sync or for the
 //!   next hop.
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::IpAddr;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use mio::Events;
-use mio::Interest;
-use mio::Poll;
-use mio::Token;
-use mio::net::TcpListener;
-use mio::net::TcpStream;
+use mio::net::{TcpListener, TcpStream};
+use mio::{Events, Interest, Poll, Token};
 use slab::Slab;
 
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
 use crate::common::names;
-use crate::outputs::kafka::broker::Broker;
-use crate::outputs::kafka::broker::BrokerError;
+use crate::outputs::kafka::broker::{Broker, BrokerError};
 use crate::outputs::kafka::wire::frame::FrameError;
-use crate::receiver::auth::Authenticator;
-use crate::receiver::auth::GuardError;
-use crate::receiver::connection::Connection;
-use crate::receiver::connection::Received;
-use crate::receiver::connection::Request;
+use crate::receiver::auth::{Authenticator, GuardError};
+use crate::receiver::connection::{Connection, Received, Request};
 use crate::receiver::control::Control;
-use crate::receiver::error::ReceiverError;
-use crate::receiver::error::StoreError;
-use crate::receiver::options::Options;
-use crate::receiver::options::Sync;
-use crate::receiver::service::ServeError;
-use crate::receiver::service::Served;
-use crate::receiver::service::Service;
+use crate::receiver::error::{ReceiverError, StoreError};
+use crate::receiver::options::{Options, Sync};
+use crate::receiver::service::{ServeError, Served, Service};
 use crate::receiver::stats;
-use crate::receiver::stats::Counters;
-use crate::receiver::stats::Refusal;
+use crate::receiver::stats::{Counters, Refusal};
 use crate::transport;
 use crate::transport::Socket;
 

@@ -3,16 +3,12 @@
 //! File positions of offsets are cached, so a sequential consumer needs no search. A search reads a
 //! bounded amount per call, so that it does not stall the event loop.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use crate::log_files::Found;
-use crate::log_files::SegmentReader;
-use crate::log_files::layout;
 use crate::log_files::layout::SegmentFile;
+use crate::log_files::{Found, SegmentReader, layout};
 
 /// The maximum number of bytes that one call scans in search of an offset.
 const SEARCH_BYTES_MAX: u64 = 8 << 20;
@@ -125,8 +121,7 @@ mod tests {
     use super::*;
     use crate::batch::Codec;
     use crate::common::ids::Moment;
-    use crate::receiver::partition::Partition;
-    use crate::receiver::partition::RollPolicy;
+    use crate::receiver::partition::{Partition, RollPolicy};
     use crate::receiver::tests::batch_of;
 
     /// The offsets of the batches in a piece.

@@ -12,15 +12,10 @@ use crate::batch::HEADER_BYTES;
 use crate::common::ids::Moment;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::pipeline::relay;
-use crate::pipeline::relay::GivenUp;
-use crate::pipeline::relay::IngestError;
-use crate::pipeline::relay::Relay;
+use crate::pipeline::relay::{GivenUp, IngestError, Relay};
 use crate::receiver::dedupe::DedupeWindow;
-use crate::receiver::options::Acknowledge;
-use crate::receiver::options::Options;
-use crate::receiver::store::AppendError;
-use crate::receiver::store::Appended;
-use crate::receiver::store::Incoming;
+use crate::receiver::options::{Acknowledge, Options};
+use crate::receiver::store::{AppendError, Appended, Incoming};
 use crate::stats::Counters;
 
 /// How long the next hop may make no progress before a warning.

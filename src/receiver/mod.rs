@@ -52,12 +52,10 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use mio::Poll;
-use mio::Waker;
+use mio::{Poll, Waker};
 
 use crate::common::clock::Clock;
-use crate::pipeline::relay::RejectionMode;
-use crate::pipeline::relay::Relay;
+use crate::pipeline::relay::{RejectionMode, Relay};
 use crate::receiver::auth::Authenticator;
 use crate::receiver::control::Control;
 use crate::receiver::event_loop::EventLoop;
@@ -73,15 +71,9 @@ use crate::transport::host::authority;
 
 pub use crate::transport::tls::Files as TlsFiles;
 pub use auth::GuardError;
-pub use error::ReceiverError;
-pub use error::StoreError;
-pub use options::Acknowledge;
-pub use options::Forward;
-pub use options::Options;
-pub use options::Sync;
-pub use stats::Forwarded;
-pub use stats::Refusal;
-pub use stats::Stats;
+pub use error::{ReceiverError, StoreError};
+pub use options::{Acknowledge, Forward, Options, Sync};
+pub use stats::{Forwarded, Refusal, Stats};
 
 /// How long a dropped receiver may take to answer pending requests.
 const DROP_DEADLINE: Duration = Duration::from_secs(1);

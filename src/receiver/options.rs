@@ -6,8 +6,7 @@ use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 
 use crate::batch;
-use crate::batch::HEADER_BYTES;
-use crate::batch::Validation;
+use crate::batch::{HEADER_BYTES, Validation};
 use crate::config::Config;
 pub use crate::sys::file::Sync;
 

@@ -7,15 +7,13 @@ use std::fs::DirBuilder;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::batch;
 use crate::batch::HEADER_BYTES;
 use crate::common::ids::Moment;
-use crate::log_files::Segment;
-use crate::log_files::layout;
+use crate::log_files::{Segment, layout};
 
 /// When to start a new segment.
 #[derive(Clone, Copy, Debug)]

@@ -1,7 +1,6 @@
 //! Producer IDs. They are random, so that independent receivers do not assign the same one.
 
-use std::hash::BuildHasher;
-use std::hash::RandomState;
+use std::hash::{BuildHasher, RandomState};
 
 /// Returns 63 random bits. Among a million producers, the chance of a collision is 1 in 18 million.
 ///

@@ -4,19 +4,15 @@
 //! batch are a torn write and were never acknowledged as durable. They are saved to a `.torn` file
 //! and truncated. Damage earlier in the file is left for `verify` to report.
 
-use std::fs::File;
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io;
-use std::io::Seek;
-use std::io::SeekFrom;
+use std::io::{Seek, SeekFrom};
 use std::path::Path;
 
 use crate::common::ids::Moment;
 use crate::log_files;
-use crate::log_files::End;
-use crate::log_files::Segment;
-use crate::log_files::layout;
 use crate::log_files::layout::SegmentFile;
+use crate::log_files::{End, Segment, layout};
 use crate::receiver::dedupe::ProducerBatch;
 use crate::receiver::error::StoreError;
 use crate::receiver::partition;

@@ -7,12 +7,10 @@
 use std::collections::VecDeque;
 
 use crate::outputs::kafka::broker;
-use crate::outputs::kafka::broker::PartitionReply;
-use crate::outputs::kafka::broker::ReplyTo;
+use crate::outputs::kafka::broker::{PartitionReply, ReplyTo};
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::EncodeError;
-use crate::receiver::store::Appended;
-use crate::receiver::store::InDoubt;
+use crate::receiver::store::{Appended, InDoubt};
 
 /// Above any of these limits, no further request is read from the connection.
 const READY_BYTES_MAX: usize = 256 << 10;
@@ -212,10 +210,8 @@ fn encode(reply: &ProduceReply, out: &mut Vec<u8>) -> Result<(), EncodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outputs::kafka::broker::Broker;
-    use crate::outputs::kafka::broker::Handled;
-    use crate::outputs::kafka::wire::Reader;
-    use crate::outputs::kafka::wire::produce;
+    use crate::outputs::kafka::broker::{Broker, Handled};
+    use crate::outputs::kafka::wire::{Reader, produce};
 
     const VERSION: i16 = 8;
 

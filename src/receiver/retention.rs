@@ -5,27 +5,19 @@
 //! one expires, the loop is asked to start a new one first.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::mpsc;
-use std::sync::mpsc::RecvTimeoutError;
-use std::sync::mpsc::Sender;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{RecvTimeoutError, Sender};
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
+use std::{fs, io};
 
 use crate::common::clock::Clock;
 use crate::common::ids::InstanceId;
 use crate::inspect::snapshot::{self, ListedFile};
 use crate::inspect::survey;
 use crate::inspect::survey::Owner;
-use crate::log_files::Deleted;
-use crate::log_files::Found;
-use crate::log_files::SegmentReader;
-use crate::log_files::layout;
+use crate::log_files::{Deleted, Found, SegmentReader, layout};
 use crate::receiver::control::Control;
 use crate::receiver::options::Options;
 use crate::receiver::stats;

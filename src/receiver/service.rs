@@ -4,8 +4,7 @@
 //! decides when responses are sent.
 
 use std::io;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::task::Poll;
@@ -14,33 +13,21 @@ use std::time::Duration;
 use crate::common::ids::Moment;
 use crate::common::names;
 use crate::outputs::kafka::broker;
-use crate::outputs::kafka::broker::Append;
-use crate::outputs::kafka::broker::Broker;
-use crate::outputs::kafka::broker::BrokerError;
-use crate::outputs::kafka::broker::Handled;
-use crate::outputs::kafka::broker::PartitionReply;
+use crate::outputs::kafka::broker::{Append, Broker, BrokerError, Handled, PartitionReply};
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::EncodeError;
-use crate::outputs::kafka::wire::fetch::PartitionFound;
-use crate::outputs::kafka::wire::fetch::PartitionWanted;
+use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted};
 use crate::outputs::kafka::wire::produce::TopicData;
 use crate::receiver::consumers::Consumers;
 use crate::receiver::error::StoreError;
 use crate::receiver::forward::Forwarder;
-use crate::receiver::options::Options;
-use crate::receiver::options::Sync;
-use crate::receiver::producer_ids;
-use crate::receiver::replies::ProduceReply;
-use crate::receiver::replies::Replies;
-use crate::receiver::replies::TopicReply;
+use crate::receiver::options::{Options, Sync};
+use crate::receiver::replies::{ProduceReply, Replies, TopicReply};
 use crate::receiver::sink::Sink;
-use crate::receiver::stats;
-use crate::receiver::stats::Counters;
-use crate::receiver::stats::Refusal;
-use crate::receiver::store::AppendError;
-use crate::receiver::store::Appended;
-use crate::receiver::store::InDoubt;
+use crate::receiver::stats::{Counters, Refusal};
+use crate::receiver::store::{AppendError, Appended, InDoubt};
 use crate::receiver::validate::Validator;
+use crate::receiver::{producer_ids, stats};
 
 /// Why a connection must be closed after a request.
 #[derive(Debug, thiserror::Error)]
@@ -405,8 +392,7 @@ fn error_code(refusal: Refusal) -> ErrorCode {
 mod tests {
     use super::*;
     use crate::receiver::store::Store;
-    use crate::receiver::tests::batch_of;
-    use crate::receiver::tests::produce_request;
+    use crate::receiver::tests::{batch_of, produce_request};
 
     fn frame(acks: i16, topic: &str, batch: &[u8]) -> Vec<u8> {
         produce_request(acks, topic, batch).split_off(4)

@@ -3,8 +3,7 @@
 //! Counters never decrease, and are exact once the event loop is idle.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::common::ids::Moment;
 use crate::receiver::warnings::Warnings;
@@ -131,8 +130,10 @@ impl Counters {
     /// Returns a problem for each reason for which batches were recently refused. Connections do
     /// not count, since port scans and health probes are refused too.
     pub(crate) fn problems(&self, now: Moment) -> Vec<Problem> {
-        use Refusal::{Corrupt, InvalidRecord, InvalidTopic, OldFormat, Storage, TooLarge};
-        use Refusal::{TooManyTopics, UnknownPartition};
+        use Refusal::{
+            Corrupt, InvalidRecord, InvalidTopic, OldFormat, Storage, TooLarge, TooManyTopics,
+            UnknownPartition,
+        };
         let (stats, mut recent) = (self.snapshot(), self.recent.lock());
         let of_producer = [OldFormat, Corrupt, InvalidRecord, TooLarge, InvalidTopic];
         let reasons = of_producer.into_iter().chain([UnknownPartition, TooManyTopics, Storage]);

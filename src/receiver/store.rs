@@ -4,16 +4,11 @@
 //! the disk.
 
 use std::collections::HashMap;
-use std::fs::DirBuilder;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::fs::TryLockError;
+use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::batch::Header;
@@ -21,16 +16,11 @@ use crate::common::ids::Moment;
 use crate::log_files;
 use crate::log_files::layout;
 use crate::log_files::layout::TopicPartition;
-use crate::receiver::dedupe::DedupeWindow;
-use crate::receiver::dedupe::ProducerBatch;
+use crate::receiver::dedupe::{DedupeWindow, ProducerBatch};
 use crate::receiver::error::StoreError;
-use crate::receiver::options::Options;
-use crate::receiver::options::Sync;
-use crate::receiver::partition;
-use crate::receiver::partition::Partition;
-use crate::receiver::partition::RollPolicy;
-use crate::receiver::partition::SegmentFailed;
-use crate::receiver::recovery;
+use crate::receiver::options::{Options, Sync};
+use crate::receiver::partition::{Partition, RollPolicy, SegmentFailed};
+use crate::receiver::{partition, recovery};
 use crate::sys::file::FileSystem;
 
 /// The minimum interval between checks of free disk space.

@@ -1,32 +1,18 @@
 //! Tests of the store: restarts, duplicates, segment rolling, torn tails and I/O errors.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::batch;
-use crate::batch::Builder;
-use crate::batch::Codec;
-use crate::batch::Compressor;
-use crate::batch::Record;
-use crate::common::ids::BatchIdentity;
-use crate::common::ids::InstanceId;
-use crate::common::ids::Moment;
+use crate::batch::{Builder, Codec, Compressor, Record};
+use crate::common::ids::{BatchIdentity, InstanceId, Moment};
 use crate::inspect::account::Account;
-use crate::log_files::Found;
-use crate::log_files::Segment;
-use crate::log_files::SegmentReader;
-use crate::log_files::layout;
-use crate::receiver::Options;
-use crate::receiver::StoreError;
-use crate::receiver::Sync;
+use crate::log_files::{Found, Segment, SegmentReader, layout};
 use crate::receiver::stats::Refusal;
-use crate::receiver::store::AppendError;
-use crate::receiver::store::Appended;
-use crate::receiver::store::InDoubt;
-use crate::receiver::store::Store;
+use crate::receiver::store::{AppendError, Appended, InDoubt, Store};
 use crate::receiver::validate::Validator;
+use crate::receiver::{Options, StoreError, Sync};
 
 /// Builds a batch of `record_count` records with a producer ID and sequence.
 pub(crate) fn batch_of(
@@ -485,8 +471,7 @@ pub(crate) fn produce_request(acks: i16, topic: &str, batch: &[u8]) -> Vec<u8> {
 /// Sends a batch over a new connection. Returns the error code, or `None` if the connection was
 /// closed.
 fn produce(address: std::net::SocketAddr, topic: &str, batch: &[u8]) -> Option<i16> {
-    use std::io::Read;
-    use std::io::Write;
+    use std::io::{Read, Write};
     let mut stream = std::net::TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     stream.write_all(&produce_request(-1, topic, batch)).unwrap();

@@ -1,10 +1,7 @@
 //! Validates incoming batches, and maps validation errors to rejection reasons.
 
 use crate::batch;
-use crate::batch::BatchError;
-use crate::batch::HEADER_BYTES;
-use crate::batch::HeaderError;
-use crate::batch::Validation;
+use crate::batch::{BatchError, HEADER_BYTES, HeaderError, Validation};
 use crate::receiver::dedupe::ProducerBatch;
 use crate::receiver::options::Options;
 use crate::receiver::stats::Refusal;

@@ -3,9 +3,8 @@
 //! A log call copies them, already encoded, into the record's context section. The reader resolves
 //! name collisions: the record's own attributes win, then the first context field of each name.
 
-use crate::record::Body;
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind};
-use crate::record::{FLAG_CONTEXT, FLAG_KEY, HEAD_BYTES};
+use crate::record::{Body, FLAG_CONTEXT, FLAG_KEY, HEAD_BYTES};
 
 /// The most encoded bytes of a logger's bound fields, and of a thread's scope.
 const BYTES_MAX: usize = 4096;

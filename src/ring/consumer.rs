@@ -11,19 +11,14 @@
 use std::mem;
 use std::sync::Arc;
 
-use crate::common::ids::RingId;
-use crate::common::ids::SourceId;
-use crate::common::ids::SourcePosition;
-use crate::ring::arena::Arena;
-use crate::ring::arena::Route;
+use crate::common::ids::{RingId, SourceId, SourcePosition};
+use crate::ring::arena::{Arena, Route};
 use crate::ring::layout;
-use crate::ring::layout::kind;
-use crate::ring::layout::state;
+use crate::ring::layout::{kind, state};
 use crate::ring::position::Word;
 use crate::ring::recorder::Dumps;
-use crate::ring::slice::Damaged;
 pub use crate::ring::slice::Limits;
-use crate::ring::slice::Slice;
+use crate::ring::slice::{Damaged, Slice};
 
 const PAYLOAD: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
 /// Bytes taken from one ring before the next one has its turn.
@@ -641,13 +636,9 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::common::ids::InstanceId;
-    use crate::common::ids::StreamId;
-    use crate::record::Record;
-    use crate::record::Severity;
-    use crate::ring::Options;
-    use crate::ring::Producer;
-    use crate::ring::Refusal;
+    use crate::common::ids::{InstanceId, StreamId};
+    use crate::record::{Record, Severity};
+    use crate::ring::{Options, Producer, Refusal};
     use crate::sys::mapping::Mapping;
 
     fn arena() -> Arena {

@@ -7,10 +7,8 @@
 //! | the flight recorder's buffers, if it is on
 //! ```
 
-use crate::common::ids::DESTINATIONS_MAX;
-use crate::common::ids::InstanceId;
-use crate::common::ids::RingId;
 pub(crate) use crate::common::ids::STREAMS_MAX;
+use crate::common::ids::{DESTINATIONS_MAX, InstanceId, RingId};
 use crate::common::names::TOPIC_BYTES_MAX;
 use crate::record::site::TABLE_BYTES_MAX;
 use crate::sys::file_id::FileId;

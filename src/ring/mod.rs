@@ -30,8 +30,7 @@ mod recorder;
 pub(crate) mod registry;
 pub(crate) mod slice;
 
-pub use arena::Arena;
-pub use arena::Options;
+pub use arena::{Arena, Options};
 pub(crate) use arena::{Route, StreamSet, Streams};
 pub use consumer::Consumer;
 pub use producer::Producer;

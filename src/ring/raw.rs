@@ -6,9 +6,8 @@
 
 #![allow(unsafe_code)]
 
-use std::io;
-use std::ptr;
 use std::sync::atomic::AtomicU64;
+use std::{io, ptr};
 
 use crate::sys::mapping::Mapping;
 

@@ -5,17 +5,13 @@
 //! order.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
+use std::collections::{BTreeMap, BinaryHeap};
 
-use crate::common::ids::RingId;
-use crate::common::ids::SourcePosition;
-use crate::common::ids::StreamId;
+use crate::common::ids::{RingId, SourcePosition, StreamId};
 use crate::record;
-use crate::record::Record;
-use crate::record::context;
 use crate::record::value::{FieldsBuf, Value};
+use crate::record::{Record, context};
 use crate::ring::arena::Route;
 use crate::ring::layout;
 use crate::ring::layout::kind;

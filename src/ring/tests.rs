@@ -6,20 +6,10 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use crate::common::ids::InstanceId;
-use crate::common::ids::SourcePosition;
-use crate::common::ids::StreamId;
-use crate::record::Record;
-use crate::record::RecordView;
-use crate::record::Severity;
-use crate::ring::Arena;
-use crate::ring::Consumer;
-use crate::ring::Options;
-use crate::ring::Producer;
-use crate::ring::Refusal;
-use crate::ring::Registry;
-use crate::ring::Slice;
+use crate::common::ids::{InstanceId, SourcePosition, StreamId};
+use crate::record::{Record, RecordView, Severity};
 use crate::ring::consumer::Limits;
+use crate::ring::{Arena, Consumer, Options, Producer, Refusal, Registry, Slice};
 use crate::sys::mapping::Mapping;
 
 const LIMITS: Limits = Limits { bytes: usize::MAX, records: u32::MAX };

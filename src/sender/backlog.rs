@@ -11,8 +11,7 @@ use std::time::Duration;
 
 use crate::common::ids::{InstanceId, Moment};
 use crate::common::loss::{Cause, Loss};
-use crate::common::sort::CollectTree;
-use crate::common::sort::Sort;
+use crate::common::sort::{CollectTree, Sort};
 use crate::config::{Settings, SpoolOrder};
 use crate::links::handover::{Handover, Source};
 use crate::outputs::session::Routing;

@@ -12,11 +12,7 @@ use thiserror::Error;
 
 use crate::common::ids::Moment;
 use crate::outputs::session;
-use crate::outputs::session::Broken;
-use crate::outputs::session::Event;
-use crate::outputs::session::Offer;
-use crate::outputs::session::Room;
-use crate::outputs::session::Session;
+use crate::outputs::session::{Broken, Event, Offer, Room, Session};
 use crate::outputs::transmit::Transmit;
 use crate::sender::encoders::{Encoders, JobHandle};
 use crate::sender::load_balancer::Target;

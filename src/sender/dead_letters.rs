@@ -18,21 +18,17 @@
 //! detect the duplicate by its identity (I11).
 
 use std::collections::HashMap;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
 use thiserror::Error;
 
 use crate::batch;
 use crate::common::ids::{InstanceId, Moment};
 use crate::common::names;
-use crate::log_files::End;
-use crate::log_files::Segment;
-use crate::log_files::layout;
 use crate::log_files::layout::TopicPartition;
+use crate::log_files::{End, Segment, layout};
 use crate::sender::payload::Payload;
 use crate::sys::file;
 

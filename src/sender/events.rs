@@ -94,8 +94,7 @@ impl EventEmitter {
 mod tests {
     use super::*;
     use crate::common::event::EventCallback;
-    use std::sync::Arc;
-    use std::sync::mpsc;
+    use std::sync::{Arc, mpsc};
 
     #[test]
     fn receivers_are_told_when_they_come_and_when_the_last_lane_failed() {

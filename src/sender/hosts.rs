@@ -6,17 +6,14 @@
 use std::io;
 
 use crate::common::ids::EndpointId;
-use crate::config::Discovery;
-use crate::config::Settings;
+use crate::config::{Discovery, Settings};
 use crate::sender::load_balancer;
-use crate::transport::Waker;
-use crate::transport::discovery;
-use crate::transport::discovery::FileSource;
-use crate::transport::discovery::Source;
 #[cfg(feature = "srv")]
 use crate::transport::discovery::SrvSource;
 #[cfg(feature = "zookeeper")]
 use crate::transport::discovery::ZooKeeperSource;
+use crate::transport::discovery::{FileSource, Source};
+use crate::transport::{Waker, discovery};
 
 /// The primary and standby hosts.
 #[derive(Default)]

@@ -9,41 +9,26 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::EndpointId;
-use crate::common::ids::LaneId;
-use crate::common::ids::Moment;
+use crate::common::ids::{EndpointId, LaneId, Moment};
 use crate::common::sort::CollectTree;
-use crate::config::SaslMechanism;
-use crate::config::Settings;
-use crate::outputs::session::ClusterSession;
-use crate::outputs::session::Connect;
-use crate::outputs::session::Event;
-use crate::outputs::session::Offer;
-use crate::outputs::session::Outgoing;
-use crate::outputs::session::Room;
-use crate::outputs::session::Routing;
-use crate::outputs::session::Session;
-use crate::sender::connection::Connection;
-use crate::sender::connection::ConnectionError;
+use crate::config::{SaslMechanism, Settings};
+use crate::outputs::session::{
+    ClusterSession, Connect, Event, Offer, Outgoing, Room, Routing, Session,
+};
+use crate::sender::connection::{Connection, ConnectionError};
 use crate::sender::credentials::CredentialReloader;
 use crate::sender::encoders::Encoders;
-use crate::sender::hosts::Hosts;
-use crate::sender::hosts::is_host;
+use crate::sender::hosts::{Hosts, is_host};
 use crate::sender::load_balancer;
-use crate::sender::load_balancer::Action;
-use crate::sender::load_balancer::CloseReason;
-use crate::sender::load_balancer::Endpoint;
-use crate::sender::load_balancer::LoadBalancer;
-use crate::sender::load_balancer::{LaneState, SERVERS_MAX, Target};
+use crate::sender::load_balancer::{
+    Action, CloseReason, Endpoint, LaneState, LoadBalancer, SERVERS_MAX, Target,
+};
 use crate::sender::options::balancer_options;
 use crate::sender::payload::Payload;
 use crate::sender::runtime::Runtime;
 use crate::stats::{ANSWER_SECONDS, ReceiverStats, SenderStats};
-use crate::transport::Resolved;
-use crate::transport::Resolver;
-use crate::transport::SocketOptions;
-use crate::transport::Waker;
 use crate::transport::host::authority;
+use crate::transport::{Resolved, Resolver, SocketOptions, Waker};
 
 /// The size of the read buffer.
 const READ_BYTES: usize = 64 * 1024;

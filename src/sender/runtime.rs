@@ -8,13 +8,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::common::clock::Clock;
-use crate::common::ids::LaneId;
-use crate::common::ids::Moment;
+use crate::common::ids::{LaneId, Moment};
 use crate::sys::lock;
-use crate::transport::Poller;
-use crate::transport::Socket;
-use crate::transport::SocketOptions;
-use crate::transport::tls;
+use crate::transport::{Poller, Socket, SocketOptions, tls};
 
 /// How often the locks and the poller are checked, in case the host has closed their descriptors.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

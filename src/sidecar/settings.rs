@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 
-use crate::Client;
-use crate::Severity;
 use crate::common::ids::StreamId;
 use crate::common::names;
 use crate::sidecar::filter::Filter;
+use crate::{Client, Severity};
 
 /// Static attributes for every record of a source, as configured.
 pub(crate) type Attributes = BTreeMap<String, String>;

@@ -11,13 +11,10 @@
 //! finds a complete text even if the writer was killed. The file is not mapped, so truncating it
 //! cannot cause a SIGBUS.
 
-use std::fs::File;
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
 
 use crate::common::checksum::crc32c;
 use crate::common::ids::InstanceId;

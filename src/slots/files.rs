@@ -4,18 +4,12 @@
 //! removed.
 
 use std::ffi::OsStr;
-use std::fs;
 use std::fs::OpenOptions;
-use std::io;
-use std::io::Read;
-use std::io::Write;
-use std::path::Path;
-use std::path::PathBuf;
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use crate::common::ids::InstanceId;
-use crate::common::ids::RingId;
-use crate::common::ids::SourceId;
-use crate::common::ids::SourcePosition;
+use crate::common::ids::{InstanceId, RingId, SourceId, SourcePosition};
 use crate::config::Destination;
 use crate::slots::figures;
 use crate::slots::inherited::LOSSES_FILE;

@@ -1,24 +1,17 @@
 //! Lists slots and the state of their owners for tools, without locking or changing anything.
 
 use std::ffi::OsStr;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::common::ids::InstanceId;
 use crate::common::sort::Sort;
 use crate::config::Destination;
 use crate::slots::Roots;
-use crate::slots::files::ARENA_FILE;
-use crate::slots::files::SLOT_FILE;
-use crate::slots::files::SLOTS_DIR;
-use crate::slots::files::SPOOL_DIR_FILE;
-use crate::slots::files::UNREADABLE_ARENA_FILE;
-use crate::slots::files::application_dir;
-use crate::slots::files::instances_in;
-use crate::slots::files::marked_client;
-use crate::slots::files::read_names;
+use crate::slots::files::{
+    ARENA_FILE, SLOT_FILE, SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir,
+    instances_in, marked_client, read_names,
+};
 use crate::sys::lock::SlotLock;
 use crate::sys::process;
 

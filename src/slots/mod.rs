@@ -13,8 +13,7 @@
 //! the slot. Only files with known names are ever removed.
 
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
@@ -28,25 +27,15 @@ mod roots;
 mod slot;
 mod sources;
 
-pub(crate) use figures::FiguresReader;
-pub(crate) use figures::FiguresWriter;
 #[cfg(feature = "cli")]
 pub(crate) use figures::{ENDED_DIR, ENDED_MAX};
-pub(crate) use found::FoundSlot;
-pub(crate) use found::Owner;
-pub(crate) use found::find;
-pub(crate) use found::find_by_rings;
-pub(crate) use found::root_above;
+pub(crate) use figures::{FiguresReader, FiguresWriter};
+pub(crate) use found::{FoundSlot, Owner, find, find_by_rings, root_above};
 pub(crate) use inherited::LOSSES_FULL;
 pub(crate) use lookout::Lookout;
-pub(crate) use roots::Roots;
-pub(crate) use roots::check_chosen;
-pub(crate) use roots::count_beside;
-pub(crate) use roots::default_root;
-pub(crate) use slot::Slot;
-pub(crate) use slot::is_made;
-pub(crate) use sources::SourcesDir;
-pub(crate) use sources::keep_positions;
+pub(crate) use roots::{Roots, check_chosen, count_beside, default_root};
+pub(crate) use slot::{Slot, is_made};
+pub(crate) use sources::{SourcesDir, keep_positions};
 
 /// The reason why a slot could not be created.
 #[derive(Debug, Error)]

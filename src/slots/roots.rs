@@ -4,55 +4,30 @@
 //! removes directories whose creation never finished, and turns rings that have lost their spool
 //! into slots of their own. [`Slot`] manages a slot once it is owned.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 use crate::common::ids::InstanceId;
 use crate::common::sort::Sort;
-use crate::config::Adopter;
-use crate::config::Destination;
-use crate::config::Settings;
-use crate::slots::Slot;
-use crate::slots::SlotError;
+use crate::config::{Adopter, Destination, Settings};
 use crate::slots::control::CONTROL_FILE;
-use crate::slots::files::ARENA_FILE;
-use crate::slots::files::DAMAGED_ARENA_FILE;
-use crate::slots::files::DESTINATION_FILE;
-use crate::slots::files::NOBODY;
-use crate::slots::files::POSITIONS_FILE;
-use crate::slots::files::SLOT_FILE;
-use crate::slots::files::SLOTS_DIR;
-use crate::slots::files::SPOOL_DIR_FILE;
-use crate::slots::files::UNREADABLE_ARENA_FILE;
-use crate::slots::files::application_dir;
-use crate::slots::files::client_mark;
-use crate::slots::files::holds_slot_files;
-use crate::slots::files::instances_in;
-use crate::slots::files::is_empty_but_for_the_lock;
-use crate::slots::files::read_destination;
-use crate::slots::files::read_names;
-use crate::slots::files::remove_emptied;
-use crate::slots::files::remove_unused;
-use crate::slots::files::sync_destination;
-use crate::slots::files::write_slot_file;
-use crate::slots::inherited;
-use crate::slots::slot::UNFINISHED_EXTENSION;
-use crate::slots::slot::unfinished_extension;
+use crate::slots::files::{
+    ARENA_FILE, DAMAGED_ARENA_FILE, DESTINATION_FILE, NOBODY, POSITIONS_FILE, SLOT_FILE, SLOTS_DIR,
+    SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir, client_mark, holds_slot_files,
+    instances_in, is_empty_but_for_the_lock, read_destination, read_names, remove_emptied,
+    remove_unused, sync_destination, write_slot_file,
+};
+use crate::slots::slot::{UNFINISHED_EXTENSION, unfinished_extension};
+use crate::slots::{Slot, SlotError, inherited};
 use crate::spool;
 use crate::spool::BLOCK_BYTES;
 use crate::spool::ledger::LEDGER_FILE;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
-use crate::sys::file;
-use crate::sys::file::FileSystem;
-use crate::sys::file::remove_if_exists;
-use crate::sys::lock::LOCK_FILE;
-use crate::sys::lock::SlotLock;
-use crate::sys::process;
+use crate::sys::faults::{Point, crash_point};
+use crate::sys::file::{FileSystem, remove_if_exists};
+use crate::sys::lock::{LOCK_FILE, SlotLock};
+use crate::sys::{file, process};
 
 /// How often creation is attempted, since another process's cleanup can interfere with it.
 const CREATE_TRIES_MAX: u32 = 16;

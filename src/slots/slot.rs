@@ -2,43 +2,26 @@
 //!
 //! Invariant: a spool directory is locked before other processes can see it under its final name.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use crate::common::ids::InstanceId;
-use crate::common::ids::SourcePosition;
+use crate::common::ids::{InstanceId, SourcePosition};
 use crate::common::loss::Loss;
 use crate::config::Destination;
 use crate::slots::Roots;
-use crate::slots::files::ARENA_FILE;
-use crate::slots::files::DAMAGED_ARENA_FILE;
-use crate::slots::files::NOBODY;
-use crate::slots::files::POSITIONS_FILE;
-use crate::slots::files::SLOT_FILE;
-use crate::slots::files::SPOOL_DIR_FILE;
-use crate::slots::files::UNREADABLE_ARENA_FILE;
-use crate::slots::files::application_dir;
-use crate::slots::files::client_mark;
-use crate::slots::files::names;
-use crate::slots::files::overwrite;
-use crate::slots::files::read_positions;
-use crate::slots::files::remove_emptied;
-use crate::slots::files::remove_empty;
-use crate::slots::files::remove_unused;
-use crate::slots::files::write_destination;
-use crate::slots::files::write_positions;
-use crate::slots::files::write_slot_file;
+use crate::slots::files::{
+    ARENA_FILE, DAMAGED_ARENA_FILE, NOBODY, POSITIONS_FILE, SLOT_FILE, SPOOL_DIR_FILE,
+    UNREADABLE_ARENA_FILE, application_dir, client_mark, names, overwrite, read_positions,
+    remove_emptied, remove_empty, remove_unused, write_destination, write_positions,
+    write_slot_file,
+};
 use crate::slots::inherited::{self, LOSSES_FILE};
 use crate::slots::roots::random_instance;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
-use crate::sys::file;
+use crate::sys::faults::{Point, crash_point};
 use crate::sys::file::remove_if_exists;
 use crate::sys::lock::SlotLock;
-use crate::sys::process;
+use crate::sys::{file, process};
 
 /// The extension of a spool directory under construction, which hides it from scans for slots.
 pub(super) const UNFINISHED_EXTENSION: &str = "new";

@@ -3,18 +3,13 @@
 //! A dead process's last commit may have newer positions than its checkpoints. The spool is removed
 //! after delivery, so the adopting process first saves them in a file named after the slot.
 
-use std::fs;
-use std::io;
 use std::io::Write;
 use std::path::PathBuf;
+use std::{fs, io};
 
-use crate::common::ids::InstanceId;
-use crate::common::ids::PartId;
-use crate::common::ids::SourceId;
-use crate::common::ids::SourcePosition;
+use crate::common::ids::{InstanceId, PartId, SourceId, SourcePosition};
 use crate::slots::Slot;
-use crate::slots::files::SLOTS_DIR;
-use crate::slots::files::read_bounded;
+use crate::slots::files::{SLOTS_DIR, read_bounded};
 use crate::slots::slot::is_made;
 use crate::sys::file;
 use crate::sys::file::sync_directory;

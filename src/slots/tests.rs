@@ -5,25 +5,16 @@ use super::files::ARENA_FILE;
 use super::*;
 
 use std::fs;
-use std::io::Read;
-use std::io::Write;
-use std::process::Command;
-use std::process::Stdio;
+use std::io::{Read, Write};
+use std::process::{Command, Stdio};
 
 use crate::common::ids::InstanceId;
-use crate::config::Adopter;
-use crate::config::Config;
-use crate::slots::files::NOBODY;
-use crate::slots::files::SLOT_FILE;
-use crate::slots::files::read_names;
-use crate::slots::files::write_slot_file;
-use crate::slots::slot::UNFINISHED_EXTENSION;
-use crate::slots::slot::unfinished_extension;
+use crate::config::{Adopter, Config};
+use crate::slots::files::{NOBODY, SLOT_FILE, read_names, write_slot_file};
+use crate::slots::slot::{UNFINISHED_EXTENSION, unfinished_extension};
 use crate::spool;
-use crate::sys::file;
-use crate::sys::lock::LOCK_FILE;
-use crate::sys::lock::SlotLock;
-use crate::sys::process;
+use crate::sys::lock::{LOCK_FILE, SlotLock};
+use crate::sys::{file, process};
 
 fn adopt_all(roots: &Roots) -> Vec<Slot> {
     roots.make_slots_of_lost_rings();

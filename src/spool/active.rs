@@ -9,28 +9,17 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::common::ids::InstanceId;
-use crate::common::ids::PartId;
-use crate::common::ids::SourcePosition;
+use crate::common::ids::{InstanceId, PartId, SourcePosition};
 use crate::spool::format;
-use crate::spool::format::Address;
-use crate::spool::format::DATA_START;
-use crate::spool::format::FRAME_WORDS_BYTES;
-use crate::spool::format::FrameHeader;
-use crate::spool::format::GROUP_HEADER_BYTES;
-use crate::spool::format::GroupHeader;
-use crate::spool::store::CopiedRange;
-use crate::spool::store::StoreWriter;
-use crate::spool::types::Batch;
-use crate::spool::types::CommitError;
-use crate::spool::types::GROUP_BYTES_MAX;
-use crate::spool::types::Group;
+use crate::spool::format::{
+    Address, DATA_START, FRAME_WORDS_BYTES, FrameHeader, GROUP_HEADER_BYTES, GroupHeader,
+};
+use crate::spool::store::{CopiedRange, StoreWriter};
+use crate::spool::types::{Batch, CommitError, GROUP_BYTES_MAX, Group};
 use crate::spool::writer::Next;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
+use crate::sys::faults::{Point, crash_point};
 
 /// The segment that groups are appended to.
 #[derive(Debug)]

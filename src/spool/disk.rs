@@ -2,19 +2,14 @@
 //! any write.
 
 use std::fmt::Debug;
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
-use std::os::unix::fs::FileExt;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::fs::{File, OpenOptions};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 use crate::spool::store::StoreKind;
-use crate::spool::types::Options;
-use crate::spool::types::Sync;
+use crate::spool::types::{Options, Sync};
 use crate::sys::file;
 use crate::sys::file::FileSystem;
 use crate::sys::mapping::Mapping;

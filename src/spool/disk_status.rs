@@ -1,9 +1,7 @@
 //! The state of a spool's disk, shared by the writer, the reader and the statistics.
 
 use std::fmt::Display;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::sys::mutex::Mutex;
 

@@ -12,18 +12,12 @@ use std::io;
 
 use crate::common::checksum;
 use crate::common::ids::InstanceId;
-use crate::common::loss::Cause;
-use crate::common::loss::Loss;
-use crate::spool::disk::Directory;
-use crate::spool::disk::DiskFile;
-use crate::spool::disk::is_transient_error;
-use crate::spool::disk::retry_read;
-use crate::spool::format::array_at;
-use crate::spool::format::u32_at;
-use crate::spool::format::u64_at;
-use crate::spool::format::{COUNT_MAX, STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED};
-use crate::spool::lost::LostRanges;
-use crate::spool::lost::RANGES_MAX;
+use crate::common::loss::{Cause, Loss};
+use crate::spool::disk::{Directory, DiskFile, is_transient_error, retry_read};
+use crate::spool::format::{
+    COUNT_MAX, STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED, array_at, u32_at, u64_at,
+};
+use crate::spool::lost::{LostRanges, RANGES_MAX};
 use crate::spool::types::DROP_REASONS_MAX;
 
 /// The file's name in the spool's directory.
@@ -253,8 +247,7 @@ mod tests {
     use std::sync::Arc;
 
     use crate::spool::disk::SystemDisk;
-    use crate::spool::types::Options;
-    use crate::spool::types::Sync;
+    use crate::spool::types::{Options, Sync};
 
     use crate::common::loss::DropReason;
 

@@ -5,9 +5,7 @@
 
 use std::ops::Range;
 
-use crate::common::loss::Cause;
-use crate::common::loss::DropReason;
-use crate::common::loss::Loss;
+use crate::common::loss::{Cause, DropReason, Loss};
 
 pub(crate) const RANGES_MAX: usize = 64;
 

@@ -5,12 +5,10 @@
 //! is reused, up to a limit.
 
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::spool::disk::Directory;
-use crate::spool::disk::Disk;
+use crate::spool::disk::{Directory, Disk};
 
 pub(crate) const QUARANTINE_DIR: &str = "quarantine";
 

@@ -14,48 +14,27 @@
 //! Only the headers and the newest non-empty segment are read, however large the backlog. New
 //! groups always go to a new segment.
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::common::ids::InstanceId;
 use crate::common::sort::Sort;
 use crate::spool::compact::Summary;
-use crate::spool::disk::Directory;
-use crate::spool::disk::Disk;
-use crate::spool::disk::is_transient_error;
-use crate::spool::disk::retry_read;
-use crate::spool::format::Address;
-use crate::spool::format::COMMITTED;
-use crate::spool::format::COUNT_MAX;
-use crate::spool::format::DATA_START;
-use crate::spool::format::SEGMENT_HEADER_BYTES;
-use crate::spool::format::SegmentHeader;
-use crate::spool::format::SegmentHeaderFault;
-use crate::spool::format::array_at;
-use crate::spool::format::committed_bytes;
-use crate::spool::format::u64_at;
-use crate::spool::ledger::LEDGER_FILE;
-use crate::spool::ledger::Ledger;
+use crate::spool::disk::{Directory, Disk, is_transient_error, retry_read};
+use crate::spool::format::{
+    Address, COMMITTED, COUNT_MAX, DATA_START, SEGMENT_HEADER_BYTES, SegmentHeader,
+    SegmentHeaderFault, array_at, committed_bytes, u64_at,
+};
+use crate::spool::ledger::{LEDGER_FILE, Ledger};
 use crate::spool::quarantine::Quarantine;
 use crate::spool::relocate::COPY_FILE;
-use crate::spool::scan::Sections;
-use crate::spool::scan::TailScan;
-use crate::spool::segment::NEW_SEGMENT_FILE;
-use crate::spool::segment::SEGMENT_EXTENSION;
-use crate::spool::segment::Segment;
-use crate::spool::segment::segment_name;
-use crate::spool::segment_state::SegmentState;
-use crate::spool::segment_state::{Content, LogPosition};
-use crate::spool::types::Report;
-use crate::spool::types::SetAside;
-use crate::spool::types::SetAsideReason;
-use crate::spool::types::SpoolError;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
+use crate::spool::scan::{Sections, TailScan};
+use crate::spool::segment::{NEW_SEGMENT_FILE, SEGMENT_EXTENSION, Segment, segment_name};
+use crate::spool::segment_state::{Content, LogPosition, SegmentState};
+use crate::spool::types::{Report, SetAside, SetAsideReason, SpoolError};
+use crate::sys::faults::{Point, crash_point};
 
 /// The largest segment that is read; [`Options`](super::Options) allow no larger one.
 pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;

@@ -9,10 +9,8 @@ use std::io;
 use std::path::Path;
 
 use crate::spool::disk::Directory;
-use crate::spool::segment::Segment;
-use crate::spool::segment::segment_name;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
+use crate::spool::segment::{Segment, segment_name};
+use crate::sys::faults::{Point, crash_point};
 
 /// The name of a copy until it is complete.
 pub(crate) const COPY_FILE: &str = "copy.new";

@@ -6,26 +6,17 @@
 //! in a damaged group. Above it, only complete groups count, because the records of a partial group
 //! are still in the rings.
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use crate::common::ids::PartId;
-use crate::common::ids::SourcePosition;
+use crate::common::ids::{PartId, SourcePosition};
 use crate::spool::format;
-use crate::spool::format::ALIGNMENT;
-use crate::spool::format::Address;
-use crate::spool::format::DATA_START;
-use crate::spool::format::FRAME_HEADER_BYTES;
-use crate::spool::format::FRAME_TOPIC;
-use crate::spool::format::FrameHeader;
-use crate::spool::format::GROUP_HEADER_BYTES;
-use crate::spool::format::GroupHeader;
-use crate::spool::format::SEND_STATE_WORDS;
-use crate::spool::format::array_at;
+use crate::spool::format::{
+    ALIGNMENT, Address, DATA_START, FRAME_HEADER_BYTES, FRAME_TOPIC, FrameHeader,
+    GROUP_HEADER_BYTES, GroupHeader, SEND_STATE_WORDS, array_at,
+};
 use crate::spool::types::SendState;
-use crate::sys::faults::Canary;
-use crate::sys::faults::is_broken;
+use crate::sys::faults::{Canary, is_broken};
 
 /// The bytes of a segment file. A scan never requests the mutable words of a valid frame.
 pub trait ScanSource {

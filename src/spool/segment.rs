@@ -6,37 +6,23 @@
 //! * A released segment keeps its name and header until [`FreeSegment::activate`] gives it the next
 //!   number. A crash after any step of that is safe.
 
-use std::fs;
-use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::OnceLock;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::sync::atomic::fence;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering, fence};
+use std::sync::{Arc, OnceLock};
+use std::{fs, io};
 
-use crate::spool::disk::Directory;
-use crate::spool::disk::Disk;
-use crate::spool::format;
-use crate::spool::format::Address;
-use crate::spool::format::COMMITTED;
-use crate::spool::format::DATA_START;
-use crate::spool::format::FRAME_SEND_STATES;
-use crate::spool::format::FRAME_STATE;
-use crate::spool::format::FRAME_WORDS_BYTES;
-use crate::spool::format::SegmentHeader;
-use crate::spool::scan;
+use crate::spool::disk::{Directory, Disk};
+use crate::spool::format::{
+    Address, COMMITTED, DATA_START, FRAME_SEND_STATES, FRAME_STATE, FRAME_WORDS_BYTES,
+    SegmentHeader,
+};
 use crate::spool::scan::ScanSource;
-use crate::spool::store::CopiedRange;
-use crate::spool::store::Store;
-use crate::spool::store::StoreReader;
-use crate::spool::store::StoreWriter;
+use crate::spool::store::{CopiedRange, Store, StoreReader, StoreWriter};
 use crate::spool::types::SendState;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
+use crate::spool::{format, scan};
+use crate::sys::faults::{Point, crash_point};
 
 /// Extension of a segment file.
 pub(crate) const SEGMENT_EXTENSION: &str = "seg";

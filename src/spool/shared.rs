@@ -3,19 +3,14 @@
 //! Only the writer stores to the atomics, except for the two counters of file sizes.
 
 use std::ops::Range;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crossbeam_queue::ArrayQueue;
-use crossbeam_queue::SegQueue;
+use crossbeam_queue::{ArrayQueue, SegQueue};
 
 use crate::spool::disk_status::DiskStatus;
-use crate::spool::segment::FreeSegment;
-use crate::spool::segment::Segment;
+use crate::spool::segment::{FreeSegment, Segment};
 use crate::spool::store::CopiedRange;
 use crate::sys::mutex::Mutex;
 

@@ -19,15 +19,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::spool::disk::Directory;
-use crate::spool::disk::DiskFile;
-use crate::spool::format::COMMITTED;
-use crate::spool::format::DATA_START;
-use crate::sys::append::AppendReader;
-use crate::sys::append::AppendWriter;
-use crate::sys::append::append_pair;
-use crate::sys::file::FileSystem;
-use crate::sys::file::FileSystemKind;
+use crate::spool::disk::{Directory, DiskFile};
+use crate::spool::format::{COMMITTED, DATA_START};
+use crate::sys::append::{AppendReader, AppendWriter, append_pair};
+use crate::sys::file::{FileSystem, FileSystemKind};
 use crate::sys::mapping::Mapping;
 use crate::sys::mutex::Mutex;
 

@@ -1,19 +1,15 @@
 //! The options, values and errors of the spool's interface.
 
-use std::fmt;
-use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::{fmt, io};
 
-use crate::spool::format::DATA_START;
-use crate::spool::format::{STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED};
+use crate::spool::format::{DATA_START, STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED};
 use crate::spool::recovery::SEGMENT_BYTES_MAX;
 
 pub(crate) use crate::common::ids::BATCH_HEADER_BYTES;
-use crate::common::ids::InstanceId;
-use crate::common::ids::SourcePosition;
-pub(crate) use crate::common::loss::DROP_REASONS_MAX;
-pub(crate) use crate::common::loss::DropReason;
+use crate::common::ids::{InstanceId, SourcePosition};
+pub(crate) use crate::common::loss::{DROP_REASONS_MAX, DropReason};
 use crate::spool::origin::Origin;
 use crate::spool::store::StoreKind;
 pub use crate::sys::file::Sync;

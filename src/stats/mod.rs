@@ -5,8 +5,7 @@
 
 use std::fmt;
 use std::sync::MutexGuard;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::common::ids::Moment;
 use crate::common::warning::WEB_PAGE_WARNING;

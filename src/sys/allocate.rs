@@ -2,19 +2,15 @@
 //!
 //! With a sparse file, a full disk would raise SIGBUS in a mapping, or fail a later `pwrite`.
 
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{File, OpenOptions};
 use std::mem::MaybeUninit;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::{fs, io};
 
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
+use crate::sys::faults::{Point, crash_point};
 use crate::sys::file::open_private;
-use crate::sys::os;
-use crate::sys::signals;
+use crate::sys::{os, signals};
 
 /// The bytes per `fallocate` call, which take about 0.3 ms on tmpfs.
 const PIECE_BYTES: usize = 1 << 20;
@@ -127,8 +123,7 @@ fn file_bytes_limit() -> io::Result<u64> {
 mod tests {
     use super::*;
     use std::os::unix::fs::MetadataExt;
-    use std::sync::atomic::AtomicU32;
-    use std::sync::atomic::Ordering;
+    use std::sync::atomic::{AtomicU32, Ordering};
 
     #[test]
     fn what_is_given_back_keeps_its_length_and_no_block() {

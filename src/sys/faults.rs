@@ -120,11 +120,9 @@ pub(crate) use enabled::is_broken;
 #[cfg(feature = "crash_points")]
 mod enabled {
     use std::sync::OnceLock;
-    use std::sync::atomic::AtomicU32;
-    use std::sync::atomic::Ordering;
+    use std::sync::atomic::{AtomicU32, Ordering};
 
-    use super::Canary;
-    use super::Point;
+    use super::{Canary, Point};
 
     struct Selection {
         crash_at: Option<(Point, u32)>,

@@ -6,10 +6,7 @@
 //! it, so an atfork handler is always registered too. There, `_Fork` and `clone` go unnoticed.
 
 use std::ptr;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicPtr;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU64, Ordering};
 
 use memmap2::MmapOptions;
 

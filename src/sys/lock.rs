@@ -6,19 +6,15 @@
 //! descriptor. With `flock` or OFD locks, the child would keep the lock alive.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::fs::File;
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{File, OpenOptions};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::MutexGuard;
+use std::{fs, io};
 
 use crate::sys::descriptor::Descriptor;
-use crate::sys::file::check_own_file;
-use crate::sys::file::open_private;
+use crate::sys::file::{check_own_file, open_private};
 use crate::sys::file_id::FileId;
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
@@ -172,10 +168,8 @@ fn is_locked_by_another(file: &File) -> io::Result<bool> {
 mod tests {
     use super::*;
     use std::env;
-    use std::io::Read;
-    use std::io::Write;
-    use std::process::Command;
-    use std::process::Stdio;
+    use std::io::{Read, Write};
+    use std::process::{Command, Stdio};
 
     const CHILD_DIR: &str = "LOGDRIVE_TEST_LOCK_DIR";
 

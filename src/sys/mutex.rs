@@ -2,8 +2,7 @@
 //!
 //! The guarded data must be valid at every step, because it stays in use after a panic.
 
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// [`std::sync::Mutex`] without poison.
@@ -54,8 +53,7 @@ impl Condvar {
 mod tests {
     use super::*;
 
-    use std::panic::AssertUnwindSafe;
-    use std::panic::catch_unwind;
+    use std::panic::{AssertUnwindSafe, catch_unwind};
 
     #[test]
     fn a_panic_leaves_the_value_to_the_next_holder() {

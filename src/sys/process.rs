@@ -88,10 +88,8 @@ fn outside(line: &str, user: u64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read as _;
-    use std::io::Write as _;
-    use std::process::Command;
-    use std::process::Stdio;
+    use std::io::{Read as _, Write as _};
+    use std::process::{Command, Stdio};
 
     use super::*;
 

@@ -5,8 +5,7 @@
 
 use std::marker::PhantomData;
 use std::ptr;
-use std::sync::atomic::AtomicPtr;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicPtr, Ordering};
 
 /// A boxed value that can be set once, by any thread.
 #[derive(Debug)]

@@ -10,16 +10,12 @@
 use std::ffi::CString;
 use std::io;
 use std::mem::MaybeUninit;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
-use std::sync::Arc;
-use std::sync::OnceLock;
-use std::sync::atomic::Ordering;
-use std::sync::atomic::fence;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{Ordering, fence};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::sys::mutex::Condvar;
-use crate::sys::mutex::Mutex;
+use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::os;
 
 /// The standard library's default stack size. The host's own default could be too small.

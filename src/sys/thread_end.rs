@@ -70,8 +70,7 @@ extern "C" fn end(hook: *mut libc::c_void) {
 mod tests {
     use super::*;
 
-    use std::sync::atomic::AtomicU32;
-    use std::sync::atomic::Ordering;
+    use std::sync::atomic::{AtomicU32, Ordering};
 
     static ENDED: AtomicU32 = AtomicU32::new(0);
 

@@ -15,9 +15,6 @@ pub(crate) mod resolver;
 pub(crate) mod socket;
 pub(crate) mod tls;
 
-pub(crate) use poller::Poller;
-pub(crate) use poller::Waker;
-pub(crate) use resolver::Resolved;
-pub(crate) use resolver::Resolver;
-pub(crate) use socket::Socket;
-pub(crate) use socket::SocketOptions;
+pub(crate) use poller::{Poller, Waker};
+pub(crate) use resolver::{Resolved, Resolver};
+pub(crate) use socket::{Socket, SocketOptions};

@@ -4,9 +4,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::ToSocketAddrs;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 
 use crate::common::ids::EndpointId;

@@ -8,10 +8,8 @@
 //! * `MSG_NOSIGNAL` keeps a write to a reset socket from killing the host with SIGPIPE.
 
 use std::io;
-use std::io::IoSlice;
-use std::io::Read;
-use std::net::Shutdown;
-use std::net::SocketAddr;
+use std::io::{IoSlice, Read};
+use std::net::{Shutdown, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,11 +17,7 @@ use std::time::Duration;
 use mio::net::TcpStream;
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
-use socket2::Domain;
-use socket2::Protocol;
-use socket2::SockRef;
-use socket2::TcpKeepalive;
-use socket2::Type;
+use socket2::{Domain, Protocol, SockRef, TcpKeepalive, Type};
 
 use crate::sys::descriptor::Descriptor;
 use crate::sys::os;

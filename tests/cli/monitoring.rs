@@ -1,23 +1,16 @@
 //! What people and Prometheus see of programs that log, and of receivers that keep house.
 
 use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::ReceiverProcess;
-use crate::support::http_get;
-use crate::support::lasting_address;
-use crate::support::logdrive;
 use crate::support::process::logdrive_on_terminal;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, http_get, lasting_address, logdrive, wait};
 
 /// A program that logs what it is told; killed when dropped.
 struct Program(Child);

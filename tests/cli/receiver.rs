@@ -4,24 +4,13 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use logdrive::receiver::Options;
-use logdrive::receiver::Receiver;
-use logdrive::receiver::ReceiverError;
-use logdrive::receiver::Refusal;
-use logdrive::receiver::StoreError;
-use logdrive::receiver::Sync;
+use logdrive::receiver::{Options, Receiver, ReceiverError, Refusal, StoreError, Sync};
 
-use crate::support::Client;
-use crate::support::DEADLINE;
-use crate::support::ReceiverProcess;
-use crate::support::Spec;
-use crate::support::cat;
-use crate::support::logdrive;
+use crate::support::{Client, DEADLINE, ReceiverProcess, Spec, cat, logdrive};
 
 fn options(dir: &Path) -> Options {
     Options::new("127.0.0.1:0".parse().unwrap(), dir.join("r"))

@@ -2,30 +2,17 @@
 
 use std::fs;
 use std::fs::File;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Read;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::time::SystemTime;
 
-use logdrive::batch::Builder;
-use logdrive::batch::Codec;
-use logdrive::batch::Record;
-use logdrive::batch::RecordHeader;
-use logdrive::receiver::Options;
-use logdrive::receiver::Receiver;
+use logdrive::batch::{Builder, Codec, Record, RecordHeader};
+use logdrive::receiver::{Options, Receiver};
 
-use crate::support::Client;
-use crate::support::DEADLINE;
-use crate::support::Spec;
-use crate::support::cat;
-use crate::support::logdrive;
 use crate::support::process::logdrive_on_terminal;
+use crate::support::{Client, DEADLINE, Spec, cat, logdrive};
 
 /// A process that ends with its test, however that ends.
 struct Killed(Child);

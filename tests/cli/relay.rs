@@ -2,33 +2,18 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use logdrive::Config;
-use logdrive::Severity;
 use logdrive::batch::Codec;
-use logdrive::receiver::Acknowledge;
-use logdrive::receiver::Forward;
-use logdrive::receiver::Options;
-use logdrive::receiver::Receiver;
+use logdrive::receiver::{Acknowledge, Forward, Options, Receiver};
+use logdrive::{Config, Severity};
 
-use crate::support::Client;
-use crate::support::ReceiverProcess;
-use crate::support::Spec;
-use crate::support::lasting_address;
 use crate::support::random::Random;
-use crate::support::scripted::INVALID_RECORD;
-use crate::support::scripted::LATER;
-use crate::support::scripted::MISSING_TOPIC;
-use crate::support::scripted::ScriptedReceiver;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::scripted::{INVALID_RECORD, LATER, MISSING_TOPIC, ScriptedReceiver};
+use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
+use crate::support::{Client, ReceiverProcess, Spec, lasting_address, wait};
 
 /// Nothing is dropped: producers wait, and so does the relay.
 const WAITING: &str = "batch.bytes=8KiB&linger=2ms&ring.full=block&ring.full_deadline=1m\

@@ -3,18 +3,13 @@
 use std::io::Write;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Output;
-use std::process::Stdio;
+use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 use logdrive::clock::Clock;
 
-use crate::support::DEADLINE;
-use crate::support::ReceiverProcess;
-use crate::support::logdrive;
 use crate::support::site::slots_below;
+use crate::support::{DEADLINE, ReceiverProcess, logdrive};
 
 /// A `logdrive ship` that reads what it is told; killed when dropped.
 struct Ship {

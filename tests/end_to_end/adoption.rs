@@ -2,26 +2,15 @@
 //! within a shared quota, and with evictions reported.
 
 use std::collections::BTreeSet;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Severity;
+use logdrive::{Client, Severity};
 
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
-use crate::support::oracle;
-use crate::support::scripted::LATER;
-use crate::support::scripted::Lie;
-use crate::support::scripted::ScriptedReceiver;
-use crate::support::site::Site;
-use crate::support::site::bytes_below;
-use crate::support::site::cat_lines;
-use crate::support::site::refusal_reports;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::scripted::{LATER, Lie, ScriptedReceiver};
+use crate::support::site::{Site, bytes_below, cat_lines, refusal_reports, verify};
+use crate::support::{ReceiverProcess, lasting_address, oracle, wait};
 
 /// Leaves an orphaned spool with the records that `log` logs.
 fn leave(site: &Site, options: &str, log: impl Fn(&Client)) {

@@ -3,22 +3,13 @@
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use logdrive::Client;
-use logdrive::Code;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Code, Config, Severity};
 
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
-use crate::support::site::Site;
-use crate::support::site::cat;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, cat, cat_lines, verify};
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 #[test]
 fn a_wrong_option_is_named_with_its_value_and_range_and_nothing_starts() {

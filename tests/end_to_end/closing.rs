@@ -2,23 +2,13 @@
 
 use std::time::Duration;
 
-use logdrive::Code;
-use logdrive::Severity;
 use logdrive::clock::Clock;
+use logdrive::{Code, Severity};
 
-use crate::support::LOSS_REPORT;
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
 use crate::support::random::Random;
-use crate::support::scripted::LATER;
-use crate::support::scripted::ScriptedReceiver;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::cat_lines;
-use crate::support::site::refusal_reports;
-use crate::support::site::run;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::scripted::{LATER, ScriptedReceiver};
+use crate::support::site::{Site, assert_same_lines, cat_lines, refusal_reports, run, verify};
+use crate::support::{LOSS_REPORT, ReceiverProcess, lasting_address, wait};
 
 fn lines(from: u64, to: u64) -> Vec<Vec<u8>> {
     (from..to).map(|number| format!("line {number}").into_bytes()).collect()

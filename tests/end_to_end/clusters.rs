@@ -4,14 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
-use crate::support::scripted::LATER;
-use crate::support::scripted::Lie;
-use crate::support::scripted::ScriptedReceiver;
-use crate::support::scripted::Seen;
+use crate::support::scripted::{LATER, Lie, ScriptedReceiver, Seen};
 use crate::support::site::Site;
 use crate::support::wait;
 

@@ -1,24 +1,15 @@
 //! `logdrive spool --dead-letters DIR --to URL`: each record arrives once, however a replay ends.
 
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Output;
-use std::process::Stdio;
+use std::process::{Child, Command, Output, Stdio};
 
 use serde_json::json;
 
 use crate::ship::Shipping;
-use crate::support::LOSS_REPORT;
-use crate::support::ReceiverProcess;
 use crate::support::endpoint::Endpoint;
-use crate::support::inspect_spool;
-use crate::support::lasting_address;
-use crate::support::scripted::INVALID_RECORD;
-use crate::support::scripted::LATER;
-use crate::support::scripted::ScriptedReceiver;
+use crate::support::scripted::{INVALID_RECORD, LATER, ScriptedReceiver};
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{LOSS_REPORT, ReceiverProcess, inspect_spool, lasting_address, wait};
 
 /// Leaves the letters `one`, `two` and `three` of an ended application, beside loss reports.
 fn refuse_three(site: &Site, arguments: &[&str]) {

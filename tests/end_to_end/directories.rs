@@ -5,18 +5,11 @@ use std::fs;
 use std::process::Command;
 use std::sync::mpsc;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Event;
+use logdrive::{Client, Config, Event};
 
 use crate::ship::Shipping;
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::cat_lines;
-use crate::support::site::run;
-use crate::support::wait;
+use crate::support::site::{Site, assert_same_lines, cat_lines, run};
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const LINES: usize = 1_500;
 

@@ -3,15 +3,10 @@
 
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Code;
-use logdrive::Config;
-use logdrive::Severity;
-use logdrive::Snapshot;
+use logdrive::{Client, Code, Config, Severity, Snapshot};
 
 use crate::support::scale::scaled;
-use crate::support::scripted::Lie;
-use crate::support::scripted::ScriptedReceiver;
+use crate::support::scripted::{Lie, ScriptedReceiver};
 use crate::support::site::Site;
 use crate::support::wait;
 

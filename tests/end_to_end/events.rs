@@ -1,23 +1,15 @@
 //! Events delivered to the application: receivers going up and down, a full spool, losses and
 //! adoption.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::OnceLock;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Event;
-use logdrive::Severity;
+use logdrive::{Client, Config, Event, Severity};
 
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
-use crate::support::scripted::LATER;
-use crate::support::scripted::ScriptedReceiver;
+use crate::support::scripted::{LATER, ScriptedReceiver};
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 /// The events received so far.
 #[derive(Clone, Default)]

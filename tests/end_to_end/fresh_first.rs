@@ -3,21 +3,14 @@
 
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Severity;
-use logdrive::batch::RecordIter;
-use logdrive::batch::identity;
+use logdrive::batch::{RecordIter, identity};
 use logdrive::clock::Clock;
 use logdrive::inspect::source;
 use logdrive::internals::log_files::Found;
+use logdrive::{Client, Severity};
 
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 /// Batches go one by one, 32 KiB each, so that a backlog takes its time.
 const ONE_BY_ONE: &str = "codec=none&batch.bytes=32KiB&linger=1ms&lanes=1\

@@ -4,14 +4,10 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use logdrive::Client;
-use logdrive::Severity;
+use logdrive::{Client, Severity};
 
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
-use crate::support::site::Site;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, verify};
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const OPTIONS: &str = "codec=none&spool.segment_bytes=4MiB&spool.memory_bytes_max=8MiB&poll.idle=5ms\
     &ring.bytes_max=1MiB&ring.full=block&ring.full_deadline=500ms";

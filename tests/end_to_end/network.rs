@@ -4,21 +4,13 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::PathBuf;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
 use crate::support::proxy::Proxy;
 use crate::support::random::Random;
-use crate::support::scripted::Lie;
-use crate::support::scripted::ScriptedReceiver;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::scripted::{Lie, ScriptedReceiver};
+use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const OPTIONS: &str =
     "batch.bytes=8KiB&linger=2ms&ring.full=block&ring.full_deadline=1m&spool.full=block";

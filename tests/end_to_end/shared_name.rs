@@ -1,26 +1,14 @@
 //! Two concurrent processes with the same name. Kills are tested in tests/faults/kill.rs.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Code;
-use logdrive::Config;
-use logdrive::Event;
-use logdrive::Severity;
+use logdrive::{Client, Code, Config, Event, Severity};
 
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
-use crate::support::oracle;
-use crate::support::site::Site;
-use crate::support::site::bytes_below;
-use crate::support::site::cat_lines;
-use crate::support::site::run;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, bytes_below, cat_lines, run, verify};
+use crate::support::{ReceiverProcess, lasting_address, oracle, wait};
 
 /// The spool waits rather than drops; the application blocks then, and the kill finds it blocked.
 const NEVER_DROP: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB";

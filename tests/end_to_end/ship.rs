@@ -2,27 +2,15 @@
 
 use std::fs;
 use std::fs::File;
-use std::io::Read;
-use std::io::Write;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
-use crate::support::lines;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::bytes_below;
-use crate::support::site::cat_lines;
-use crate::support::site::run;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, assert_same_lines, bytes_below, cat_lines, run, verify};
+use crate::support::{ReceiverProcess, lasting_address, lines, wait};
 
 /// A `logdrive ship`; killed when dropped.
 pub struct Shipping(pub Child);

@@ -2,23 +2,13 @@
 //! rejected.
 
 use std::fs::File;
-use std::io::Read;
-use std::io::Write;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::io::{Read, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::ship::Shipping;
-use crate::ship::field;
-use crate::ship::named_pipe;
-use crate::support::LOSS_REPORT;
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
+use crate::ship::{Shipping, field, named_pipe};
 use crate::support::scripted::ScriptedReceiver;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::cat_lines;
-use crate::support::site::run;
-use crate::support::wait;
+use crate::support::site::{Site, assert_same_lines, cat_lines, run};
+use crate::support::{LOSS_REPORT, ReceiverProcess, lasting_address, wait};
 
 /// More than the spool and the rings hold, so that everything waits for receivers.
 const MUCH: usize = 24 << 20;

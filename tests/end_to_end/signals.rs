@@ -3,19 +3,12 @@
 #![allow(unsafe_code, reason = "a signal handler is C's")]
 
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use logdrive::Code;
-use logdrive::Logger;
-use logdrive::Severity;
+use logdrive::{Code, Logger, Severity};
 
-use crate::support::ReceiverProcess;
-use crate::support::site::Site;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, cat_lines, verify};
+use crate::support::{ReceiverProcess, wait};
 
 static LOGGER: OnceLock<Logger> = OnceLock::new();
 static LOGGED: AtomicU64 = AtomicU64::new(0);

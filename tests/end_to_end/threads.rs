@@ -4,14 +4,10 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Barrier;
 
-use logdrive::Logger;
-use logdrive::Severity;
+use logdrive::{Logger, Severity};
 
-use crate::support::ReceiverProcess;
-use crate::support::site::Site;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, cat_lines, verify};
+use crate::support::{ReceiverProcess, wait};
 
 #[test]
 fn two_thousand_short_threads_lose_nothing() {

@@ -2,16 +2,12 @@
 
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
 use crate::support::application::Application;
-use crate::support::oracle;
-use crate::support::scripted::MISSING_TOPIC;
-use crate::support::scripted::ScriptedReceiver;
+use crate::support::scripted::{MISSING_TOPIC, ScriptedReceiver};
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{oracle, wait};
 
 /// Each record becomes its own batch.
 const OPTIONS: &str = "linger=1ms&batch.records_max=1";

@@ -5,21 +5,14 @@ use std::fs;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::facade;
+use logdrive::{Client, Config, facade};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
-use crate::support::site::Site;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, cat_lines, verify};
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const THREADS: u64 = 4;
 /// Nothing is refused or dropped: whoever finds no room waits.

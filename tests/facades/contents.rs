@@ -1,16 +1,12 @@
 //! What a record carries: text, severity, target, values, spans.
 
 use log::Log;
-use logdrive::Client;
-use logdrive::Severity;
-use logdrive::facade;
+use logdrive::{Client, Severity, facade};
 use slog::o;
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::support::ReceiverProcess;
-use crate::support::site::Site;
-use crate::support::site::cat;
-use crate::support::wait;
+use crate::support::site::{Site, cat};
+use crate::support::{ReceiverProcess, wait};
 
 /// Logs by `log`; what arrived, a JSON object per line.
 fn logged(log: impl FnOnce(&Client)) -> Vec<String> {

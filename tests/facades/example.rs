@@ -1,20 +1,13 @@
 //! The example server logs every request, and its user gets all of them.
 
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Read;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use crate::support::ReceiverProcess;
-use crate::support::build::build;
-use crate::support::build::profile_dir;
-use crate::support::site::Site;
-use crate::support::site::cat;
-use crate::support::site::verify;
+use crate::support::build::{build, profile_dir};
+use crate::support::site::{Site, cat, verify};
 
 const REQUESTS: usize = 40;
 

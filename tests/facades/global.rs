@@ -13,9 +13,8 @@ use tracing_subscriber::layer::Context;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::support::ReceiverProcess;
 use crate::support::site::{Site, cat_lines};
-use crate::support::{logdrive, wait};
+use crate::support::{ReceiverProcess, logdrive, wait};
 
 const URL: &str = "FACADES_GLOBAL_URL";
 const SCENARIO: &str = "FACADES_GLOBAL_SCENARIO";

@@ -7,10 +7,8 @@ use logdrive::facade;
 use slog::o;
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::support::ReceiverProcess;
-use crate::support::site::Site;
-use crate::support::site::cat_lines;
-use crate::support::wait;
+use crate::support::site::{Site, cat_lines};
+use crate::support::{ReceiverProcess, wait};
 
 /// Logs, by every facade, while it is formatted.
 struct Nested {

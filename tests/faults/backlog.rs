@@ -2,27 +2,21 @@
 //! owner is killed; the next process must be ready at once, drain within a bounded memory, and log
 //! beside it.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use logdrive::clock::Clock;
 
-use crate::delivered;
 use crate::delivered::Delivered;
-use crate::host;
-use crate::host::Orders;
-use crate::host::Voice;
+use crate::host::{Orders, Voice};
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::scale::scaled;
-use crate::support::site;
 use crate::support::site::Site;
-use crate::support::wait;
 use crate::support::witness::Witness;
+use crate::support::{ReceiverProcess, lasting_address, site, wait};
+use crate::{delivered, host};
 
 const MIB: u64 = 1 << 20;
 /// Ten times what is promised, for a busy machine.

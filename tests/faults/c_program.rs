@@ -1,12 +1,10 @@
 //! C programs as hosts, linked to the C library as it is built for development.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use crate::support::build::build;
-use crate::support::build::profile_dir;
+use crate::support::build::{build, profile_dir};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -3,8 +3,7 @@
 //! sets the date.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use logdrive::inspect::source;
 use logdrive::internals::log_files::Found;
@@ -12,11 +11,10 @@ use logdrive::internals::log_files::Found;
 use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
 use crate::support::oracle::Tally;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, wait};
 
 const OPTIONS: &str =
     "name=application&spool.full=block&ring.full=block&ring.bytes_max=2MiB&linger=1ms";

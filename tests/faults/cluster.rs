@@ -6,35 +6,22 @@
 //! in it. Producer ids are counted from 0 in each cluster. What is appended lies in a directory as
 //! a receiver's, where readers find it.
 
-use std::collections::HashMap;
-use std::collections::VecDeque;
-use std::fs;
+use std::collections::{HashMap, VecDeque};
 use std::fs::File;
-use std::io;
 use std::io::Write;
-use std::net::Shutdown;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicI64;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::{fs, io};
 
 use logdrive::batch::Header;
 use logdrive::internals::log_files::layout;
 use logdrive::internals::outputs::kafka::broker;
-use logdrive::internals::outputs::kafka::broker::Broker;
-use logdrive::internals::outputs::kafka::broker::Handled;
-use logdrive::internals::outputs::kafka::broker::PartitionReply;
+use logdrive::internals::outputs::kafka::broker::{Broker, Handled, PartitionReply};
 use logdrive::internals::outputs::kafka::errors::ErrorCode;
 
-use crate::support::scripted::name_cluster;
-use crate::support::scripted::read_frame;
-use crate::support::scripted::start_thread;
+use crate::support::scripted::{name_cluster, read_frame, start_thread};
 
 /// So many batches of a producer are remembered.
 const REMEMBERED: usize = 5;

@@ -2,8 +2,7 @@
 //! recovery from it.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use logdrive::ids::InstanceId;
 use logdrive::inspect::spool;
@@ -12,14 +11,11 @@ use logdrive::internals::sys::faults::Point;
 use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
-use crate::support::application::Application;
-use crate::support::application::{SIDE_TOPIC, THREADS};
-use crate::support::lasting_address;
+use crate::support::application::{Application, SIDE_TOPIC, THREADS};
 use crate::support::oracle::Tally;
 use crate::support::random::Random;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &spool.sync=batch&poll.idle=5ms";

@@ -6,17 +6,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use logdrive::checksum::crc32c;
 use logdrive::ids::InstanceId;
 use logdrive::internals::spool;
-use logdrive::internals::spool::Batch;
-use logdrive::internals::spool::Group;
-use logdrive::internals::spool::Options;
-use logdrive::internals::spool::Resolution;
-use logdrive::internals::spool::StoreKind;
+use logdrive::internals::spool::{Batch, Group, Options, Resolution, StoreKind};
 use tempfile::TempDir;
 
 use crate::row::Row;

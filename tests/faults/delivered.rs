@@ -1,26 +1,19 @@
 //! What readers find in receivers' directories, for the oracle: records once, losses by name.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::path::PathBuf;
 
 use logdrive::batch::RecordIter;
 use logdrive::ids::InstanceId;
 use logdrive::inspect::account::Account;
-use logdrive::inspect::catalogue::Catalogue;
-use logdrive::inspect::catalogue::Entry;
-use logdrive::inspect::records;
+use logdrive::inspect::catalogue::{Catalogue, Entry};
 use logdrive::inspect::records::ReadError;
-use logdrive::inspect::source;
-use logdrive::inspect::survey;
 use logdrive::inspect::survey::Owner;
+use logdrive::inspect::{records, source, survey};
 use logdrive::internals::log_files::Found;
 
-use crate::support::oracle::Accepted;
-use crate::support::oracle::Oracle;
-use crate::support::oracle::Tally;
+use crate::support::oracle::{Accepted, Oracle, Tally};
 use crate::support::payload::Id;
 
 /// See the module's head.

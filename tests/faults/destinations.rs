@@ -8,12 +8,10 @@ use logdrive::internals::sys::faults::Point;
 use crate::delivered::Delivered;
 use crate::file_output;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 /// Without compression little is logged between two looks of the test.
 const OPTIONS: &str = "name=shop&spool.full=block&ring.full=block&ring.bytes_max=1MiB\

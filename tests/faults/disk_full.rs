@@ -8,18 +8,13 @@ use std::time::Duration;
 use logdrive::clock::Clock;
 
 use crate::delivered::Delivered;
-use crate::mount::Kind;
-use crate::mount::Mount;
-use crate::mount::run;
+use crate::mount::{Kind, Mount, run};
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::random::Random;
-use crate::support::site::Site;
-use crate::support::site::slots_below;
-use crate::support::wait;
+use crate::support::site::{Site, slots_below};
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &poll.idle=5ms";

@@ -5,29 +5,21 @@
 #![allow(unsafe_code, reason = "atexit and _exit are C's")]
 
 use std::cell::RefCell;
-use std::sync::Arc;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Code;
 use logdrive::clock::Clock;
+use logdrive::{Client, Code};
 
-use crate::c_program;
-use crate::delivered;
 use crate::delivered::Delivered;
-use crate::host;
-use crate::host::Orders;
-use crate::host::Voice;
+use crate::host::{Orders, Voice};
 use crate::row::Row;
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
-use crate::support::oracle::Accepted;
-use crate::support::oracle::Tally;
+use crate::support::oracle::{Accepted, Tally};
 use crate::support::random::Random;
 use crate::support::site::Site;
-use crate::support::wait;
 use crate::support::witness::Witness;
+use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::{c_program, delivered, host};
 
 const OPTIONS: &str =
     "name=exits&spool.full=block&ring.full=block&ring.bytes_max=2MiB&close.deadline=100ms";

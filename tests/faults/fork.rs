@@ -5,24 +5,20 @@
 
 #![allow(unsafe_code, reason = "a fork is unsafe by nature; the children here are ours")]
 
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use logdrive::Client;
 
-use crate::delivered;
 use crate::delivered::Delivered;
-use crate::host;
-use crate::host::Orders;
-use crate::host::Voice;
+use crate::host::{Orders, Voice};
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::oracle::Tally;
 use crate::support::random::Random;
 use crate::support::site::Site;
-use crate::support::wait;
 use crate::support::witness::Witness;
+use crate::support::{ReceiverProcess, wait};
+use crate::{delivered, host};
 
 const OPTIONS: &str = "name=forked&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none";
 /// Forks of one host; each has a grandchild.

@@ -1,16 +1,10 @@
 //! A process of ours that plays an application in a way of its own: this test binary, started again
 //! with the name of one test and its orders in the environment. Killed by an alarm where it hangs.
 
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Command;
-use std::process::Output;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
 
-use logdrive::Client;
-use logdrive::Code;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Code, Config, Severity};
 
 use crate::support::oracle::Accepted;
 use crate::support::payload::Texts;

@@ -10,11 +10,10 @@ use logdrive::ids::InstanceId;
 use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::site::Site;
+use crate::support::{ReceiverProcess, lasting_address};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=2MiB";
 const STARTERS: u32 = 8;

@@ -7,13 +7,11 @@ use crate::arena::ArenaFile;
 use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
-use crate::support::oracle::Accepted;
-use crate::support::oracle::Tally;
+use crate::support::oracle::{Accepted, Tally};
 use crate::support::random::Random;
 use crate::support::site::Site;
+use crate::support::{ReceiverProcess, lasting_address};
 
 /// Kills after which everything is made anew, so that nothing grows with the number of kills.
 const KILLS_PER_SITE: u64 = 25;

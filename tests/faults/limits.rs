@@ -4,14 +4,12 @@
 
 use std::process::Command;
 
-use crate::c_program;
-use crate::delivered;
-use crate::host;
 use crate::row::Row;
 use crate::support::ReceiverProcess;
 use crate::support::oracle::Tally;
 use crate::support::proxy::Proxy;
 use crate::support::site::Site;
+use crate::{c_program, delivered, host};
 
 const WAYS: [&str; 9] = [
     "resets",

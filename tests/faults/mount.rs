@@ -1,8 +1,7 @@
 //! File systems of the test's own: loop images, tmpfs, overlays, read-only mounts. Needs root.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;

@@ -1,25 +1,18 @@
 //! Fault 30: file systems where a mapping is no good place, or where nothing can be written.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
 use crate::delivered;
 use crate::delivered::Delivered;
-use crate::mount::Kind;
-use crate::mount::Mount;
+use crate::mount::{Kind, Mount};
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
 use crate::support::oracle::Tally;
-use crate::support::site::Site;
-use crate::support::site::slots_below;
-use crate::support::wait;
+use crate::support::site::{Site, slots_below};
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const OPTIONS: &str =
     "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&poll.idle=5ms";

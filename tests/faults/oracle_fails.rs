@@ -1,8 +1,6 @@
 //! The oracle can fail: each of its checks is shown one fault that only it finds.
 
-use crate::support::oracle::Accepted;
-use crate::support::oracle::Oracle;
-use crate::support::oracle::Tally;
+use crate::support::oracle::{Accepted, Oracle, Tally};
 use crate::support::payload::Texts;
 
 /// The verdict over these sequences of thread 0 of run 1, of which ten were accepted.

@@ -4,12 +4,10 @@
 use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 /// A small spool: what others log until the dead one's slot is gone has to be delivered, too.
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=2MiB\

@@ -5,28 +5,18 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use logdrive::checksum::crc32c;
 use logdrive::clock::Clock;
 use logdrive::ids::InstanceId;
 use logdrive::internals::spool;
-use logdrive::internals::spool::Batch;
-use logdrive::internals::spool::Group;
-use logdrive::internals::spool::Options;
-use logdrive::internals::spool::Resolution;
-use logdrive::internals::spool::Sync;
-use logdrive::internals::spool::Writer;
+use logdrive::internals::spool::{Batch, Group, Options, Resolution, Sync, Writer};
 use logdrive::internals::sys::file;
 use tempfile::TempDir;
 
-use crate::mount::Image;
-use crate::mount::Kind;
-use crate::mount::Mount;
-use crate::mount::run;
+use crate::mount::{Image, Kind, Mount, run};
 use crate::row::Row;
 use crate::support::oracle::Tally;
 use crate::support::wait;

@@ -4,11 +4,10 @@
 use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::site::Site;
+use crate::support::{ReceiverProcess, lasting_address};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB";
 const RECEIVERS: usize = 3;

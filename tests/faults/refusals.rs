@@ -7,12 +7,10 @@ use crate::arena::ArenaFile;
 use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
-use crate::support::application;
 use crate::support::application::Application;
-use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::site::Site;
+use crate::support::{ReceiverProcess, application, lasting_address};
 
 const OPTIONS: &str =
     "name=application&ring.full=refuse&ring.bytes_max=1MiB&codec=none&spool.bytes_max=16MiB";

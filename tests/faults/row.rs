@@ -5,8 +5,7 @@ use std::fs::File;
 use std::io::Write;
 
 use crate::support::oracle::Tally;
-use crate::support::random::Random;
-use crate::support::random::seed;
+use crate::support::random::{Random, seed};
 use crate::support::scale::scaled;
 
 const SEED: &str = "FAULTS_SEED";

@@ -2,39 +2,26 @@
 //! follows grow and are rotated in every usual way, also while nobody reads them, and while the
 //! receiver comes and goes.
 
-use std::fs;
 use std::fs::File;
-use std::io;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use std::thread;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use std::{fs, io, thread};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use logdrive::clock::Clock;
 use logdrive::ids::Moment;
 
-use crate::mount::Image;
-use crate::mount::Kind;
-use crate::mount::Mount;
+use crate::mount::{Image, Kind, Mount};
 use crate::row::Row;
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
-use crate::support::oracle::Accepted;
-use crate::support::oracle::Tally;
-use crate::support::oracle::judge_lines;
-use crate::support::payload::Id;
-use crate::support::payload::Texts;
+use crate::support::oracle::{Accepted, Tally, judge_lines};
+use crate::support::payload::{Id, Texts};
 use crate::support::random::Random;
-use crate::support::site;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, lasting_address, site, wait};
 
 const KILLS_PER_SITE: u64 = 20;
 const FILES: u16 = 3;

@@ -12,27 +12,19 @@ use std::ops::RangeInclusive;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 
-use logdrive::Client;
-use logdrive::Code;
-use logdrive::Config;
-use logdrive::Severity;
 use logdrive::internals::sys::faults::Point;
-use logdrive::receiver::Options;
-use logdrive::receiver::Receiver;
+use logdrive::receiver::{Options, Receiver};
+use logdrive::{Client, Code, Config, Severity};
 
-use crate::delivered;
 use crate::delivered::Delivered;
-use crate::host;
 use crate::host::Orders;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
 use crate::support::oracle::Tally;
 use crate::support::random::Random;
-use crate::support::site::Site;
-use crate::support::site::refusal_reports;
-use crate::support::wait;
+use crate::support::site::{Site, refusal_reports};
 use crate::support::witness::Witness;
+use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::{delivered, host};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&codec=none&poll.idle=5ms";
 /// Sizes of a chunk payload, a frame header and a record header (docs/file-formats.md).

@@ -1,23 +1,19 @@
 //! Faults 8 and 10: the n-th system call on our files fails, once or from then on, with every n and
 //! every error. The calls are intercepted in the application by a preloaded library (fail_calls.c).
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
 
 use crate::delivered::Delivered;
 use crate::row::Row;
-use crate::support::ReceiverProcess;
-use crate::support::application::Application;
-use crate::support::application::CLOSE_SECONDS;
-use crate::support::lasting_address;
+use crate::support::application::{Application, CLOSE_SECONDS};
 use crate::support::oracle::Tally;
 use crate::support::random::Random;
 use crate::support::scale::scaled;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &poll.idle=5ms";

@@ -3,28 +3,21 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use logdrive::clock::Clock;
 
-use crate::delivered;
 use crate::delivered::Delivered;
-use crate::host;
-use crate::host::Orders;
-use crate::host::Voice;
+use crate::host::{Orders, Voice};
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::application::Application;
-use crate::support::lasting_address;
-use crate::support::oracle::Accepted;
-use crate::support::oracle::Tally;
+use crate::support::oracle::{Accepted, Tally};
 use crate::support::random::Random;
-use crate::support::site::Site;
-use crate::support::site::slots_below;
-use crate::support::wait;
+use crate::support::site::{Site, slots_below};
 use crate::support::witness::Witness;
+use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::{delivered, host};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &poll.idle=5ms";

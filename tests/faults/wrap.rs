@@ -5,24 +5,15 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
-use logdrive::ids::InstanceId;
-use logdrive::ids::StreamId;
-use logdrive::internals::ring::Arena;
-use logdrive::internals::ring::Consumer;
-use logdrive::internals::ring::Options;
-use logdrive::internals::ring::Producer;
-use logdrive::internals::ring::Slice;
+use logdrive::ids::{InstanceId, StreamId};
 use logdrive::internals::ring::consumer::Limits;
+use logdrive::internals::ring::{Arena, Consumer, Options, Producer, Slice};
 use logdrive::internals::sender::Sequence;
 use logdrive::internals::sys::mapping::Mapping;
-use logdrive::record::Record;
-use logdrive::record::RecordView;
-use logdrive::record::Severity;
+use logdrive::record::{Record, RecordView, Severity};
 
 use crate::row::Row;
-use crate::support::oracle::Accepted;
-use crate::support::oracle::Oracle;
-use crate::support::oracle::Tally;
+use crate::support::oracle::{Accepted, Oracle, Tally};
 use crate::support::payload::Texts;
 use crate::support::site::Site;
 

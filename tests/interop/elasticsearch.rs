@@ -3,26 +3,19 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::Read;
-use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 
 use logdrive::{Client, Config, Severity};
 use serde_json::{Value, json};
 
-use crate::support::build::build;
-use crate::support::build::profile_dir;
-use crate::support::lasting_address;
-use crate::support::lines;
+use crate::support::build::{build, profile_dir};
 use crate::support::peers::peer_dir;
 use crate::support::scale::scaled;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{lasting_address, lines, wait};
 
 /// A node of OpenSearch; killed when dropped.
 struct Node {

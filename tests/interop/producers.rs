@@ -4,11 +4,8 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::support::ReceiverProcess;
-use crate::support::logdrive;
-use crate::support::peers::peer_dir;
-use crate::support::peers::python;
-use crate::support::peers::scripts_dir;
+use crate::support::peers::{peer_dir, python, scripts_dir};
+use crate::support::{ReceiverProcess, logdrive};
 
 /// Enough that a client sends several batches.
 const RECORDS: usize = 2_000;

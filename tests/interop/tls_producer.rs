@@ -4,14 +4,9 @@ use std::process::Command;
 
 use crate::support::certificates;
 use crate::support::certificates::Authority;
-use crate::support::peers::python;
-use crate::support::peers::scripts_dir;
-use crate::support::site::Site;
-use crate::support::site::cat_lines;
-use crate::support::tls::bundle;
-use crate::support::tls::encrypted;
-use crate::support::tls::shown;
-use crate::support::tls::start;
+use crate::support::peers::{python, scripts_dir};
+use crate::support::site::{Site, cat_lines};
+use crate::support::tls::{bundle, encrypted, shown, start};
 
 const RECORDS: usize = 1_000;
 

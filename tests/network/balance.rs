@@ -5,19 +5,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::namespace::Namespace;
-use crate::namespace::Peer;
-use crate::namespace::place;
-use crate::namespace::receiver;
-use crate::namespace::slack;
-use crate::producer::Producer;
-use crate::producer::check;
+use crate::namespace::{Namespace, Peer, place, receiver, slack};
+use crate::producer::{Producer, check};
 use crate::support::ReceiverProcess;
 use crate::support::peers::peer_dir;
-use crate::support::site::Site;
-use crate::support::site::bytes_below;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
+use crate::support::site::{Site, bytes_below, cat_lines, verify};
 
 const PRODUCERS: u64 = 4;
 /// The last one joins later.

@@ -2,26 +2,16 @@
 //! client follows every change without loss.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::namespace::Namespace;
-use crate::namespace::Peer;
-use crate::namespace::address;
-use crate::namespace::limit;
-use crate::namespace::place;
-use crate::namespace::receiver;
-use crate::producer::Producer;
-use crate::producer::check;
-use crate::support::ReceiverProcess;
+use crate::namespace::{Namespace, Peer, address, limit, place, receiver};
+use crate::producer::{Producer, check};
 use crate::support::peers::peer_dir;
 use crate::support::random::Random;
 use crate::support::scale::scaled;
-use crate::support::site::Site;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, cat_lines, verify};
+use crate::support::{ReceiverProcess, wait};
 
 const RECEIVERS: usize = 3;
 const RATE: u64 = 5_000;
@@ -227,13 +217,8 @@ fn nodes_of_zookeeper_are_followed() {
 #[cfg(feature = "zookeeper")]
 mod zookeeper {
     use super::*;
-    use std::io::BufRead;
-    use std::io::BufReader;
-    use std::io::Write;
-    use std::process::Child;
-    use std::process::ChildStdout;
-    use std::process::Command;
-    use std::process::Stdio;
+    use std::io::{BufRead, BufReader, Write};
+    use std::process::{Child, ChildStdout, Command, Stdio};
 
     /// tests/peers/zookeeper.py; ends with its standard input.
     pub struct Server {

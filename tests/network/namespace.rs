@@ -3,16 +3,12 @@
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::support::ReceiverProcess;
 use crate::support::peers::peer_dir;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, wait};
 
 static NUMBER: AtomicU32 = AtomicU32::new(0);
 

@@ -4,20 +4,11 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::namespace::Namespace;
-use crate::namespace::address;
-use crate::namespace::limit;
-use crate::namespace::place;
-use crate::namespace::receiver;
-use crate::producer::Figures;
-use crate::producer::Producer;
-use crate::producer::check;
-use crate::support::ReceiverProcess;
+use crate::namespace::{Namespace, address, limit, place, receiver};
+use crate::producer::{Figures, Producer, check};
 use crate::support::scale::scaled;
-use crate::support::site::Site;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, cat_lines, verify};
+use crate::support::{ReceiverProcess, wait};
 
 const RECEIVERS: usize = 3;
 const RATE: u64 = 10_000;

@@ -4,24 +4,14 @@
 //! environment. Each response is one line of `name=value` pairs after an `@`.
 
 use std::collections::BTreeMap;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Write;
-use std::process::Child;
-use std::process::ChildStdin;
-use std::process::ChildStdout;
-use std::process::Stdio;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, ChildStdin, ChildStdout, Stdio};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
-use logdrive::Snapshot;
 use logdrive::clock::Clock;
 use logdrive::ids::Moment;
+use logdrive::{Client, Config, Severity, Snapshot};
 
 use crate::namespace::Namespace;
 use crate::support::random::Random;

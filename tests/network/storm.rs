@@ -6,15 +6,9 @@ use std::time::Duration;
 
 use logdrive::clock::Clock;
 
-use crate::namespace::Namespace;
-use crate::namespace::address;
-use crate::namespace::place;
-use crate::namespace::receiver;
-use crate::producer::Producer;
-use crate::producer::check;
-use crate::support::site::Site;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
+use crate::namespace::{Namespace, address, place, receiver};
+use crate::producer::{Producer, check};
+use crate::support::site::{Site, cat_lines, verify};
 use crate::support::wait;
 
 const CLIENTS: usize = 200;

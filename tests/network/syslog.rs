@@ -9,19 +9,14 @@
 use std::collections::HashMap;
 use std::fs;
 use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::net::{SocketAddr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 
-use crate::support::lasting_address;
 use crate::support::peers::peer_dir;
 use crate::support::scale::scaled;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{lasting_address, wait};
 
 /// What listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,31 +1,16 @@
 //! A receiver with authentication: valid users, invalid ones and silent clients.
 
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
-use crate::bundle;
-use crate::encrypted;
-use crate::expected;
-use crate::line;
-use crate::shown;
-use crate::start;
-use crate::support;
-use crate::support::DEADLINE;
-use crate::support::Spec;
-use crate::support::certificates;
 use crate::support::certificates::Authority;
-use crate::support::logdrive;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::cat_lines;
-use crate::support::wait;
+use crate::support::site::{Site, assert_same_lines, cat_lines};
+use crate::support::{DEADLINE, Spec, certificates, logdrive, wait};
+use crate::{bundle, encrypted, expected, line, shown, start, support};
 
 #[test]
 fn users_write_and_others_do_not() {

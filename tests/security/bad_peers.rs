@@ -3,26 +3,13 @@
 
 use std::net::SocketAddr;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
-use crate::bad_server::BadServer;
-use crate::bad_server::Badness;
-use crate::bundle;
-use crate::encrypted;
-use crate::expected;
-use crate::line;
-use crate::start;
-use crate::support::ReceiverProcess;
+use crate::bad_server::{BadServer, Badness};
 use crate::support::certificates::Authority;
-use crate::support::lasting_address;
-use crate::support::own_host;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
+use crate::support::{ReceiverProcess, lasting_address, own_host, wait};
+use crate::{bundle, encrypted, expected, line, start};
 
 const OPTIONS: &str =
     "connect.timeout=1s&lanes.max=128&connects.concurrent_max=128&batch.bytes=16KiB";

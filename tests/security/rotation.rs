@@ -1,22 +1,11 @@
 //! The CA, server and client certificates are rotated in turn under load, without loss.
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
-use crate::bundle;
-use crate::encrypted;
-use crate::expected;
-use crate::line;
-use crate::shown;
-use crate::start;
-use crate::support::certificates;
 use crate::support::certificates::Authority;
-use crate::support::site::Site;
-use crate::support::site::assert_same_lines;
-use crate::support::site::cat_lines;
-use crate::support::site::verify;
-use crate::support::wait;
+use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
+use crate::support::{certificates, wait};
+use crate::{bundle, encrypted, expected, line, shown, start};
 
 #[test]
 fn certificates_are_changed_under_load_and_nothing_is_lost() {

@@ -5,15 +5,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
 use crate::line;
-use crate::support::certificates;
-use crate::support::lasting_address;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{certificates, lasting_address, wait};
 
 const CANARY: &str = "Zq7canary9secretX";
 

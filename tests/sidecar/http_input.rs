@@ -1,21 +1,16 @@
 //! HTTP input: text, lines, JSON and OTLP.
 
-use std::io::Read;
-use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use prost::Message;
 
 use crate::Host;
-use crate::support::lasting_address;
-use crate::support::wait;
+use crate::support::{lasting_address, wait};
 
 /// The code and the body of the answer.
 pub fn post(address: SocketAddr, path: &str, headers: &str, body: &[u8]) -> (u16, String) {

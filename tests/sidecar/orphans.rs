@@ -2,13 +2,10 @@
 
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use crate::Host;
-use crate::support::inspect_spool;
-use crate::support::lasting_address;
-use crate::support::wait;
+use crate::support::{inspect_spool, lasting_address, wait};
 
 /// Runs a program with this name that logs a line without a receiver, and kills it.
 fn log_and_die(host: &Host, name: &str, spool: Option<PathBuf>) {

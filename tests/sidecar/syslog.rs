@@ -1,18 +1,12 @@
 //! Syslog input: RFC 3164 and RFC 5424, over TCP in both framings, UDP and a Unix socket.
 
 use std::fs;
-use std::io::Read;
-use std::io::Write;
-use std::net::Shutdown;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
 use std::os::unix::net::UnixDatagram;
 
 use crate::Host;
-use crate::support::http_get;
-use crate::support::lasting_address;
-use crate::support::wait;
+use crate::support::{http_get, lasting_address, wait};
 
 #[test]
 fn messages_of_each_kind_arrive_with_what_they_say() {

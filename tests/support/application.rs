@@ -5,15 +5,10 @@
 //! each thread's count of accepted records, and survives the kill.
 
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Code;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Code, Config, Severity};
 
 use crate::support::oracle::Accepted;
 use crate::support::payload::Texts;

@@ -1,8 +1,7 @@
 //! Builds artifacts that a test cannot declare as dependencies: the C library, examples and other
 //! packages.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// With `crash_points`, the features of `.ci/common.sh`. Others would recompile the workspace.

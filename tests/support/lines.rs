@@ -1,8 +1,7 @@
 //! Input files for tests: real logs from Loghub if available, and edge cases.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Lines with unusual bytes and line endings, and no final newline.
 pub const ODD: &[u8] = b"plain\n\nwith CR\r\n\rleading\nNUL \0 inside\n\xff\xfe\x80 no UTF-8\n\n\n\

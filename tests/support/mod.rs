@@ -3,33 +3,17 @@
 
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Read;
-use std::io::Write;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::Child;
-use std::process::Command;
-use std::process::Output;
-use std::process::Stdio;
-use std::sync::atomic::AtomicU16;
-use std::sync::atomic::Ordering;
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use logdrive::batch;
-use logdrive::batch::Builder;
-use logdrive::batch::Codec;
-use logdrive::batch::Compressor;
-use logdrive::batch::Record;
-use logdrive::ids::BatchIdentity;
-use logdrive::ids::InstanceId;
-use logdrive::internals::outputs::kafka::wire::Reader;
-use logdrive::internals::outputs::kafka::wire::header;
-use logdrive::internals::outputs::kafka::wire::produce;
+use logdrive::batch::{Builder, Codec, Compressor, Record};
+use logdrive::ids::{BatchIdentity, InstanceId};
+use logdrive::internals::outputs::kafka::wire::{Reader, header, produce};
 
 pub mod application;
 pub mod build;

@@ -11,12 +11,10 @@
 //! The fault tests themselves check L (a probe logged after the fault arrives) and H (the host is
 //! unharmed).
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::AddAssign;
 
-use crate::support::payload::Id;
-use crate::support::payload::Texts;
+use crate::support::payload::{Id, Texts};
 
 /// The number of records that each thread of one run had accepted.
 #[derive(Clone, Debug)]

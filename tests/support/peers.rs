@@ -1,7 +1,6 @@
 //! Locates the third-party software that `make setup` installs. Tests never install anything.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Fails the test unless the peer `name` is installed. Returns the directory of all peers.

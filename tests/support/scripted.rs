@@ -1,33 +1,19 @@
 //! A receiver that answers batches with scripted error codes, and records what it received.
 
 use std::collections::VecDeque;
-use std::io::Read;
-use std::io::Write;
-use std::net::Shutdown;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicI64;
-use std::sync::atomic::Ordering;
+use std::io::{Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use logdrive::batch;
-use logdrive::batch::HEADER_BYTES;
-use logdrive::batch::Header;
-use logdrive::batch::RecordIter;
+use logdrive::batch::{HEADER_BYTES, Header, RecordIter};
 use logdrive::internals::outputs::kafka::broker;
-use logdrive::internals::outputs::kafka::broker::Broker;
-use logdrive::internals::outputs::kafka::broker::Handled;
-use logdrive::internals::outputs::kafka::broker::PartitionReply;
+use logdrive::internals::outputs::kafka::broker::{Broker, Handled, PartitionReply};
 use logdrive::internals::outputs::kafka::errors::ErrorCode;
-use logdrive::internals::outputs::kafka::wire::ApiKey;
-use logdrive::internals::outputs::kafka::wire::Reader;
-use logdrive::internals::outputs::kafka::wire::Writer;
-use logdrive::internals::outputs::kafka::wire::metadata;
 use logdrive::internals::outputs::kafka::wire::produce::PartitionData;
+use logdrive::internals::outputs::kafka::wire::{ApiKey, Reader, Writer, metadata};
 
 /// A topic that the receiver's metadata reports as unknown.
 #[allow(dead_code, reason = "each test binary uses its part")]

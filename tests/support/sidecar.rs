@@ -2,15 +2,10 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 
-use crate::support::ReceiverProcess;
-use crate::support::cat;
-use crate::support::lasting_address;
 use crate::support::site::Site;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, cat, lasting_address, wait};
 
 /// A host with a receiver, and a sidecar when it is started.
 pub struct Host {

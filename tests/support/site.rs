@@ -4,13 +4,10 @@
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Snapshot;
+use logdrive::{Client, Config, Snapshot};
 use tempfile::TempDir;
 
 use crate::support::wait;

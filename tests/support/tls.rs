@@ -1,7 +1,6 @@
 //! Receivers that use TLS.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::support::ReceiverProcess;
 use crate::support::certificates::Authority;

@@ -8,11 +8,9 @@
 
 use std::fs::File;
 use std::path::Path;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use memmap2::MmapOptions;
-use memmap2::MmapRaw;
+use memmap2::{MmapOptions, MmapRaw};
 
 const SLOT_BYTES: usize = 64;
 

@@ -11,17 +11,13 @@
 #[path = "../tests/support/mod.rs"]
 mod support;
 
-use std::ffi::CString;
-use std::ffi::c_char;
-use std::ffi::c_void;
+use std::ffi::{CString, c_char, c_void};
 use std::hint::black_box;
 use std::os::unix::ffi::OsStrExt;
 use std::ptr;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use logdrive_core::Client;
-use logdrive_core::Severity;
+use logdrive_core::{Client, Severity};
 
 const BURST: u64 = 10_000;
 const ROUNDS: usize = 101;

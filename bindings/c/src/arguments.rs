@@ -4,11 +4,9 @@
 //! Pointers are checked for NULL and lengths for Rust's limits. The caller must guarantee only that
 //! a non-NULL pointer refers to the stated number of bytes.
 
-use std::ffi::CStr;
-use std::ffi::c_char;
+use std::ffi::{CStr, c_char};
 
-use logdrive_core::Code;
-use logdrive_core::Error;
+use logdrive_core::{Code, Error};
 
 /// Returns the bytes at `at`. If `length` is 0, `at` is ignored.
 ///

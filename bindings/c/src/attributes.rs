@@ -9,8 +9,7 @@ use logdrive_core::internals::record::value::{self, FieldsBuf, Value};
 use logdrive_core::statement::Argument;
 use logdrive_core::{Code, Context, Logger, Severity};
 
-use crate::arguments;
-use crate::codes;
+use crate::{arguments, codes};
 
 /// A key-value pair of a record. Zero-initialize it, or use the constructors in logdrive_macros.h.
 #[repr(C)]

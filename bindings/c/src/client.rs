@@ -2,20 +2,13 @@
 
 use std::ffi::c_char;
 
-use logdrive_bindings::client::OpenClient;
-use logdrive_bindings::client::patience;
+use logdrive_bindings::client::{OpenClient, patience};
 use logdrive_bindings::guard;
-use logdrive_core::Code;
-use logdrive_core::Config;
-use logdrive_core::Error;
+use logdrive_core::{Code, Config, Error};
 
-use crate::arguments;
 use crate::arguments::TextBuffer;
-use crate::codes;
-use crate::handles;
-use crate::handles::ClientHandle;
-use crate::handles::ConfigHandle;
-use crate::handles::LoggerHandle;
+use crate::handles::{ClientHandle, ConfigHandle, LoggerHandle};
+use crate::{arguments, codes, handles};
 
 /// Opens a client. It does not connect, so it succeeds during an outage.
 ///

@@ -3,13 +3,11 @@
 //! They are not enums, because C may pass any number, which would be undefined behavior for a Rust
 //! enum.
 
-use std::ffi::CStr;
-use std::ffi::c_char;
+use std::ffi::{CStr, c_char};
 
 use logdrive_bindings::guard;
-use logdrive_core::Code;
-use logdrive_core::Severity;
 use logdrive_core::internals::record::site::Kind;
+use logdrive_core::{Code, Severity};
 
 /// Incremented on incompatible changes, but not when functions are added.
 pub const LOGDRIVE_ABI_VERSION: u32 = 1;

@@ -1,17 +1,14 @@
 //! The functions that create and modify a configuration.
 
-use std::ffi::OsStr;
-use std::ffi::c_char;
+use std::ffi::{OsStr, c_char};
 use std::os::unix::ffi::OsStrExt;
 
 use logdrive_bindings::guard;
-use logdrive_core::Config;
-use logdrive_core::Error;
+use logdrive_core::{Config, Error};
 
-use crate::arguments;
 use crate::arguments::TextBuffer;
-use crate::handles;
 use crate::handles::ConfigHandle;
+use crate::{arguments, handles};
 
 /// Creates a configuration with default values. Set "url" or load one before opening a client.
 ///

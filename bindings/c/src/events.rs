@@ -3,14 +3,11 @@
 //! `Config::on_event` defines what a callback may do. In addition, a C callback must not throw.
 
 use std::convert::Infallible;
-use std::ffi::CString;
-use std::ffi::c_char;
-use std::ffi::c_void;
+use std::ffi::{CString, c_char, c_void};
 use std::sync::Arc;
 
 use logdrive_bindings::guard;
-use logdrive_core::Code;
-use logdrive_core::Event as CoreEvent;
+use logdrive_core::{Code, Event as CoreEvent};
 
 use crate::handles;
 use crate::handles::ConfigHandle;

@@ -1,22 +1,16 @@
 //! Formats with their arguments, for `logdrive_macros.h` and `logdrive.hpp`.
 
-use std::ffi::CStr;
-use std::ffi::c_char;
+use std::ffi::{CStr, c_char};
 use std::mem::MaybeUninit;
 
 use logdrive_bindings::guard;
-use logdrive_core::Code;
-use logdrive_core::Logger;
-use logdrive_core::Severity;
 use logdrive_core::internals::record::site::{Dialect, Location};
 use logdrive_core::statement::Argument;
+use logdrive_core::{Code, Logger, Severity};
 
-use crate::arguments;
-use crate::attributes;
 use crate::attributes::CallSite;
-use crate::codes;
-use crate::handles;
 use crate::handles::LoggerHandle;
+use crate::{arguments, attributes, codes, handles};
 
 /// Up to this many arguments are converted on the stack, which covers nearly all calls.
 const FEW: usize = 16;

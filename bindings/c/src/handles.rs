@@ -10,18 +10,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::ArcSwapOption;
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::recent;
-use logdrive_core::Code;
-use logdrive_core::Config;
-use logdrive_core::Logger;
-use logdrive_core::Severity;
 use logdrive_core::internals::client::site::Shortcut;
 use logdrive_core::internals::sys::cancel;
+use logdrive_core::{Code, Config, Logger, Severity};
 
 use crate::{children, codes, levels};
 

@@ -5,14 +5,9 @@ use std::ffi::c_char;
 use logdrive_bindings::guard;
 use logdrive_core::Code;
 
-use crate::arguments;
-use crate::attributes;
-use crate::attributes::Attribute;
-use crate::attributes::CallSite;
-use crate::attributes::Passed;
-use crate::codes;
-use crate::handles;
+use crate::attributes::{Attribute, CallSite, Passed};
 use crate::handles::LoggerHandle;
+use crate::{arguments, attributes, codes, handles};
 
 /// Logs `length` bytes, which may include NULs.
 ///

@@ -3,13 +3,11 @@
 use std::ffi::c_char;
 
 use logdrive_bindings::guard;
-use logdrive_core::Code;
-use logdrive_core::Snapshot;
+use logdrive_core::{Code, Snapshot};
 
-use crate::arguments;
 use crate::arguments::TextBuffer;
-use crate::handles;
 use crate::handles::ClientHandle;
+use crate::{arguments, handles};
 
 /// A client's main metrics. After a successful flush of an idle client, accepted + adopted_stored =
 /// delivered + unconfirmed + dropped + damaged + stored. logdrive_get_stats_json also has the

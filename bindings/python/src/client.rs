@@ -2,14 +2,11 @@
 
 use std::sync::Arc;
 
-use logdrive_core::Client as CoreClient;
-use logdrive_core::Config;
 use logdrive_core::config::OPTIONS;
+use logdrive_core::{Client as CoreClient, Config};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
-use pyo3::types::PyBool;
-use pyo3::types::PyDict;
-use pyo3::types::PyString;
+use pyo3::types::{PyBool, PyDict, PyString};
 
 use crate::errors::exception;
 use crate::lazy::LazyClient;

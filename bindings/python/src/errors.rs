@@ -1,7 +1,6 @@
 //! Converts the core's errors to the exceptions in `logdrive._errors`.
 
-use logdrive_core::Code;
-use logdrive_core::Error;
+use logdrive_core::{Code, Error};
 use pyo3::prelude::*;
 
 const MODULE: &str = "logdrive._errors";

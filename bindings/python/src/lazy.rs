@@ -8,30 +8,17 @@
 //! Invariant: this module has no lock that a forked child could inherit in its locked state.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU8;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use logdrive_core::Client;
-use logdrive_core::Code;
-use logdrive_core::Config;
-use logdrive_core::Error;
-use logdrive_core::FlushReport;
-use logdrive_core::Logger;
-use logdrive_core::Severity;
-use logdrive_core::Snapshot;
 use logdrive_core::clock::Clock;
-use logdrive_core::config::Control;
-use logdrive_core::config::Directives;
-use logdrive_core::config::RingFull;
-use logdrive_core::config::Template;
+use logdrive_core::config::{Control, Directives, RingFull, Template};
 use logdrive_core::internals::record::directives::Threshold;
 use logdrive_core::internals::record::redact::Names;
 use logdrive_core::internals::sys::fork;
 use logdrive_core::internals::sys::set_once::SetOnce;
 use logdrive_core::stats::ReceiverStats;
+use logdrive_core::{Client, Code, Config, Error, FlushReport, Logger, Severity, Snapshot};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 

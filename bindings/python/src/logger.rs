@@ -3,20 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use logdrive_core::Code;
-use logdrive_core::Severity;
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf};
 use logdrive_core::internals::sys::set_once::SetOnce;
-use pyo3::exceptions::PyTypeError;
-use pyo3::exceptions::PyValueError;
-use pyo3::intern;
+use logdrive_core::{Code, Severity};
+use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::prelude::*;
-use pyo3::types::PyBytes;
-use pyo3::types::PyDict;
-use pyo3::types::PyString;
-use pyo3::types::PyTuple;
-use pyo3::{PyTraverseError, PyVisit};
+use pyo3::types::{PyBytes, PyDict, PyString, PyTuple};
+use pyo3::{PyTraverseError, PyVisit, intern};
 
 use crate::attributes::Attributes;
 use crate::bound::BoundFields;

@@ -4,25 +4,17 @@
 //! goes to the handler's `_fail`, which follows `logging.Handler.handleError`. Refusals and altered
 //! values go to its `_report`, which suppresses repeats.
 
-use std::sync::PoisonError;
-use std::sync::RwLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{PoisonError, RwLock};
 
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::FieldsBuf;
 use logdrive_core::internals::sys::fork;
-use pyo3::IntoPyObjectExt;
-use pyo3::exceptions::PyException;
-use pyo3::exceptions::PyTypeError;
-use pyo3::intern;
+use pyo3::exceptions::{PyException, PyTypeError};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::PyDict;
-use pyo3::types::PyFrozenSet;
-use pyo3::types::PyList;
-use pyo3::types::PyString;
-use pyo3::types::PyTuple;
-use pyo3::types::PyType;
+use pyo3::types::{PyDict, PyFrozenSet, PyList, PyString, PyTuple, PyType};
+use pyo3::{IntoPyObjectExt, intern};
 
 use crate::attributes::Attributes;
 use crate::logger::{Logger, numbered};

@@ -3,8 +3,7 @@
 use logdrive_core::stats::Figure;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
-use pyo3::types::PyDict;
-use pyo3::types::PyList;
+use pyo3::types::{PyDict, PyList};
 
 /// Converts the statistics of a snapshot or of one server.
 pub(crate) fn dictionary<'py>(

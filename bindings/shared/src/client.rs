@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Error;
+use logdrive::{Client, Config, Error};
 
 /// A client and the options that bindings need from its configuration.
 #[derive(Clone)]

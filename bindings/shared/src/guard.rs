@@ -1,10 +1,8 @@
 //! Catches panics, so that none unwinds into the host language.
 
 use std::any::Any;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use logdrive::Code;
 use logdrive::internals::sys::cancel;

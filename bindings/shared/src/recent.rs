@@ -5,8 +5,7 @@
 
 use std::cell::RefCell;
 
-use logdrive::Code;
-use logdrive::Logger;
+use logdrive::{Code, Logger};
 
 /// The capacity of each thread's cache.
 const RECENT_MAX: usize = 64;

@@ -5,16 +5,10 @@
 
 use std::ops::RangeInclusive;
 
-use flate2::Compress;
-use flate2::Compression;
-use flate2::Crc;
-use flate2::FlushCompress;
-use flate2::Status;
 use flate2::bufread::GzDecoder;
+use flate2::{Compress, Compression, Crc, FlushCompress, Status};
 
-use crate::batch::codec::CappedOutput;
-use crate::batch::codec::Failure;
-use crate::batch::codec::check_end;
+use crate::batch::codec::{CappedOutput, Failure, check_end};
 
 pub(super) const LEVELS: RangeInclusive<i32> = 1..=9;
 

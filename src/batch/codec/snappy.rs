@@ -7,13 +7,9 @@
 //! Numbers are big-endian, and our blocks hold at most 32 KiB of records. This differs from
 //! Snappy's own framing format ("sNaPpY"), which no Kafka client reads.
 
-use snap::raw::Decoder;
-use snap::raw::Encoder;
-use snap::raw::decompress_len;
-use snap::raw::max_compress_len;
+use snap::raw::{Decoder, Encoder, decompress_len, max_compress_len};
 
-use crate::batch::codec::CappedOutput;
-use crate::batch::codec::Failure;
+use crate::batch::codec::{CappedOutput, Failure};
 
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const XERIAL_VERSION: u32 = 1;

@@ -1,17 +1,12 @@
 //! Round trips, foreign frames and bombs, codec by codec.
 
 use std::io;
-use std::io::Read;
-use std::io::Write;
+use std::io::{Read, Write};
 
 use proptest::prelude::*;
 use twox_hash::XxHash32;
 
-use crate::batch::codec::Codec;
-use crate::batch::codec::Compressor;
-use crate::batch::codec::DecompressError;
-use crate::batch::codec::LevelError;
-use crate::batch::codec::decompress;
+use crate::batch::codec::{Codec, Compressor, DecompressError, LevelError, decompress};
 
 const LIMIT: usize = 1 << 20;
 const GIB: usize = 1 << 30;

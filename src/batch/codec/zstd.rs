@@ -4,14 +4,9 @@ use std::io::Cursor;
 use std::ops::RangeInclusive;
 
 use zstd::stream::read::Decoder;
-use zstd::zstd_safe::CCtx;
-use zstd::zstd_safe::CParameter;
-use zstd::zstd_safe::compress_bound;
-use zstd::zstd_safe::get_error_name;
+use zstd::zstd_safe::{CCtx, CParameter, compress_bound, get_error_name};
 
-use crate::batch::codec::CappedOutput;
-use crate::batch::codec::Failure;
-use crate::batch::codec::check_end;
+use crate::batch::codec::{CappedOutput, Failure, check_end};
 
 /// Excludes the higher "ultra" levels, which need hundreds of MiB.
 pub(super) const LEVELS: RangeInclusive<i32> = -7..=19;

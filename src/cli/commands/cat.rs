@@ -3,9 +3,7 @@
 use std::error::Error;
 use std::fs::File;
 use std::io;
-use std::io::BufWriter;
-use std::io::IsTerminal;
-use std::io::Write;
+use std::io::{BufWriter, IsTerminal, Write};
 use std::ops::RangeInclusive;
 use std::os::fd::AsFd as _;
 use std::path::PathBuf;
@@ -14,22 +12,16 @@ use std::time::Duration;
 use crate::batch::RecordView;
 use crate::common::clock::UtcMillis;
 use crate::inspect::catalogue::Catalogue;
-use crate::inspect::records;
 use crate::inspect::records::CataloguedRecord;
-use crate::inspect::snapshot;
-use crate::inspect::source;
-use crate::inspect::survey;
-use crate::inspect::timeline::TIME_NAME;
-use crate::inspect::timeline::Timeline;
+use crate::inspect::timeline::{TIME_NAME, Timeline};
+use crate::inspect::{records, snapshot, source, survey};
 use crate::record::line;
 use clap::ValueEnum;
 
-use crate::cli::Outcome;
 use crate::cli::filter::Filter;
 use crate::cli::progress::Progress;
-use crate::cli::record_json;
 use crate::cli::record_json::SEVERITY_NAME;
-use crate::cli::wrong_dir;
+use crate::cli::{Outcome, record_json, wrong_dir};
 use crate::common::stdio;
 
 /// The interval between checks for new data with `--follow`.

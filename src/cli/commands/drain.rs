@@ -1,32 +1,23 @@
 //! `logdrive drain`: delivers the orphaned spools in a directory.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::Client;
-use crate::Config;
 use crate::common::clock::Clock;
 use crate::common::plural::counted;
-use crate::config::Adopter;
-use crate::config::ConfigError;
-use crate::config::Destination;
-use crate::inspect;
-use crate::slots;
-use crate::slots::FoundSlot;
-use crate::slots::Owner;
+use crate::config::{Adopter, ConfigError, Destination};
+use crate::slots::{FoundSlot, Owner};
+use crate::{Client, Config, inspect, slots};
 
-use crate::cli::Outcome;
 use crate::cli::commands::spool;
-use crate::cli::delivery;
 use crate::cli::delivery::Delivery;
 use crate::cli::summary::Summary;
-use crate::cli::target;
 use crate::cli::target::Target;
+use crate::cli::{Outcome, delivery, target};
 use crate::common::stdio;
 
 /// Deliver the records that dead processes left in a spool directory.

@@ -2,34 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use serde_json::Value;
 
-use crate::cli::Outcome;
-use crate::cli::delivery;
-use crate::cli::figures;
 use crate::cli::figures::Series;
-use crate::cli::metrics;
-use crate::cli::metrics::Format;
 use crate::cli::metrics::Kind::Gauge;
-use crate::cli::metrics::Page;
-use crate::cli::metrics::Sample;
-use crate::cli::processes::Process;
-use crate::cli::processes::Processes;
-use crate::cli::processes::State;
-use crate::cli::processes::{self, RootId};
-use crate::cli::sites;
+use crate::cli::metrics::{Format, Page, Sample};
+use crate::cli::processes::{self, Process, Processes, RootId, State};
 use crate::cli::totals::{self, Totals};
-use crate::common::service;
-use crate::common::stdio;
+use crate::cli::{Outcome, delivery, figures, metrics, sites};
+use crate::common::{service, stdio};
 use crate::record::line;
 use crate::slots;
 use crate::sys::file::create_private_directory;

@@ -4,40 +4,24 @@ use std::error::Error;
 use std::ffi::OsStr;
 use std::io;
 use std::io::Write;
-use std::net::SocketAddr;
-use std::net::ToSocketAddrs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use crate::batch::Validation;
 use crate::config;
-use crate::config::Config;
-use crate::config::ConfigError;
-use crate::config::URL;
-use crate::receiver::Acknowledge;
-use crate::receiver::Forward;
-use crate::receiver::Forwarded;
-use crate::receiver::Observer;
-use crate::receiver::Options;
-use crate::receiver::Receiver;
-use crate::receiver::Stats;
-use crate::receiver::Stopper;
-use crate::receiver::Sync;
-use crate::receiver::TlsFiles;
+use crate::config::{Config, ConfigError, URL};
+use crate::receiver::{
+    Acknowledge, Forward, Forwarded, Observer, Options, Receiver, Stats, Stopper, Sync, TlsFiles,
+};
 use clap::ValueEnum;
-use signal_hook::consts::SIGHUP;
-use signal_hook::consts::SIGINT;
-use signal_hook::consts::SIGTERM;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use crate::cli::Outcome;
-use crate::cli::figures;
-use crate::cli::metrics;
 use crate::cli::retention::{self, RetentionLog};
-use crate::common::service;
-use crate::common::stdio;
+use crate::cli::{Outcome, figures, metrics};
+use crate::common::{service, stdio};
 
 /// How long shutdown may take to answer pending requests.
 const STOP_DEADLINE: Duration = Duration::from_secs(5);

@@ -3,30 +3,20 @@
 use std::error::Error;
 use std::fs::File;
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc::Receiver;
-use std::sync::mpsc::RecvTimeoutError;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use crate::Client;
-use crate::Code;
-use crate::Severity;
 use crate::cli::summary::Summary;
 use crate::record::HEAD_BYTES;
+use crate::{Client, Code, Severity};
 
-use crate::cli::Outcome;
-use crate::cli::delivery;
 use crate::cli::delivery::Delivery;
-use crate::cli::input;
-use crate::cli::input::Chunk;
-use crate::cli::input::Counted;
-use crate::cli::input::Input;
-use crate::cli::target;
+use crate::cli::input::{Chunk, Counted, Input};
 use crate::cli::target::Target;
+use crate::cli::{Outcome, delivery, input, target};
 use crate::common::stdio;
 
 /// How long to wait for input before checking for a stop signal.

@@ -2,8 +2,7 @@
 
 use std::error::Error;
 use std::fmt::Write as _;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -11,18 +10,14 @@ use serde::Serialize;
 use crate::common::clock::UtcMillis;
 use crate::common::plural::counted;
 use crate::inspect::spool;
-use crate::inspect::spool::Bound;
-use crate::inspect::spool::SpoolView;
+use crate::inspect::spool::{Bound, SpoolView};
 use crate::slots;
-use crate::slots::FoundSlot;
-use crate::slots::Owner;
+use crate::slots::{FoundSlot, Owner};
 
-use crate::cli::Outcome;
-use crate::cli::dead_letters;
 use crate::cli::dead_letters::replay;
 use crate::cli::delivery::parse_duration;
-use crate::cli::json;
 use crate::cli::target::Target;
+use crate::cli::{Outcome, dead_letters, json};
 use crate::common::stdio;
 
 /// Inspect a spool directory, or list and replay dead letters.

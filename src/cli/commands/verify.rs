@@ -11,15 +11,11 @@ use serde::Serialize;
 use crate::common::ids::InstanceId;
 use crate::common::plural::counted;
 use crate::common::refused::Refused;
-use crate::inspect::account::Account;
-use crate::inspect::account::Damage;
-use crate::inspect::account::InstanceAccount;
+use crate::inspect::account::{Account, Damage, InstanceAccount};
 use crate::log_files::Deleted;
 
-use crate::cli::Outcome;
-use crate::cli::json;
 use crate::cli::progress::Progress;
-use crate::cli::wrong_dir;
+use crate::cli::{Outcome, json, wrong_dir};
 use crate::common::stdio;
 
 /// The maximum number of gaps or damaged ranges listed. All are counted.

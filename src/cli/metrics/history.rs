@@ -1,14 +1,11 @@
 //! The last hour of the metrics that the status page charts.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::common::ids::Moment;
 
-use crate::cli::metrics::exposition::Figure;
-use crate::cli::metrics::exposition::Page;
+use crate::cli::metrics::exposition::{Figure, Page};
 
 /// The sampling interval.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
@@ -123,8 +120,7 @@ fn subject(line: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::metrics::exposition::Kind;
-    use crate::cli::metrics::exposition::Sample;
+    use crate::cli::metrics::exposition::{Kind, Sample};
 
     #[test]
     fn an_hour_is_kept_and_what_is_gone_goes_with_it() {

@@ -9,41 +9,27 @@ mod plot;
 mod web;
 
 use std::convert::Infallible;
-use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::thread;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use std::{io, thread};
 
 use crate::common::clock::Clock;
 use crate::common::service;
 use http_body_util::Full;
-use hyper::Request;
-use hyper::Response;
-use hyper::StatusCode;
-use hyper::body::Bytes;
-use hyper::body::Incoming;
-use hyper::header::ACCEPT;
-use hyper::header::CONTENT_SECURITY_POLICY;
-use hyper::header::CONTENT_TYPE;
-use hyper::header::HeaderValue;
+use hyper::body::{Bytes, Incoming};
+use hyper::header::{ACCEPT, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use hyper_util::rt::TokioTimer;
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 use tokio::runtime;
 use tokio::runtime::Runtime;
 use tokio::sync::Semaphore;
 
 use crate::common::address;
-pub(crate) use exposition::Format;
-pub(crate) use exposition::Kind;
-pub(crate) use exposition::Page;
-pub(crate) use exposition::Sample;
+pub(crate) use exposition::{Format, Kind, Page, Sample};
 use history::History;
 
 /// The limit on concurrent connections. Further ones wait.

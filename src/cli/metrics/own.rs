@@ -2,9 +2,7 @@
 
 use std::fs;
 
-use crate::cli::metrics::exposition::Kind;
-use crate::cli::metrics::exposition::Page;
-use crate::cli::metrics::exposition::Sample;
+use crate::cli::metrics::exposition::{Kind, Page, Sample};
 
 /// The unit of time in `/proc/PID/stat` on all supported architectures (proc(5), `USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;

@@ -1,7 +1,6 @@
 //! The status page: problems and charts of the last hour, without scripts or external files.
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use chrono::DateTime;
 
@@ -234,8 +233,7 @@ fn rises(values: &VecDeque<f64>) -> Vec<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::metrics::Kind;
-    use crate::cli::metrics::Sample;
+    use crate::cli::metrics::{Kind, Sample};
     use crate::stats::problem::ProblemKind;
 
     #[test]

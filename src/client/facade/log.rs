@@ -11,19 +11,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use ::log::Level;
-use ::log::LevelFilter;
-use ::log::Log;
-use ::log::Metadata;
-use ::log::Record;
-use ::log::SetLoggerError;
-use ::log::kv;
+use ::log::{Level, LevelFilter, Log, Metadata, Record, SetLoggerError, kv};
 
 use crate::client::Client;
-use crate::client::facade::Guard;
-use crate::client::facade::TARGET;
 use crate::client::facade::adapter::{Adapter, Site};
 use crate::client::facade::scratch::Scratch;
+use crate::client::facade::{Guard, TARGET};
 use crate::common::own_thread;
 use crate::record::Severity;
 use crate::record::directives::Threshold;

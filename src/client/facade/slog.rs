@@ -13,13 +13,7 @@
 
 use std::fmt;
 
-use ::slog::KV;
-use ::slog::Key;
-use ::slog::Level;
-use ::slog::Never;
-use ::slog::OwnedKVList;
-use ::slog::Record;
-use ::slog::Serializer;
+use ::slog::{KV, Key, Level, Never, OwnedKVList, Record, Serializer};
 
 use crate::client::Client;
 use crate::client::facade::TARGET;

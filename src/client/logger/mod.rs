@@ -27,22 +27,16 @@ use crate::client::site::{Shortcut, outcome_of};
 use crate::common::error::Code;
 use crate::common::ids::StreamId;
 use crate::common::names::is_reserved;
-use crate::config::RingFull;
-use crate::config::Template;
-use crate::record::Body;
-use crate::record::Record;
-use crate::record::Severity;
+use crate::config::{RingFull, Template};
 use crate::record::context::{InContext, Section};
 use crate::record::directives::Directives;
 use crate::record::redact::Names;
 use crate::record::site::label::{self, LOGGER_NAME, Label};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::volume::parse_rate;
-use crate::record::{self, Structured, truncate};
-use crate::ring::Producer;
-use crate::ring::Refusal;
-use crate::ring::Registry;
+use crate::record::{self, Body, Record, Severity, Structured, truncate};
 use crate::ring::registry::{self, scope};
+use crate::ring::{Producer, Refusal, Registry};
 use crate::sys::cancel;
 
 /// The longest formatted message that is written directly into the ring.

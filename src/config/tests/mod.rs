@@ -7,8 +7,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::*;
-use crate::common::error::Code;
-use crate::common::error::Error;
+use crate::common::error::{Code, Error};
 
 #[cfg(feature = "http")]
 mod endpoints;

@@ -8,17 +8,14 @@
 mod segment;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::batch::Header;
 use crate::common::ids::InstanceId;
 use crate::inspect::source;
 use crate::inspect::source::SourceError;
-use crate::inspect::spool::segment::Contents;
-use crate::inspect::spool::segment::Stored;
+use crate::inspect::spool::segment::{Contents, Stored};
 use crate::spool;
 use crate::spool::ledger;
 use crate::spool::send_log::{SavedBatch, SendLog};

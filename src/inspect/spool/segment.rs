@@ -3,8 +3,7 @@
 //! The file is copied because its owner may still be writing to it. The copy takes at most
 //! [`SEGMENT_BYTES_MAX`] bytes. Frames are located and validated by the `spool` module's scanner.
 
-use std::fs::File;
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::io::Read;
 use std::ops::RangeInclusive;
@@ -12,27 +11,13 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use crate::common::ids::InstanceId;
-use crate::spool::BATCH_HEADER_BYTES;
-use crate::spool::SEGMENT_BYTES_MAX;
-use crate::spool::SendState;
-use crate::spool::format;
-use crate::spool::format::Address;
-use crate::spool::format::COMMITTED;
-use crate::spool::format::DATA_START;
-use crate::spool::format::FRAME_SEND_STATES;
-use crate::spool::format::FRAME_STATE;
-use crate::spool::format::FRAME_TOPIC;
-use crate::spool::format::FrameHeader;
-use crate::spool::format::SEGMENT_HEADER_BYTES;
-use crate::spool::format::SEND_STATE_BYTES;
-use crate::spool::format::STATE_STORED;
-use crate::spool::format::SegmentHeader;
-use crate::spool::format::SegmentHeaderFault;
+use crate::spool::format::{
+    Address, COMMITTED, DATA_START, FRAME_SEND_STATES, FRAME_STATE, FRAME_TOPIC, FrameHeader,
+    SEGMENT_HEADER_BYTES, SEND_STATE_BYTES, STATE_STORED, SegmentHeader, SegmentHeaderFault,
+};
 use crate::spool::outcomes::Outcomes;
-use crate::spool::scan;
-use crate::spool::scan::Item;
-use crate::spool::scan::Sections;
-use crate::spool::scan::Trust;
+use crate::spool::scan::{Item, Sections, Trust};
+use crate::spool::{BATCH_HEADER_BYTES, SEGMENT_BYTES_MAX, SendState, format, scan};
 use crate::sys::file;
 
 /// The maximum number of attempts to read a file that its owner keeps recycling.

@@ -7,18 +7,11 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use crate::common::checksum;
-use crate::common::ids::RingId;
-use crate::common::ids::SourcePosition;
-use crate::spool::BATCH_HEADER_BYTES;
-use crate::spool::Batch;
-use crate::spool::Group;
-use crate::spool::Options;
-use crate::spool::Origin;
-use crate::spool::Reader as SpoolReader;
-use crate::spool::Resolution;
-use crate::spool::SendState;
-use crate::spool::SplitProgress;
-use crate::spool::Writer;
+use crate::common::ids::{RingId, SourcePosition};
+use crate::spool::{
+    BATCH_HEADER_BYTES, Batch, Group, Options, Origin, Reader as SpoolReader, Resolution,
+    SendState, SplitProgress, Writer,
+};
 
 const INSTANCE: InstanceId = InstanceId([3; 16]);
 const BODY: [u8; 1000] = [7; 1000];

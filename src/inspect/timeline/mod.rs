@@ -13,20 +13,13 @@ mod queue;
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use crate::inspect::records::CataloguedRecord;
-use crate::inspect::records::ReadError;
-use crate::inspect::records::Readers;
+use crate::inspect::records::{CataloguedRecord, ReadError, Readers};
 use crate::inspect::scanner::Scanner;
 use crate::inspect::source::SourceError;
-use crate::inspect::timeline::open_batch::NANOS_PER_MILLI;
-use crate::inspect::timeline::open_batch::OpenBatch;
-use crate::inspect::timeline::queue::Head;
-use crate::inspect::timeline::queue::MergeQueue;
-use crate::inspect::timeline::queue::Origin;
-use crate::inspect::timeline::queue::QueuedBatch;
+use crate::inspect::timeline::open_batch::{NANOS_PER_MILLI, OpenBatch};
+use crate::inspect::timeline::queue::{Head, MergeQueue, Origin, QueuedBatch};
 use crate::log_files::Found;
 
 pub(crate) use crate::inspect::timeline::open_batch::TIME_NAME;

@@ -1,13 +1,8 @@
 //! A decompressed batch whose records are emitted in time order.
 
-use crate::batch::Codec;
-use crate::batch::Header;
-use crate::batch::RecordIter;
-use crate::batch::RecordView;
+use crate::batch::{Codec, Header, RecordIter, RecordView};
 use crate::inspect::catalogue::Entry;
-use crate::inspect::records::CataloguedRecord;
-use crate::inspect::records::ReadError;
-use crate::inspect::records::Readers;
+use crate::inspect::records::{CataloguedRecord, ReadError, Readers};
 use crate::inspect::scanner::ScannedFile;
 use crate::inspect::survey;
 

@@ -3,20 +3,15 @@
 //! An *origin* is a sequence of batches that must keep their order. The queue holds one head per
 //! origin, keyed by time: either its next unopened batch or the rest of its open batch.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use crate::common::ids::InstanceId;
 use crate::inspect::catalogue::Entry;
-use crate::inspect::duplicates::ForeignBatchId;
-use crate::inspect::duplicates::SeenRecords;
+use crate::inspect::duplicates::{ForeignBatchId, SeenRecords};
 use crate::inspect::scanner::ScannedFile;
 use crate::inspect::survey;
-use crate::inspect::survey::Owner;
-use crate::inspect::survey::Run;
-use crate::inspect::survey::SurveyError;
-use crate::inspect::timeline::open_batch::NANOS_PER_MILLI;
-use crate::inspect::timeline::open_batch::OpenBatch;
+use crate::inspect::survey::{Owner, Run, SurveyError};
+use crate::inspect::timeline::open_batch::{NANOS_PER_MILLI, OpenBatch};
 use crate::log_files::StoredBatch;
 
 /// The maximum stored size of the queued batches.

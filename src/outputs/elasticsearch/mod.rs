@@ -6,19 +6,13 @@
 
 mod response;
 
-use crate::batch::Header;
-use crate::batch::RecordIter;
+use crate::batch::{Header, RecordIter};
 use crate::common::clock::UtcNanos;
 use crate::outputs::decoder::Decoder;
-use crate::outputs::documents;
-use crate::outputs::http;
-use crate::outputs::http::Reply;
-use crate::outputs::http::Service;
+use crate::outputs::http::{Reply, Service};
 use crate::outputs::lines::HTTP;
-use crate::outputs::session::Answer;
-use crate::outputs::session::Connect;
-use crate::outputs::session::Options;
-use crate::outputs::session::Scheme;
+use crate::outputs::session::{Answer, Connect, Options, Scheme};
+use crate::outputs::{documents, http};
 use crate::record::json::{Encoder, Style};
 
 /// The hosts are nodes of one cluster, and any of them takes any batch.

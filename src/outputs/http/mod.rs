@@ -19,21 +19,11 @@ use crate::outputs::http::head::Head;
 use crate::outputs::http::limit::Limit;
 pub(crate) use crate::outputs::http::response::Response;
 pub(crate) use crate::outputs::http::status::Reply;
-use crate::outputs::session::Answer;
-use crate::outputs::session::Broken;
-use crate::outputs::session::Connect;
-use crate::outputs::session::Event;
-use crate::outputs::session::Fault;
-use crate::outputs::session::ItemFault;
-use crate::outputs::session::Offer;
-use crate::outputs::session::Options;
-use crate::outputs::session::Outgoing;
-use crate::outputs::session::Rejected;
-use crate::outputs::session::Room;
-use crate::outputs::session::Session;
-use crate::outputs::transmit::Job;
-use crate::outputs::transmit::Transmit;
-use crate::outputs::transmit::TransmitBatch;
+use crate::outputs::session::{
+    Answer, Broken, Connect, Event, Fault, ItemFault, Offer, Options, Outgoing, Rejected, Room,
+    Session,
+};
+use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
 
 /// Stored bytes up to which a request is encoded at once, without the latency of another thread.
 const INLINE_BYTES_MAX: usize = 16 << 10;
@@ -348,8 +338,7 @@ mod tests {
     use super::*;
     use crate::batch::Codec;
     use crate::outputs::sasl::{Credentials, Secret};
-    use crate::outputs::session::Acks;
-    use crate::outputs::session::Opening;
+    use crate::outputs::session::{Acks, Opening};
     use zeroize::Zeroizing;
 
     struct Echo;

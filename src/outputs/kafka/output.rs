@@ -5,51 +5,22 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::batch::Codec;
-use crate::batch::Header;
+use crate::batch::{Codec, Header};
 use crate::common::ids::Moment;
 use crate::outputs::kafka::client;
-use crate::outputs::kafka::client::Authentication;
-use crate::outputs::kafka::client::CommandError;
-use crate::outputs::kafka::client::Outcome;
-use crate::outputs::kafka::client::Produced;
-use crate::outputs::kafka::client::SessionOptions;
-use crate::outputs::kafka::errors::Action;
-use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::errors::ErrorContext;
-use crate::outputs::kafka::errors::Fate;
+use crate::outputs::kafka::client::{
+    Authentication, CommandError, Outcome, Produced, SessionOptions,
+};
+use crate::outputs::kafka::errors::{Action, ErrorCode, ErrorContext, Fate};
 use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::session::Answer;
-use crate::outputs::session::Broken;
-use crate::outputs::session::Broker;
-use crate::outputs::session::Cluster;
-use crate::outputs::session::ClusterSession;
-use crate::outputs::session::Connect;
-use crate::outputs::session::Event;
-use crate::outputs::session::Fault;
-use crate::outputs::session::Leader;
-use crate::outputs::session::Offer;
-use crate::outputs::session::Opening;
-use crate::outputs::session::Options;
-use crate::outputs::session::Outgoing;
-use crate::outputs::session::Partition;
-use crate::outputs::session::Producer;
-use crate::outputs::session::Rejected;
-use crate::outputs::session::Retriable;
-use crate::outputs::session::RetryHint;
-use crate::outputs::session::Room;
-use crate::outputs::session::Routing;
-use crate::outputs::session::Scheme;
-use crate::outputs::session::Scope;
-use crate::outputs::session::SequenceError;
-use crate::outputs::session::Session;
-use crate::outputs::session::Topic;
-use crate::outputs::session::TopicState;
+use crate::outputs::session::{
+    Answer, Broken, Broker, Cluster, ClusterSession, Connect, Event, Fault, Leader, Offer, Opening,
+    Options, Outgoing, Partition, Producer, Rejected, Retriable, RetryHint, Room, Routing, Scheme,
+    Scope, SequenceError, Session, Topic, TopicState,
+};
 use crate::outputs::transmit::Transmit;
 
 /// The hosts are the bootstrap servers of one cluster. A lagging replica can legitimately delay an

@@ -6,20 +6,11 @@
 use thiserror::Error;
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::RequestHeader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::api_versions;
 use crate::outputs::kafka::wire::api_versions::ApiRange;
-use crate::outputs::kafka::wire::fetch;
-use crate::outputs::kafka::wire::find_coordinator;
-use crate::outputs::kafka::wire::init_producer_id;
-use crate::outputs::kafka::wire::list_offsets;
-use crate::outputs::kafka::wire::metadata;
-use crate::outputs::kafka::wire::produce;
-use crate::outputs::kafka::wire::sasl_authenticate;
-use crate::outputs::kafka::wire::sasl_handshake;
+use crate::outputs::kafka::wire::{
+    ApiKey, Reader, RequestHeader, WireError, api_versions, fetch, find_coordinator,
+    init_producer_id, list_offsets, metadata, produce, sasl_authenticate, sasl_handshake,
+};
 
 /// The API versions that the receiver advertises and accepts.
 pub const SUPPORTED: [ApiRange; 8] = [

@@ -10,17 +10,14 @@ pub(crate) mod response;
 #[cfg(not(miri))]
 mod tests;
 
-use crate::batch::Header;
-use crate::batch::RecordIter;
+use crate::batch::{Header, RecordIter};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::documents::{self, Ids};
 use crate::outputs::http;
-use crate::outputs::http::Reply;
-use crate::outputs::http::Service;
+use crate::outputs::http::{Reply, Service};
 use crate::outputs::lines::HTTP;
 use crate::outputs::otlp::request::Request;
-use crate::outputs::session::Answer;
-use crate::outputs::session::Scheme;
+use crate::outputs::session::{Answer, Scheme};
 
 /// Any collector takes any batch. The URL's path is the service name.
 pub(crate) const OTLP: Scheme = Scheme {

@@ -2,14 +2,11 @@
 
 use zeroize::Zeroizing;
 
-use crate::outputs::sasl::NONCE_BYTES;
-use crate::outputs::sasl::PLAIN;
-use crate::outputs::sasl::SaslError;
-use crate::outputs::sasl::Secret;
 #[cfg(feature = "tls")]
 use crate::outputs::sasl::scram::Hash;
 #[cfg(feature = "tls")]
 use crate::outputs::sasl::scram::Scram;
+use crate::outputs::sasl::{NONCE_BYTES, PLAIN, SaslError, Secret};
 
 /// A SASL mechanism and its credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]

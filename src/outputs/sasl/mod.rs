@@ -14,11 +14,9 @@ mod secret;
 #[cfg(feature = "tls")]
 mod users;
 
-pub(crate) use exchange::Credentials;
-pub(crate) use exchange::Exchange;
-pub(crate) use exchange::Step;
 #[cfg(feature = "http")]
 pub(in crate::outputs) use exchange::joined;
+pub(crate) use exchange::{Credentials, Exchange, Step};
 #[cfg(feature = "tls")]
 pub(crate) use scram::Hash;
 pub(crate) use secret::Secret;

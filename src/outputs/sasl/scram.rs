@@ -7,16 +7,11 @@ use std::num::NonZeroU32;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ring::digest;
-use ring::hmac;
-use ring::pbkdf2;
+use ring::{digest, hmac, pbkdf2};
 use zeroize::Zeroizing;
 
-use crate::outputs::sasl::NONCE_BYTES;
-use crate::outputs::sasl::SaslError;
-use crate::outputs::sasl::Secret;
-use crate::outputs::sasl::Step;
 use crate::outputs::sasl::exchange::joined;
+use crate::outputs::sasl::{NONCE_BYTES, SaslError, Secret, Step};
 
 /// Fewer iterations make a recorded exchange too easy to crack (RFC 7677). Kafka has the same
 /// limit.

@@ -14,28 +14,17 @@ mod split;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::batch::Header;
 use crate::common::ids::Moment;
-use crate::outputs::session::Answer;
-use crate::outputs::session::Broken;
-use crate::outputs::session::Connect;
-use crate::outputs::session::Event;
-use crate::outputs::session::Fault;
-use crate::outputs::session::Offer;
-use crate::outputs::session::Options;
-use crate::outputs::session::Outgoing;
-use crate::outputs::session::Rejected;
-use crate::outputs::session::Room;
-use crate::outputs::session::Routing;
-use crate::outputs::session::Scheme;
-use crate::outputs::session::Session;
+use crate::outputs::session::{
+    Answer, Broken, Connect, Event, Fault, Offer, Options, Outgoing, Rejected, Room, Routing,
+    Scheme, Session,
+};
 use crate::outputs::syslog::message::Format;
-use crate::outputs::transmit::Transmit;
-use crate::outputs::transmit::TransmitBatch;
+use crate::outputs::transmit::{Transmit, TransmitBatch};
 
 /// Any host takes any batch. The default ports are from RFC 6587 and RFC 5425.
 pub(crate) const SYSLOG: Scheme = Scheme {
@@ -308,8 +297,7 @@ impl Session for SyslogSession {
 mod tests {
     use super::*;
     use crate::batch::HEADER_BYTES;
-    use crate::outputs::session::Acks;
-    use crate::outputs::session::Opening;
+    use crate::outputs::session::{Acks, Opening};
 
     fn session(now: Moment) -> Box<dyn Session> {
         let options = Options {

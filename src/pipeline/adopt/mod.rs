@@ -5,43 +5,28 @@
 //! process resumes after them without loss or duplicates (I3). Unreadable data is kept and
 //! reported, never deleted.
 
-use std::fs;
-use std::io;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
 use thiserror::Error;
 
-use crate::common::clock::Calibration;
-use crate::common::clock::Clock;
-use crate::common::ids::InstanceId;
-use crate::common::ids::SourcePosition;
+use crate::common::clock::{Calibration, Clock};
+use crate::common::ids::{InstanceId, SourcePosition};
 use crate::config::Settings;
 use crate::links::handover::Source;
 use crate::pipeline::crash::Crash;
-use crate::pipeline::encode::EncodeError;
-use crate::pipeline::encode::Encoder;
-use crate::pipeline::encode::SLICE_BYTES_MAX;
-use crate::pipeline::encode::Ticket;
+use crate::pipeline::encode::{EncodeError, Encoder, SLICE_BYTES_MAX, Ticket};
 use crate::pipeline::prepare;
 use crate::pipeline::refusals::Unreported;
-use crate::ring;
-use crate::ring::Arena;
-use crate::ring::Consumer;
-use crate::ring::Refusal;
-use crate::ring::Route;
-use crate::ring::Slice;
 use crate::ring::consumer::Limits;
-use crate::slots;
-use crate::slots::Roots;
-use crate::slots::Slot;
-use crate::slots::SlotError;
-use crate::spool;
+use crate::ring::{Arena, Consumer, Refusal, Route, Slice};
+use crate::slots::{Roots, Slot, SlotError};
 use crate::spool::SpoolError;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
+use crate::sys::faults::{Point, crash_point};
 use crate::sys::mapping::Mapping;
+use crate::{ring, slots, spool};
 
 /// Ring records per commit, which keeps each step short.
 const SLICE_RECORDS_MAX: u32 = 1 << 14;

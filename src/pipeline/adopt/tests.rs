@@ -1,16 +1,14 @@
 //! What the rings of a left slot hold: each record once, wherever they go and whatever had been
 //! read of them.
 
-use std::os::unix::fs::FileExt;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{FileExt, PermissionsExt};
 
 use super::*;
 
 use crate::common::ids::StreamId;
 use crate::config::Config;
 use crate::pipeline::prepare;
-use crate::record::Record;
-use crate::record::Severity;
+use crate::record::{Record, Severity};
 use crate::ring::Producer;
 
 /// A process as far as its slot goes: the batcher's work is done by hand.

@@ -11,38 +11,30 @@
 //! The batcher polls and deliberately lags behind. A consumer that closely follows its producers
 //! contends for their cache lines and slows log calls tenfold.
 
-use std::mem;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
+use std::{mem, thread};
 
 use crate::common::clock::Calibration;
 use crate::common::ids::Moment;
-use crate::config::Console as ConsoleChoice;
-use crate::config::RingFull;
+use crate::config::{Console as ConsoleChoice, RingFull};
 use crate::links::handover::Moved;
 use crate::pipeline::assembly::Shared;
 use crate::pipeline::bottleneck::Bottleneck;
 use crate::pipeline::console::Console;
-use crate::pipeline::encode::SealedGroup;
-use crate::pipeline::encode::Ticket;
-use crate::pipeline::intake::Intake;
-use crate::pipeline::intake::Unread;
+use crate::pipeline::encode::{SealedGroup, Ticket};
+use crate::pipeline::intake::{Intake, Unread};
 use crate::pipeline::linger;
 use crate::pipeline::pressure::Pressure;
 use crate::pipeline::promises::Promises;
 use crate::pipeline::refusals::Reporter;
 use crate::pipeline::workers::Workers;
 use crate::record::Severity;
-use crate::ring::Arena;
-use crate::ring::Slice;
-use crate::ring::StreamSet;
-use crate::ring::Streams;
 use crate::ring::consumer::Limits;
+use crate::ring::{Arena, Slice, StreamSet, Streams};
 use crate::spool;
 use crate::spool::CommitError;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
+use crate::sys::faults::{Point, crash_point};
 use crate::sys::file;
 
 /// If a source's buffer is this full, the open slice is sealed regardless of its age.

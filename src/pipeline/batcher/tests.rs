@@ -1,33 +1,24 @@
 //! A second source beside the rings is what this file has of it: one type with three methods.
 
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Mutex;
 
 use super::*;
 
 use crate::common::clock::Clock;
-use crate::common::ids::PartId;
-use crate::common::ids::SourceId;
-use crate::common::ids::SourcePosition;
-use crate::common::ids::StreamId;
+use crate::common::ids::{PartId, SourceId, SourcePosition, StreamId};
 use crate::config::Config;
 use crate::links::gate::Gate;
 use crate::pipeline::adopt::Options;
-use crate::pipeline::adopt::tests::adopt;
-use crate::pipeline::adopt::tests::log;
-use crate::pipeline::adopt::tests::roots;
+use crate::pipeline::adopt::tests::{adopt, log, roots};
 use crate::pipeline::assembly::Stores;
 use crate::pipeline::encode::Encoder;
 use crate::pipeline::intake::Rings;
 use crate::pipeline::prepare;
-use crate::record::Record;
-use crate::record::Severity;
-use crate::ring::Arena;
-use crate::ring::Producer;
-use crate::slots::Roots;
-use crate::slots::Slot;
+use crate::record::{Record, Severity};
+use crate::ring::{Arena, Producer};
+use crate::slots::{Roots, Slot};
 
 /// With the number of a ring, and places far beyond that one's end.
 const PART: PartId = PartId { source: SourceId(77), index: 0 };

@@ -11,14 +11,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::common::clock::Clock;
-use crate::common::ids::Moment;
-use crate::common::ids::SourcePosition;
-use crate::common::ids::StreamId;
+use crate::common::ids::{Moment, SourcePosition, StreamId};
 use crate::links::handover::Moved;
 use crate::record::Severity;
-use crate::ring::Slice;
-use crate::ring::StreamSet;
 use crate::ring::consumer::Limits;
+use crate::ring::{Slice, StreamSet};
 use crate::slots::Slot;
 use crate::stats::Counters;
 

@@ -5,37 +5,27 @@
 //! removed one is intact, but recovery would not find it. Producers find the new arena through the
 //! old one (`ring::arena::succession`).
 
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::MutexGuard;
-use std::thread;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
+use std::{fs, io, thread};
 
-use crate::common::clock::Calibration;
-use crate::common::clock::Clock;
+use crate::common::clock::{Calibration, Clock};
 use crate::common::event::Event;
-use crate::common::ids::Moment;
-use crate::common::ids::SourcePosition;
+use crate::common::ids::{Moment, SourcePosition};
 use crate::links::handover::Moved;
 use crate::pipeline::assembly::Shared;
 use crate::pipeline::intake::Intake;
 use crate::pipeline::intake::spare::{MARGIN_CHUNKS_MAX, RecentPeak};
 use crate::pipeline::prepare;
 use crate::record::Severity;
-use crate::ring;
-use crate::ring::Arena;
-use crate::ring::Consumer;
-use crate::ring::Slice;
-use crate::ring::StreamSet;
 use crate::ring::consumer::Limits;
-use crate::slots;
+use crate::ring::{Arena, Consumer, Slice, StreamSet};
 use crate::sys::allocate;
 use crate::sys::file::open_own_file;
 use crate::sys::mapping::Mapping;
 use crate::sys::mutex::Mutex;
+use crate::{ring, slots};
 
 /// The interval between updates of the arena's time anchor and checks of its file.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

@@ -359,12 +359,8 @@ fn severity_of<'a>(severity: Severity) -> impl Iterator<Item = RecordHeader<'a>>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::Compressor;
-    use crate::batch::Header;
-    use crate::batch::RecordIter;
-    use crate::common::ids::BatchIdentity;
-    use crate::common::ids::InstanceId;
-    use crate::common::ids::StreamId;
+    use crate::batch::{Compressor, Header, RecordIter};
+    use crate::common::ids::{BatchIdentity, InstanceId, StreamId};
 
     fn encoded(body: &[u8], attributes: &[(&str, &[u8])]) -> Vec<u8> {
         let (severity, stream) = (Severity::Warn, StreamId(0));

@@ -1,8 +1,6 @@
 //! Writes a record as one JSON object on one line.
 
 use crate::common::clock::UtcNanos;
-use crate::record::Severity;
-use crate::record::alias;
 use crate::record::entry::{Entry, severity_number};
 use crate::record::json::plan::{Plan, Step, encode_key};
 use crate::record::json::schema::FLAT_NAME;
@@ -12,6 +10,7 @@ use crate::record::plan::{Compiler, Form, Outline, Slot};
 use crate::record::shapes::Shapes;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Value};
+use crate::record::{Severity, alias};
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// Per shape, for both forms of the resource.

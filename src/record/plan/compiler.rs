@@ -4,8 +4,9 @@ use twox_hash::XxHash32;
 
 use crate::record::json::write_string;
 use crate::record::plan::renderer::OUTPUT_BYTES_MAX;
-use crate::record::plan::{Framing, Mark, Outline, PIECE_BYTES, Plan, STEPS_MAX};
-use crate::record::plan::{Shortcut, Slot, Step};
+use crate::record::plan::{
+    Framing, Mark, Outline, PIECE_BYTES, Plan, STEPS_MAX, Shortcut, Slot, Step,
+};
 
 /// A constant of at least this length has the same compression key at all call sites. A shorter one
 /// is worth matching only together with the next value, so its key is specific to the call site.

@@ -6,29 +6,16 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::OnceLock;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU8;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
-use std::sync::atomic::fence;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering, fence};
+use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 
 use thiserror::Error;
 
-use crate::common::ids::DESTINATIONS_MAX;
-use crate::common::ids::InstanceId;
-use crate::common::ids::RingId;
-use crate::common::ids::StreamId;
-use crate::record::Severity;
-use crate::record::site;
-use crate::record::statement;
+use crate::common::ids::{DESTINATIONS_MAX, InstanceId, RingId, StreamId};
+use crate::record::{Severity, site, statement};
 use crate::ring::layout;
-use crate::ring::layout::Description;
-use crate::ring::layout::state;
+use crate::ring::layout::{Description, state};
 use crate::ring::pool::ChunkPool;
 use crate::ring::position::Word;
 use crate::ring::producer::Refusal;

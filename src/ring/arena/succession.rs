@@ -92,17 +92,11 @@ impl Arena {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::ids::InstanceId;
-    use crate::common::ids::StreamId;
-    use crate::record::Record;
-    use crate::record::Severity;
-    use crate::ring::Consumer;
-    use crate::ring::Options;
-    use crate::ring::Producer;
-    use crate::ring::Registry;
-    use crate::ring::Slice;
+    use crate::common::ids::{InstanceId, StreamId};
+    use crate::record::{Record, Severity};
     use crate::ring::arena::streams::Streams;
     use crate::ring::consumer::Limits;
+    use crate::ring::{Consumer, Options, Producer, Registry, Slice};
     use crate::sys::guard;
     use crate::sys::mapping::Mapping;
 

@@ -3,19 +3,14 @@
 //! Invariants: a ring has at most one open claim, and nothing else is written to it meanwhile. A
 //! claim that is dropped or leaked publishes nothing.
 
-use std::fmt;
-use std::mem;
+use std::{fmt, mem};
 
 use crate::common::ids::StreamId;
-use crate::record::Body;
-use crate::record::Record;
-use crate::record::Severity;
+use crate::record::{Body, Record, Severity};
 use crate::ring::layout;
 use crate::ring::layout::kind;
-use crate::ring::producer::Producer;
-use crate::ring::producer::Refusal;
-use crate::ring::raw::Cursor;
-use crate::ring::raw::Mark;
+use crate::ring::producer::{Producer, Refusal};
+use crate::ring::raw::{Cursor, Mark};
 
 /// A claim that stays open between [`Producer::begin`] and [`Producer::finish`].
 ///

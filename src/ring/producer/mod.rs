@@ -11,21 +11,17 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use crate::common::ids::{RingId, StreamId};
-use crate::record::Body;
-use crate::record::Record;
-use crate::record::Severity;
 use crate::record::context::Section;
 use crate::record::site::{self, SiteId, Values};
+use crate::record::{Body, Record, Severity};
 use crate::ring::arena::Arena;
 use crate::ring::layout;
-use crate::ring::layout::kind;
-use crate::ring::layout::state;
+use crate::ring::layout::{kind, state};
 use crate::ring::position::Word;
 use crate::ring::raw::{Cursor, Words};
 use crate::ring::registry::Binding;
-use crate::sys::faults;
 use crate::sys::faults::Canary;
-use crate::sys::fork;
+use crate::sys::{faults, fork};
 
 mod claim;
 mod recording;

@@ -4,16 +4,9 @@
 use crate::common::ids::StreamId;
 use crate::record::Severity;
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw};
-use crate::ring::Consumer;
-use crate::ring::Producer;
-use crate::ring::Refusal;
-use crate::ring::Slice;
 use crate::ring::consumer::Limits;
-use crate::ring::layout;
-use crate::ring::tests::arena;
-use crate::ring::tests::drain_all;
-use crate::ring::tests::info;
-use crate::ring::tests::record;
+use crate::ring::tests::{arena, drain_all, info, record};
+use crate::ring::{Consumer, Producer, Refusal, Slice, layout};
 
 /// Of a MiB of 64 chunks.
 const RESERVE_PERCENT: u32 = 25;

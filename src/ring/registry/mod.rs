@@ -8,31 +8,22 @@
 
 use std::cell::RefCell;
 use std::mem::ManuallyDrop;
-use std::panic::RefUnwindSafe;
-use std::panic::UnwindSafe;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::sync::atomic::compiler_fence;
+use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
 
 use crate::common::clock::Clock;
 use crate::common::ids::StreamId;
-use crate::record::Body;
-use crate::record::Record;
-use crate::record::Severity;
 use crate::record::context::Section;
 use crate::record::site::label::Label;
 use crate::record::site::{SiteId, Values};
+use crate::record::{Body, Record, Severity};
 use crate::ring::arena::Arena;
-use crate::ring::producer::Producer;
-use crate::ring::producer::Refusal;
+use crate::ring::producer::{Producer, Refusal};
 use crate::ring::registry::rate_limit::RateLimiter;
-use crate::sys::cancel;
-use crate::sys::errno;
-use crate::sys::local;
 use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
-use crate::sys::thread_end;
+use crate::sys::{cancel, errno, local, thread_end};
 
 mod rate_limit;
 mod recording;

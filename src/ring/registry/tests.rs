@@ -3,26 +3,16 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Barrier;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Barrier, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use crate::common::ids::RingId;
-use crate::common::ids::StreamId;
+use crate::common::ids::{RingId, StreamId};
 use crate::record::Severity;
-use crate::ring::Consumer;
-use crate::ring::Refusal;
-use crate::ring::Registry;
-use crate::ring::Slice;
 use crate::ring::consumer::Limits;
-use crate::ring::tests::arena;
-use crate::ring::tests::drain_all;
-use crate::ring::tests::info;
-use crate::ring::tests::record;
+use crate::ring::tests::{arena, drain_all, info, record};
+use crate::ring::{Consumer, Refusal, Registry, Slice};
 
 /// What the batcher does with the rings.
 fn commit_all(consumer: &mut Consumer) -> Vec<Vec<u8>> {

@@ -10,8 +10,7 @@
 //!
 //! Secrets are held in [`Secret`] and [`Material`], which never print their contents.
 
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,34 +19,25 @@ use zeroize::Zeroizing;
 
 use crate::common::ids::Moment;
 use crate::common::own_thread;
-use crate::config::SaslMechanism;
-use crate::config::SaslSettings;
-use crate::config::Settings;
-use crate::config::TlsSettings;
-use crate::config::{HeaderTemplate, SecretSource};
+use crate::config::{
+    HeaderTemplate, SaslMechanism, SaslSettings, SecretSource, Settings, TlsSettings,
+};
 use crate::outputs::request::CustomHeader;
-use crate::outputs::sasl::Credentials;
 #[cfg(feature = "tls")]
 use crate::outputs::sasl::Hash;
-use crate::outputs::sasl::NONCE_BYTES;
 #[cfg(not(feature = "tls"))]
 use crate::outputs::sasl::SaslError;
-use crate::outputs::sasl::Secret;
+use crate::outputs::sasl::{Credentials, NONCE_BYTES, Secret};
 use crate::outputs::session::Opening;
 use crate::sender::connection::ConnectionError;
 use crate::sender::runtime::Stream;
 use crate::sys::mutex::Mutex;
-use crate::transport::Waker;
-use crate::transport::command;
 use crate::transport::command::CommandError;
-use crate::transport::private_file;
 use crate::transport::private_file::Unreadable;
 #[cfg(feature = "http")]
 use crate::transport::proxy::Tunnel;
-use crate::transport::tls::Connector;
-use crate::transport::tls::Files;
-use crate::transport::tls::Material;
-use crate::transport::tls::TlsError;
+use crate::transport::tls::{Connector, Files, Material, TlsError};
+use crate::transport::{Waker, command, private_file};
 
 /// Leaves room for OAuth tokens, which can have several kilobytes.
 const SECRET_BYTES_MAX: usize = 16 << 10;

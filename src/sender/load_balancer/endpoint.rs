@@ -9,10 +9,8 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::common::ids::EndpointId;
-use crate::common::ids::Moment;
-use crate::sender::backoff::Backoff;
-use crate::sender::backoff::Limits;
+use crate::common::ids::{EndpointId, Moment};
+use crate::sender::backoff::{Backoff, Limits};
 
 pub(crate) const ENDPOINTS_MAX: usize = 1024;
 

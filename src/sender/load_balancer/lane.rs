@@ -7,16 +7,12 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::common::ids::EndpointId;
-use crate::common::ids::Moment;
+use crate::common::ids::{EndpointId, Moment};
 use crate::sender::backoff::Backoff;
-use crate::sender::load_balancer::CloseReason;
-use crate::sender::load_balancer::Options;
-use crate::sender::load_balancer::meter::Latency;
-use crate::sender::load_balancer::meter::RecentLoad;
-use crate::sender::load_balancer::meter::Totals;
+use crate::sender::load_balancer::meter::{Latency, RecentLoad, Totals};
 use crate::sender::load_balancer::rebind_limit::RebindLimit;
 use crate::sender::load_balancer::server::Target;
+use crate::sender::load_balancer::{CloseReason, Options};
 
 /// In Kafka mode, a lane without a batch for this long is *quiet*. A large cluster has many of
 /// them.

@@ -55,8 +55,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::common::ids::{EndpointId, LaneId, Moment};
-use crate::common::sort::CollectTree;
-use crate::common::sort::Sort;
+use crate::common::sort::{CollectTree, Sort};
 use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::endpoint::EndpointState;
 use crate::sender::load_balancer::lane::{InFlight, Lane, Phase};

@@ -12,13 +12,9 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::common::ids::EndpointId;
-use crate::common::ids::Moment;
-use crate::sender::backoff::Backoff;
-use crate::sender::backoff::Limits;
-use crate::sender::load_balancer::meter::Latency;
-use crate::sender::load_balancer::meter::RecentLoad;
-use crate::sender::load_balancer::meter::Totals;
+use crate::common::ids::{EndpointId, Moment};
+use crate::sender::backoff::{Backoff, Limits};
+use crate::sender::load_balancer::meter::{Latency, RecentLoad, Totals};
 use crate::sender::load_balancer::window::Window;
 
 /// Identifies a server: one address of one endpoint.

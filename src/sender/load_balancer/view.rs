@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use crate::common::ids::LaneId;
-use crate::sender::load_balancer::LaneState;
-use crate::sender::load_balancer::Target;
 use crate::sender::load_balancer::meter::Totals;
 use crate::sender::load_balancer::server::ServerState;
+use crate::sender::load_balancer::{LaneState, Target};
 
 /// A snapshot of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,8 +14,7 @@ use std::time::Duration;
 
 use crate::batch::{HEADER_BYTES, Header, Times};
 use crate::common::ids::{EndpointId, LaneId, Moment};
-use crate::common::sort::CollectTree;
-use crate::common::sort::Sort;
+use crate::common::sort::{CollectTree, Sort};
 use crate::config::Settings;
 use crate::outputs::session::{
     self, Answer, Offer, Retriable, RetryHint, SequenceError, TopicState,

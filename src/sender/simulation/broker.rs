@@ -3,23 +3,18 @@
 use fastrand::Rng;
 
 use super::checker::record_id;
-use super::cluster::Cluster;
-use super::cluster::Metadata;
-use super::cluster::topic_name;
+use super::cluster::{Cluster, Metadata, topic_name};
 use super::log;
 use super::log::Outcome;
 use super::network::WALL_START_MS;
-use super::scenario::Place;
-use super::scenario::Setup;
-use super::scenario::pick;
+use super::scenario::{Place, Setup, pick};
 use super::trace::Trace;
 use crate::batch;
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::RequestHeader;
-use crate::outputs::kafka::wire::Writer;
-use crate::outputs::kafka::wire::{api_versions, header, init_producer_id, metadata, produce};
+use crate::outputs::kafka::wire::{
+    ApiKey, Reader, RequestHeader, Writer, api_versions, header, init_producer_id, metadata,
+    produce,
+};
 
 pub(super) const HOST: &str = "127.0.0.1";
 

@@ -11,9 +11,7 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-use super::cluster::Cluster;
-use super::cluster::Partition;
-use super::cluster::Topic;
+use super::cluster::{Cluster, Partition, Topic};
 use super::log;
 use super::log::Entry;
 use super::network::Network;

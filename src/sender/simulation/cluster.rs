@@ -2,12 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::log::Limits;
-use super::log::Log;
-use super::scenario::ClusterFault;
-use super::scenario::PERMANENT;
-use super::scenario::Place;
-use super::scenario::Setup;
+use super::log::{Limits, Log};
+use super::scenario::{ClusterFault, PERMANENT, Place, Setup};
 
 pub(super) struct Cluster {
     pub id: &'static str,

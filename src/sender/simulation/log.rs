@@ -3,8 +3,7 @@
 //! This file uses only `std`, because `tests/interop/kafka/model.rs` includes it to compare each
 //! rule with a real broker.
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 pub(super) const MESSAGE_TOO_LARGE: i16 = 10;
 pub(super) const INVALID_TIMESTAMP: i16 = 32;

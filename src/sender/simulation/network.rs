@@ -1,23 +1,16 @@
 //! Virtual time, connections and the queue of events. Times are milliseconds from the start.
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::io::ErrorKind;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 
 use fastrand::Rng;
 
 use super::broker::Handler;
 use super::cluster::Cluster;
-use super::scenario::Action;
-use super::scenario::ClientAction;
-use super::scenario::ClusterFault;
-use super::scenario::NetworkFault;
-use super::scenario::Place;
-use super::scenario::Scenario;
-use super::scenario::Setup;
-use super::scenario::Step;
+use super::scenario::{
+    Action, ClientAction, ClusterFault, NetworkFault, Place, Scenario, Setup, Step,
+};
 use super::trace::Trace;
 
 /// The brokers' wall clock at time 0.

@@ -1,26 +1,15 @@
 //! Plays a scenario in three phases: faults, recovery beside the permanent faults, and the rest.
 
 use std::collections::BTreeMap;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use fastrand::Rng;
 
-use super::checker::Checker;
-use super::checker::Counts;
-use super::checker::Exception;
-use super::checker::Kind;
-use super::checker::Record;
-use super::checker::Violation;
-use super::checker::violation;
+use super::checker::{Checker, Counts, Exception, Kind, Record, Violation, violation};
 use super::client::Client;
 use super::network::Network;
-use super::scenario::Action;
-use super::scenario::ClientAction;
-use super::scenario::FAULT_MS_MAX;
-use super::scenario::Place;
-use super::scenario::Scenario;
+use super::scenario::{Action, ClientAction, FAULT_MS_MAX, Place, Scenario};
 use super::trace::Trace;
 use crate::sys::mutex::Mutex;
 

@@ -3,39 +3,26 @@
 //!
 //! The receivers judge sequences as Kafka does: a restart leaves a producer's last batch only.
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
-use std::io::ErrorKind;
-use std::io::IoSlice;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{ErrorKind, IoSlice};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::PoisonError;
 
 use self::site::Site;
 use super::runtime::Stream;
 use super::*;
-use crate::batch;
-use crate::batch::Builder;
-use crate::batch::Compressor;
-use crate::batch::Header;
-use crate::batch::Record;
-use crate::batch::RecordIter;
-use crate::common::ids::BatchIdentity;
-use crate::common::ids::InstanceId;
+use crate::batch::{Builder, Compressor, Header, Record, RecordIter};
+use crate::common::ids::{BatchIdentity, InstanceId};
 use crate::config::Config;
-use crate::outputs::kafka::broker::Append;
-use crate::outputs::kafka::broker::Broker;
-use crate::outputs::kafka::broker::Handled;
-use crate::outputs::kafka::broker::PartitionReply;
-use crate::outputs::kafka::broker::encode_produce_response;
+use crate::outputs::kafka::broker::{
+    Append, Broker, Handled, PartitionReply, encode_produce_response,
+};
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::server;
 use crate::outputs::kafka::wire::{ApiKey, Reader, Writer, header, metadata};
 use crate::slots::Roots;
-use crate::spool;
-use crate::transport::Poller;
-use crate::transport::SocketOptions;
-use crate::transport::tls;
+use crate::transport::{Poller, SocketOptions, tls};
+use crate::{batch, spool};
 
 mod capacity;
 mod errors;

@@ -5,9 +5,8 @@
 //! Drops mostly happen while the spool is full, so uncommitted reports are also kept in a file (a
 //! sequence of loss headers) for the next run.
 
-use std::fs;
-use std::io;
 use std::path::PathBuf;
+use std::{fs, io};
 
 use crate::common::ids::{InstanceId, StreamId};
 use crate::common::loss;

@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 
 use crate::common::ids::StreamId;
-use crate::common::names::is_reserved;
-use crate::common::names::{RESERVED_PREFIX, RESOURCE_NAME, SENDER_RESOURCE_NAME};
+use crate::common::names::{RESERVED_PREFIX, RESOURCE_NAME, SENDER_RESOURCE_NAME, is_reserved};
 use crate::config::{Format, Settings};
 use crate::outputs::otlp::{OTLP, relay};
 use crate::record::text::Text;

@@ -5,8 +5,7 @@ use std::io;
 use std::io::Read;
 use std::os::unix::fs::FileExt;
 
-use flate2::read::DeflateDecoder;
-use flate2::read::MultiGzDecoder;
+use flate2::read::{DeflateDecoder, MultiGzDecoder};
 
 /// The maximum number of bytes that one call decompresses in order to skip them.
 const SKIP_BYTES_MAX: u64 = 1 << 20;

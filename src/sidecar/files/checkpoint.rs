@@ -14,9 +14,7 @@ use std::sync::Arc;
 use crate::common::checksum::crc32c;
 use crate::common::ids::InstanceId;
 use crate::sidecar::files::SECOND;
-use crate::sidecar::files::fingerprint::Head;
-use crate::sidecar::files::fingerprint::Mark;
-use crate::sidecar::files::fingerprint::V1_BYTES;
+use crate::sidecar::files::fingerprint::{Head, Mark, V1_BYTES};
 use crate::sys::file_id::FileId;
 
 pub(crate) const HEADER_BYTES: usize = 512;

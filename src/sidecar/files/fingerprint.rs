@@ -4,9 +4,7 @@
 //! into the content decides.
 
 use crate::common::checksum::crc32c;
-use crate::common::ids::PartId;
-use crate::common::ids::SourceId;
-use crate::common::ids::SourcePosition;
+use crate::common::ids::{PartId, SourceId, SourcePosition};
 
 /// The window of marks and heads in version 1 checkpoints.
 pub(crate) const V1_BYTES: usize = 64;

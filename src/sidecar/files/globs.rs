@@ -3,15 +3,11 @@
 //! The `glob` crate's own walk names neither the directories to watch nor those it cannot read, and
 //! it follows symlink loops.
 
-use std::collections::BTreeSet;
-use std::collections::HashSet;
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::collections::{BTreeSet, HashSet};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use glob::MatchOptions;
-use glob::Pattern;
+use glob::{MatchOptions, Pattern};
 
 /// Matches as a shell does.
 const OPTIONS: MatchOptions = MatchOptions {

@@ -21,9 +21,8 @@ use crate::common::clock::Clock;
 use crate::common::ids::{InstanceId, Moment, SourcePosition};
 use crate::pipeline::intake::{Intake, Unread};
 use crate::record::{Record, Severity, Structured};
-use crate::ring::Slice;
-use crate::ring::StreamSet;
 use crate::ring::consumer::Limits;
+use crate::ring::{Slice, StreamSet};
 use crate::sidecar::time::SECOND;
 use crate::slots::{Slot, SourcesDir};
 

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::ids::Moment;
-use crate::sidecar::files::Now;
 use crate::sidecar::files::archive::{Archive, Compression};
 use crate::sidecar::files::checkpoint::{Stamp, State};
 use crate::sidecar::files::contents::{data_length, read_range};
@@ -22,8 +21,8 @@ use crate::sidecar::files::handles::Handles;
 use crate::sidecar::files::notice::Notice;
 use crate::sidecar::files::parse::emitter::Sink;
 use crate::sidecar::files::parse::{Boundary, Input, Parser, Progress};
-use crate::sidecar::files::symlinks;
 use crate::sidecar::files::table::{Generation, Table};
+use crate::sidecar::files::{Now, symlinks};
 use crate::sys::file_id::FileId;
 
 /// The bytes read from one file per turn, unless a record is longer.

@@ -4,18 +4,15 @@
 //! a crash in between, the dead process's slot still has the offset (`slots::SourcesDir`).
 
 use std::collections::HashMap;
-use std::fs;
 use std::fs::File;
-use std::io;
 use std::io::Read;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::common::ids::InstanceId;
 use crate::sidecar::files::checkpoint;
-use crate::sidecar::files::checkpoint::Checkpoint;
-use crate::sidecar::files::checkpoint::Decoded;
+use crate::sidecar::files::checkpoint::{Checkpoint, Decoded};
 use crate::sidecar::files::table::Table;
 use crate::sys::file;
 use crate::sys::lock::SlotLock;

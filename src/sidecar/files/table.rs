@@ -3,20 +3,15 @@
 //! A generation is the content of a log file between two rotations. It may move from file to file:
 //! it is renamed, copied or compressed.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 
 use glob::Pattern;
 
 use crate::common::ids::Moment;
-use crate::sidecar::files::checkpoint::Checkpoint;
-use crate::sidecar::files::checkpoint::Decoded;
-use crate::sidecar::files::checkpoint::State;
-use crate::sidecar::files::fingerprint::Head;
-use crate::sidecar::files::fingerprint::Mark;
+use crate::sidecar::files::checkpoint::{Checkpoint, Decoded, State};
+use crate::sidecar::files::fingerprint::{Head, Mark};
 use crate::sidecar::files::globs;
 use crate::sidecar::files::rules::Rule;
 use crate::sidecar::time::PreviousTime;

@@ -3,18 +3,12 @@
 //! Write events are turned off for a directory while one of its files is growing, because each
 //! event costs the writer about a microsecond. The tailer polls that directory's files instead.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::path::Path;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
-use inotify::EventMask;
-use inotify::Inotify;
-use inotify::WatchDescriptor;
-use inotify::WatchMask;
+use inotify::{EventMask, Inotify, WatchDescriptor, WatchMask};
 
-use crate::sys::file::FileSystem;
-use crate::sys::file::FileSystemKind;
+use crate::sys::file::{FileSystem, FileSystemKind};
 
 /// The size of the event buffer. Further events are returned by the next read.
 const EVENT_BYTES: usize = 16 << 10;

@@ -8,9 +8,8 @@
 //!
 //! The older format is `INSTANCE s=ID;i=NUMBER`, with a newer number in position 0.
 
-use std::fs;
-use std::io;
 use std::io::Write;
+use std::{fs, io};
 
 use crate::common::ids::{InstanceId, PartId, SourceId, SourcePosition};
 use crate::common::service;

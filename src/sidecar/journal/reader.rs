@@ -1,14 +1,13 @@
 //! Runs `journalctl` on a thread, queues its entries, and restarts it when it fails.
 
-use std::io;
 use std::io::{BufRead, BufReader, Read};
 use std::ops::ControlFlow;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStderr, ChildStdout, Command, Stdio};
 use std::sync::Arc;
-use std::thread;
 use std::thread::JoinHandle;
 use std::time::Duration;
+use std::{io, thread};
 
 use super::export::Entry;
 use super::{Journal, checkpoint};

@@ -12,16 +12,9 @@
 //! aligned 64-bit store, so a crash leaves either the old or the new value.
 
 use crate::common::checksum;
-use crate::common::ids::InstanceId;
-use crate::common::ids::PartId;
-use crate::common::ids::SourceId;
-use crate::common::ids::SourcePosition;
+use crate::common::ids::{InstanceId, PartId, SourceId, SourcePosition};
 use crate::spool::origin::Origin;
-use crate::spool::types::BATCH_HEADER_BYTES;
-use crate::spool::types::Batch;
-use crate::spool::types::DropReason;
-use crate::spool::types::SendState;
-use crate::spool::types::SplitProgress;
+use crate::spool::types::{BATCH_HEADER_BYTES, Batch, DropReason, SendState, SplitProgress};
 
 /// The version of all layouts in this file.
 pub(crate) const VERSION: u32 = 2;

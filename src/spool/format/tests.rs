@@ -7,8 +7,7 @@ use proptest::prelude::*;
 
 use crate::common::ids::RingId;
 use crate::spool::Origin;
-use crate::spool::types::SendState;
-use crate::spool::types::SplitProgress;
+use crate::spool::types::{SendState, SplitProgress};
 
 const ADDRESS: Address = Address { instance: InstanceId([0xab; 16]), segment: 3 };
 

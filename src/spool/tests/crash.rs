@@ -2,18 +2,11 @@
 
 use super::*;
 use std::env;
-use std::io::Read;
-use std::io::Write;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::io::{Read, Write};
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::Ordering;
 
-use crate::spool::format::Address;
-use crate::spool::format::COMMITTED;
-use crate::spool::format::DATA_START;
-use crate::spool::format::SegmentHeader;
-use crate::spool::format::committed_word;
+use crate::spool::format::{Address, COMMITTED, DATA_START, SegmentHeader, committed_word};
 use crate::sys::mapping::Mapping;
 
 /// Two full segments, the first one delivered and in the ledger, but its file not yet recycled.

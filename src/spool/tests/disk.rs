@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 
-use crate::spool::disk::Disk;
-use crate::spool::disk::DiskFile;
+use crate::spool::disk::{Disk, DiskFile};
 use crate::sys::mapping::Mapping;
 
 /// What a disk holds at one moment; cheap to copy.

@@ -4,11 +4,9 @@
 //! One run on a disk that remembers all its states gives every crash at once. Each is recovered.
 //! Where the recovery writes, it is crashed at every write of its own.
 
-use super::disk::Image;
-use super::disk::MemoryDisk;
+use super::disk::{Image, MemoryDisk};
 use super::*;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 
 /// The numbers of writes before a call and after it.

@@ -14,19 +14,14 @@ mod outcomes;
 mod send_log;
 mod sizes;
 
-use std::fs;
-use std::io;
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::{fs, io};
 
 use crate::common::checksum;
-use crate::common::ids::InstanceId;
-use crate::common::ids::Moment;
-use crate::common::ids::RingId;
-use crate::common::ids::SourcePosition;
-use crate::common::loss::Cause;
-use crate::common::loss::Loss;
+use crate::common::ids::{InstanceId, Moment, RingId, SourcePosition};
+use crate::common::loss::{Cause, Loss};
 use crate::spool::send_log::SavedBatch;
 use crate::spool::*;
 

@@ -12,36 +12,21 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::InstanceId;
-use crate::common::ids::Moment;
-use crate::common::ids::SourcePosition;
-use crate::spool::active::ActiveSegment;
-use crate::spool::active::Plan;
+use crate::common::ids::{InstanceId, Moment, SourcePosition};
+use crate::spool::active::{ActiveSegment, Plan};
 use crate::spool::disk::Directory;
 use crate::spool::disk_status::DiskStatus;
-use crate::spool::format::Address;
-use crate::spool::format::DATA_START;
+use crate::spool::format::{Address, DATA_START};
 use crate::spool::ledger::LEDGER_FILE;
-use crate::spool::segment::Activated;
-use crate::spool::segment::FreeSegment;
+use crate::spool::segment::{Activated, FreeSegment};
 use crate::spool::shared::SharedState;
 use crate::spool::store::StoreKind;
-use crate::spool::types::CommitError;
-use crate::spool::types::Committed;
-use crate::spool::types::Group;
-use crate::spool::types::Headroom;
-use crate::spool::types::Options;
-use crate::spool::types::SpoolError;
-use crate::spool::types::Sync;
-use crate::sys::faults::Canary;
-use crate::sys::faults::Point;
-use crate::sys::faults::crash_point;
-use crate::sys::faults::is_broken;
+use crate::spool::types::{CommitError, Committed, Group, Headroom, Options, SpoolError, Sync};
+use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
 mod demand;
 
-use demand::Demand;
-use demand::FIRST_SEGMENT_BYTES;
+use demand::{Demand, FIRST_SEGMENT_BYTES};
 
 /// The backoff for retrying the disk, short enough to leave memory mode within ten seconds of its
 /// recovery.

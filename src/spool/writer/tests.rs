@@ -2,13 +2,11 @@
 
 use super::*;
 use std::fs;
-use std::os::unix::fs::FileExt;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{FileExt, PermissionsExt};
 
 use crate::spool;
-use crate::spool::BATCH_HEADER_BYTES;
-use crate::spool::Batch;
 use crate::spool::segment::segment_name;
+use crate::spool::{BATCH_HEADER_BYTES, Batch};
 
 fn with_batch<T>(first_record: u64, body: &[u8], f: impl FnOnce(&Group<'_>) -> T) -> T {
     let batch = Batch {

@@ -20,16 +20,11 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::atomic::AtomicU8;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
-use memmap2::MmapOptions;
-use memmap2::MmapRaw;
+use memmap2::{MmapOptions, MmapRaw};
 
-use crate::sys::allocate::create_allocated;
-use crate::sys::allocate::create_sparse;
-use crate::sys::allocate::discard;
+use crate::sys::allocate::{create_allocated, create_sparse, discard};
 use crate::sys::errno;
 use crate::sys::file::open_own_file;
 use crate::sys::file_id::FileId;

@@ -7,10 +7,7 @@
 
 use std::path::PathBuf;
 
-use crate::transport::discovery::DiscoveryError;
-use crate::transport::discovery::Hosts;
-use crate::transport::discovery::Source;
-use crate::transport::discovery::checked;
+use crate::transport::discovery::{DiscoveryError, Hosts, Source, checked};
 use crate::transport::host::parse_host;
 use crate::transport::private_file;
 

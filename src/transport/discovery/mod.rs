@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use crate::common::own_thread;
 use crate::common::sort::Sort;
-use crate::sys::mutex::Condvar;
-use crate::sys::mutex::Mutex;
+use crate::sys::mutex::{Condvar, Mutex};
 use crate::transport::host::HostError;
 use crate::transport::poller::Waker;
 use crate::transport::private_file::Unreadable;

@@ -9,10 +9,7 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::net::ToSocketAddrs;
+use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -24,10 +21,7 @@ use rsdns::message::RCode;
 use rsdns::records::Class;
 use rsdns::records::data::Srv;
 
-use crate::transport::discovery::DiscoveryError;
-use crate::transport::discovery::Hosts;
-use crate::transport::discovery::Source;
-use crate::transport::discovery::checked;
+use crate::transport::discovery::{DiscoveryError, Hosts, Source, checked};
 use crate::transport::host::own_name;
 
 /// How long one name server may take, over all its retries.

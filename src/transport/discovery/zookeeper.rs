@@ -9,19 +9,12 @@ use std::future::Future;
 use std::io;
 use std::time::Duration;
 
-use tokio::runtime::Builder;
-use tokio::runtime::Runtime;
-use zookeeper_client::Client;
-use zookeeper_client::Error;
+use tokio::runtime::{Builder, Runtime};
+use zookeeper_client::{Client, Error};
 
 use crate::common::own_thread;
-use crate::transport::discovery::DiscoveryError;
-use crate::transport::discovery::HOSTS_MAX;
-use crate::transport::discovery::Hosts;
-use crate::transport::discovery::Source;
-use crate::transport::discovery::checked;
-use crate::transport::host::authority;
-use crate::transport::host::parse_host;
+use crate::transport::discovery::{DiscoveryError, HOSTS_MAX, Hosts, Source, checked};
+use crate::transport::host::{authority, parse_host};
 
 /// The timeout of one request, including any connection attempt.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);

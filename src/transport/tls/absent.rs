@@ -5,8 +5,7 @@ use std::io::IoSlice;
 
 use mio::net::TcpStream;
 
-use crate::transport::tls::Material;
-use crate::transport::tls::TlsError;
+use crate::transport::tls::{Material, TlsError};
 
 #[derive(Clone, Debug)]
 pub enum Connector {}

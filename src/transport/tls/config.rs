@@ -2,40 +2,22 @@
 
 use std::sync::Arc;
 
-use rustls::ClientConfig;
-use rustls::DigitallySignedStruct;
-use rustls::Error;
-use rustls::RootCertStore;
-use rustls::ServerConfig;
-use rustls::SignatureScheme;
-use rustls::client::Resumption;
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::HandshakeSignatureValid;
-use rustls::client::danger::ServerCertVerified;
-use rustls::client::danger::ServerCertVerifier;
-use rustls::client::verify_server_name;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::ServerName;
-use rustls::pki_types::UnixTime;
-use rustls::server::NoServerSessionStorage;
-use rustls::server::ParsedCertificate;
-use rustls::server::WebPkiClientVerifier;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
+use rustls::{
+    ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
+};
 
-use crate::transport::tls::AUTHORITIES;
-use crate::transport::tls::CERTIFICATE;
-use crate::transport::tls::Identity;
-use crate::transport::tls::KEY;
-use crate::transport::tls::Material;
-use crate::transport::tls::Session;
-use crate::transport::tls::TlsError;
-use crate::transport::tls::defect;
 use crate::transport::tls::defect::Defect;
-use crate::transport::tls::pem;
 use crate::transport::tls::provider::provider;
 use crate::transport::tls::unverified::Unverified;
+use crate::transport::tls::{
+    AUTHORITIES, CERTIFICATE, Identity, KEY, Material, Session, TlsError, defect, pem,
+};
 
 /// The error for a mismatched key, which is often caused by a chain in the wrong order.
 const OTHER_KEY: &str =

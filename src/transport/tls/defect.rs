@@ -1,7 +1,6 @@
 //! Recognizes certificate defects that other TLS libraries tolerate, and explains how to fix them.
 
-use rustls::CertificateError;
-use rustls::Error;
+use rustls::{CertificateError, Error};
 
 /// Why rustls rejects a certificate that OpenSSL and Java accept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,12 +7,8 @@ use std::path::PathBuf;
 
 use zeroize::Zeroizing;
 
-use crate::transport::private_file::Unreadable;
-use crate::transport::private_file::read;
-use crate::transport::tls::AUTHORITIES;
-use crate::transport::tls::CERTIFICATE;
-use crate::transport::tls::KEY;
-use crate::transport::tls::TlsError;
+use crate::transport::private_file::{Unreadable, read};
+use crate::transport::tls::{AUTHORITIES, CERTIFICATE, KEY, TlsError};
 
 /// The paths of the TLS files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

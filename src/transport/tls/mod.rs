@@ -40,11 +40,9 @@ use absent as config;
 #[cfg(not(feature = "tls"))]
 use absent as session;
 
-pub(crate) use config::Acceptor;
-pub(crate) use config::Connector;
+pub(crate) use config::{Acceptor, Connector};
 pub use material::Files;
-pub(crate) use material::Identity;
-pub(crate) use material::Material;
+pub(crate) use material::{Identity, Material};
 pub(crate) use session::Session;
 
 /// The limit on encrypted bytes that one connection buffers.

@@ -2,9 +2,8 @@
 //!
 //! Errors for other formats name the command that converts them, and never quote the file.
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
 /// The ASN.1 tag with which DER and PKCS#12 files begin.

@@ -6,18 +6,13 @@
 
 use std::sync::Arc;
 
-use rustls::Error;
-use rustls::SignatureScheme;
-use rustls::crypto::CryptoProvider;
-use rustls::crypto::GetRandomFailed;
-use rustls::crypto::KeyProvider;
-use rustls::crypto::SecureRandom;
-use rustls::crypto::WebPkiSupportedAlgorithms;
-use rustls::crypto::ring::cipher_suite;
-use rustls::crypto::ring::kx_group;
-use rustls::crypto::ring::sign;
+use rustls::crypto::ring::{cipher_suite, kx_group, sign};
+use rustls::crypto::{
+    CryptoProvider, GetRandomFailed, KeyProvider, SecureRandom, WebPkiSupportedAlgorithms,
+};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::SigningKey;
+use rustls::{Error, SignatureScheme};
 use webpki::ring as algorithms;
 
 /// Lists the algorithms in order of preference.

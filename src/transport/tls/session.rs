@@ -3,16 +3,12 @@
 //! It buffers at most [`TLS_BUFFER_BYTES_MAX`] encrypted bytes, plus handshake messages. Plaintext
 //! counts as sent only when the kernel has accepted all of its ciphertext.
 
-use std::fmt;
-use std::io;
-use std::io::IoSlice;
-use std::io::Read;
-use std::io::Write;
+use std::io::{IoSlice, Read, Write};
+use std::{fmt, io};
 
 use mio::net::TcpStream;
 
-use crate::transport::socket::retry;
-use crate::transport::socket::send;
+use crate::transport::socket::{retry, send};
 use crate::transport::tls::TLS_BUFFER_BYTES_MAX;
 use crate::transport::tls::explain::explain;
 

@@ -8,26 +8,14 @@ use std::io::IoSlice;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use rcgen::BasicConstraints;
-use rcgen::CertificateParams;
-use rcgen::CertifiedIssuer;
-use rcgen::IsCa;
-use rcgen::KeyPair;
-use rcgen::PKCS_ECDSA_P256_SHA256;
-use rcgen::PKCS_ECDSA_P384_SHA384;
-use rcgen::PKCS_ED25519;
-use rcgen::SignatureAlgorithm;
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256,
+    PKCS_ECDSA_P384_SHA384, PKCS_ED25519, SignatureAlgorithm,
+};
 use zeroize::Zeroizing;
 
-use crate::transport::Socket;
-use crate::transport::SocketOptions;
-use crate::transport::tls::Acceptor;
-use crate::transport::tls::Connector;
-use crate::transport::tls::Files;
-use crate::transport::tls::Identity;
-use crate::transport::tls::Material;
-use crate::transport::tls::TlsError;
-use crate::transport::tls::pem;
+use crate::transport::tls::{Acceptor, Connector, Files, Identity, Material, TlsError, pem};
+use crate::transport::{Socket, SocketOptions};
 
 const OPTIONS: SocketOptions = SocketOptions { user_timeout: Duration::from_secs(30) };
 

@@ -3,20 +3,13 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
-use logdrive::Snapshot;
 use logdrive::clock::Clock;
+use logdrive::{Client, Config, Severity, Snapshot};
 
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
-use crate::kafka::records::Arrived;
-use crate::kafka::records::text;
+use crate::kafka::peers::{Peer, consume};
+use crate::kafka::records::{Arrived, text};
 use crate::support::certificates;
 use crate::support::certificates::Authority;
 use crate::support::scale::scaled;

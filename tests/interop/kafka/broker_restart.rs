@@ -5,15 +5,10 @@ use std::time::Duration;
 
 use logdrive::Severity;
 
-use crate::kafka::chaos::DEADLINE;
-use crate::kafka::chaos::open;
-use crate::kafka::chaos::wait_until;
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
+use crate::kafka::chaos::{DEADLINE, open, wait_until};
+use crate::kafka::peers::{Peer, consume};
 use crate::support::Client;
-use crate::support::scripted::LATER;
-use crate::support::scripted::Lie;
-use crate::support::scripted::ScriptedReceiver;
+use crate::support::scripted::{LATER, Lie, ScriptedReceiver};
 
 const TOPIC: &str = "restarted";
 const ACKS_ALL: i16 = -1;

@@ -6,20 +6,14 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
 use logdrive::clock::Clock;
+use logdrive::{Client, Config, Severity};
 
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
-use crate::kafka::records::Arrived;
-use crate::kafka::records::text;
+use crate::kafka::peers::{Peer, consume};
+use crate::kafka::records::{Arrived, text};
 use crate::support::scale::scaled;
 
 pub const THREADS: u64 = 4;

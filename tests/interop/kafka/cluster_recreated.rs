@@ -4,14 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Severity;
+use logdrive::{Client, Severity};
 
-use crate::kafka::chaos::DEADLINE;
-use crate::kafka::chaos::open;
-use crate::kafka::chaos::wait_until;
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
+use crate::kafka::chaos::{DEADLINE, open, wait_until};
+use crate::kafka::peers::{Peer, consume};
 
 const TOPIC: &str = "anew";
 

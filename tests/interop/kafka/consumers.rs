@@ -2,19 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use crate::kafka::peers::consume;
-use crate::support::ReceiverProcess;
-use crate::support::lasting_address;
-use crate::support::peers::python;
-use crate::support::peers::spark_submit;
+use crate::support::peers::{python, spark_submit};
 use crate::support::site::Site;
+use crate::support::{ReceiverProcess, lasting_address};
 
 const ALLOWED: [&str; 3] = ["--consumers", "--segment-bytes", "1MiB"];
 

@@ -3,11 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
-use logdrive::receiver::Options;
-use logdrive::receiver::Receiver;
+use logdrive::receiver::{Options, Receiver};
+use logdrive::{Client, Config, Severity};
 
 use crate::kafka::chaos::DEADLINE;
 use crate::support::peers::peer_dir;

@@ -6,10 +6,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume_all;
-use crate::kafka::records::Arrived;
-use crate::kafka::records::text;
+use crate::kafka::peers::{Peer, consume_all};
+use crate::kafka::records::{Arrived, text};
 
 const RECORDS: u64 = 1_000;
 

@@ -6,15 +6,11 @@ use std::sync::mpsc;
 use std::thread::sleep;
 use std::time::Duration;
 
-use logdrive::Client;
-use logdrive::Severity;
+use logdrive::{Client, Severity};
 
-use crate::kafka::interceptor::Fault;
-use crate::kafka::interceptor::Interceptor;
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
-use crate::kafka::records::Arrived;
-use crate::kafka::records::text;
+use crate::kafka::interceptor::{Fault, Interceptor};
+use crate::kafka::peers::{Peer, consume};
+use crate::kafka::records::{Arrived, text};
 use crate::support::wait;
 use crate::support::wait::PATIENCE;
 

@@ -2,24 +2,14 @@
 //! connections on command. Clients are told its addresses in place of the brokers'.
 
 use std::io;
-use std::io::Read;
-use std::io::Write;
-use std::net::Shutdown;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::mpsc;
+use std::io::{Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 
 use logdrive::internals::outputs::kafka::errors::ErrorCode;
-use logdrive::internals::outputs::kafka::wire::ApiKey;
-use logdrive::internals::outputs::kafka::wire::Reader;
-use logdrive::internals::outputs::kafka::wire::RequestHeader;
-use logdrive::internals::outputs::kafka::wire::Writer;
-use logdrive::internals::outputs::kafka::wire::header;
-use logdrive::internals::outputs::kafka::wire::produce;
+use logdrive::internals::outputs::kafka::wire::{
+    ApiKey, Reader, RequestHeader, Writer, header, produce,
+};
 
 use crate::support::wait;
 

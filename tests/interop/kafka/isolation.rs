@@ -2,17 +2,12 @@
 
 use std::time::Duration;
 
-use logdrive::Config;
-use logdrive::Severity;
 use logdrive::clock::Clock;
+use logdrive::{Config, Severity};
 
-use crate::kafka::chaos::DEADLINE;
-use crate::kafka::chaos::open;
-use crate::kafka::chaos::wait_until;
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
-use crate::kafka::records::Arrived;
-use crate::kafka::records::text;
+use crate::kafka::chaos::{DEADLINE, open, wait_until};
+use crate::kafka::peers::{Peer, consume};
+use crate::kafka::records::{Arrived, text};
 
 /// Batches that a partition may have unacknowledged.
 const WINDOW: u64 = 5;

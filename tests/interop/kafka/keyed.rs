@@ -5,10 +5,8 @@ use std::collections::BTreeMap;
 
 use logdrive::Severity;
 
-use crate::kafka::chaos::DEADLINE;
-use crate::kafka::chaos::open;
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
+use crate::kafka::chaos::{DEADLINE, open};
+use crate::kafka::peers::{Peer, consume};
 use crate::support;
 use crate::support::scripted::{INVALID_RECORD, ScriptedReceiver};
 use crate::support::site::Site;

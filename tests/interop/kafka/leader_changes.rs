@@ -1,12 +1,7 @@
 //! librdkafka's mock cluster and kfake: leaders move while records flow.
 
-use crate::kafka::chaos::DEADLINE;
-use crate::kafka::chaos::THREADS;
-use crate::kafka::chaos::log_during;
-use crate::kafka::chaos::open;
-use crate::kafka::chaos::wait_until;
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
+use crate::kafka::chaos::{DEADLINE, THREADS, log_during, open, wait_until};
+use crate::kafka::peers::{Peer, consume};
 use crate::kafka::records::Arrived;
 use crate::support::scale::scaled;
 

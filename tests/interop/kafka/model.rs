@@ -6,20 +6,15 @@ mod log;
 
 use std::io::Write;
 
-use logdrive::batch;
-use logdrive::checksum;
 use logdrive::clock::Clock;
-use logdrive::internals::outputs::kafka::wire::ApiKey;
-use logdrive::internals::outputs::kafka::wire::Reader;
-use logdrive::internals::outputs::kafka::wire::RequestHeader;
-use logdrive::internals::outputs::kafka::wire::Writer;
-use logdrive::internals::outputs::kafka::wire::{header, metadata, produce};
+use logdrive::internals::outputs::kafka::wire::{
+    ApiKey, Reader, RequestHeader, Writer, header, metadata, produce,
+};
+use logdrive::{batch, checksum};
 
 use self::Step::*;
 use crate::kafka::peers::Peer;
-use crate::support::Client;
-use crate::support::Spec;
-use crate::support::wait;
+use crate::support::{Client, Spec, wait};
 
 const VERSION: i16 = 12;
 const EXPIRATION_MS: i64 = 600_000;

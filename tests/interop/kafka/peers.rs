@@ -1,18 +1,10 @@
 //! Third-party brokers as child processes. They take commands on standard input and exit when it
 //! closes.
 
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Write;
-use std::process::Child;
-use std::process::ChildStdin;
-use std::process::ChildStdout;
-use std::process::Command;
-use std::process::Stdio;
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-use crate::support::peers::peer_dir;
-use crate::support::peers::python;
-use crate::support::peers::scripts_dir;
+use crate::support::peers::{peer_dir, python, scripts_dir};
 
 /// A peer that serves until it is dropped, or this process ends.
 pub struct Peer {

@@ -2,21 +2,14 @@
 //! arrive once and in order, even if the application is killed during bisection.
 
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
 
-use logdrive::Client;
-use logdrive::Config;
-use logdrive::Severity;
+use logdrive::{Client, Config, Severity};
 
-use crate::kafka::chaos::DEADLINE;
-use crate::kafka::chaos::wait_until;
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
-use crate::kafka::records::Arrived;
-use crate::kafka::records::text;
+use crate::kafka::chaos::{DEADLINE, wait_until};
+use crate::kafka::peers::{Peer, consume};
+use crate::kafka::records::{Arrived, text};
 use crate::support::scale::scaled;
 
 const GUILTY: &str = "GUILTY";

@@ -2,19 +2,13 @@
 
 use std::path::Path;
 
-use logdrive::Client;
-use logdrive::Severity;
 use logdrive::config::Config;
-use logdrive::receiver::Acknowledge;
-use logdrive::receiver::Forward;
-use logdrive::receiver::Options;
-use logdrive::receiver::Receiver;
+use logdrive::receiver::{Acknowledge, Forward, Options, Receiver};
+use logdrive::{Client, Severity};
 
 use crate::kafka::chaos::DEADLINE;
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
-use crate::kafka::records::Arrived;
-use crate::kafka::records::text;
+use crate::kafka::peers::{Peer, consume};
+use crate::kafka::records::{Arrived, text};
 use crate::support::scale::scaled;
 
 /// Starts a relay to the cluster, and returns it with the options of a client for it.

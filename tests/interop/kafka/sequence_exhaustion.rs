@@ -5,15 +5,12 @@
 
 use std::collections::VecDeque;
 
-use logdrive::batch;
 use logdrive::batch::HEADER_BYTES;
-use logdrive::checksum;
 use logdrive::internals::sender::Sequence;
+use logdrive::{batch, checksum};
 
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
-use crate::support::Client;
-use crate::support::Spec;
+use crate::kafka::peers::{Peer, consume};
+use crate::support::{Client, Spec};
 
 const RELEASES: [&str; 2] = ["kafka-3.9", "kafka-4"];
 const PRODUCER_ID: i64 = 4711;

@@ -3,14 +3,11 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
-use std::process::Output;
+use std::process::{Command, Output};
 
 use crate::kafka::chaos::wait_until;
-use crate::kafka::peers::Peer;
-use crate::kafka::peers::consume;
-use crate::kafka::records::Arrived;
-use crate::kafka::records::text;
+use crate::kafka::peers::{Peer, consume};
+use crate::kafka::records::{Arrived, text};
 use crate::support::scale::scaled;
 
 const RELEASES: [&str; 2] = ["kafka-3.9", "kafka-4"];

@@ -2,8 +2,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::Mutex;
 
 use crate::support::peers::peer_dir;

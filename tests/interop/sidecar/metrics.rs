@@ -3,15 +3,11 @@
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
-use crate::support::ReceiverProcess;
-use crate::support::http_get;
-use crate::support::lasting_address;
 use crate::support::peers::peer_dir;
 use crate::support::sidecar::Host;
-use crate::support::wait;
+use crate::support::{ReceiverProcess, http_get, lasting_address, wait};
 
 /// Waits until the metrics contain all `lines`, then validates them with promtool.
 fn expect(address: SocketAddr, lines: &[String]) {

@@ -3,18 +3,15 @@
 
 use std::fs;
 use std::fs::File;
-use std::io::Read;
-use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::lasting_address;
 use crate::support::peers::peer_dir;
 use crate::support::process::Running;
 use crate::support::sidecar::Host;
-use crate::support::wait;
+use crate::support::{lasting_address, wait};
 
 /// The modes of logrotate, each for a file of this name.
 const MODES: [(&str, &str); 5] = [

@@ -3,16 +3,14 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
 use crate::sidecar::peers::libraries;
-use crate::support::lasting_address;
 use crate::support::peers::peer_dir;
 use crate::support::process::Running;
 use crate::support::sidecar::Host;
-use crate::support::wait;
+use crate::support::{lasting_address, wait};
 
 const LINES: usize = 5_000;
 

@@ -13,11 +13,8 @@ mod responses;
 #[cfg(test)]
 mod bodies {
     use bytes::BytesMut;
-    use kafka_protocol::protocol::Encodable;
-    use kafka_protocol::protocol::StrBytes;
-    use logdrive::internals::outputs::kafka::wire::Reader;
-    use logdrive::internals::outputs::kafka::wire::WireError;
-    use logdrive::internals::outputs::kafka::wire::Writer;
+    use kafka_protocol::protocol::{Encodable, StrBytes};
+    use logdrive::internals::outputs::kafka::wire::{Reader, WireError, Writer};
 
     /// A message as logdrive writes it, without the frame's size.
     pub fn ours(encode: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {

@@ -1,40 +1,20 @@
 //! Requests: what logdrive sends, and what foreign producers send to its receiver.
 
 use bytes::Bytes;
-use kafka_protocol::messages::ApiVersionsRequest;
-use kafka_protocol::messages::BrokerId;
-use kafka_protocol::messages::FetchRequest;
-use kafka_protocol::messages::FindCoordinatorRequest;
-use kafka_protocol::messages::InitProducerIdRequest;
-use kafka_protocol::messages::MetadataRequest;
-use kafka_protocol::messages::ProduceRequest;
-use kafka_protocol::messages::ProducerId;
-use kafka_protocol::messages::RequestHeader as TheirHeader;
-use kafka_protocol::messages::SaslAuthenticateRequest;
-use kafka_protocol::messages::SaslHandshakeRequest;
-use kafka_protocol::messages::TopicName;
-use kafka_protocol::messages::fetch_request::FetchPartition;
-use kafka_protocol::messages::fetch_request::FetchTopic;
-use kafka_protocol::messages::fetch_request::ForgottenTopic;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::produce_request::PartitionProduceData;
-use kafka_protocol::messages::produce_request::TopicProduceData;
-use logdrive::internals::outputs::kafka::wire::ApiKey;
-use logdrive::internals::outputs::kafka::wire::Reader;
-use logdrive::internals::outputs::kafka::wire::RequestHeader;
-use logdrive::internals::outputs::kafka::wire::api_versions;
-use logdrive::internals::outputs::kafka::wire::fetch;
-use logdrive::internals::outputs::kafka::wire::find_coordinator;
-use logdrive::internals::outputs::kafka::wire::init_producer_id;
-use logdrive::internals::outputs::kafka::wire::metadata;
-use logdrive::internals::outputs::kafka::wire::produce;
-use logdrive::internals::outputs::kafka::wire::sasl_authenticate;
-use logdrive::internals::outputs::kafka::wire::sasl_handshake;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, BrokerId, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest,
+    MetadataRequest, ProduceRequest, ProducerId, RequestHeader as TheirHeader,
+    SaslAuthenticateRequest, SaslHandshakeRequest, TopicName,
+};
+use logdrive::internals::outputs::kafka::wire::{
+    ApiKey, Reader, RequestHeader, api_versions, fetch, find_coordinator, init_producer_id,
+    metadata, produce, sasl_authenticate, sasl_handshake,
+};
 
-use crate::bodies::every_prefix_fails;
-use crate::bodies::ours;
-use crate::bodies::text;
-use crate::bodies::theirs;
+use crate::bodies::{every_prefix_fails, ours, text, theirs};
 
 /// The batch without a codec of the golden vectors.
 const BATCH: &[u8] =

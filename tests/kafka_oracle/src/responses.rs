@@ -1,54 +1,32 @@
 //! Responses: what logdrive's receiver answers, and what brokers answer to logdrive.
 
 use bytes::Bytes;
-use kafka_protocol::messages::ApiVersionsResponse;
-use kafka_protocol::messages::BrokerId;
-use kafka_protocol::messages::FetchResponse;
-use kafka_protocol::messages::FindCoordinatorResponse;
-use kafka_protocol::messages::InitProducerIdResponse;
-use kafka_protocol::messages::ListOffsetsRequest;
-use kafka_protocol::messages::ListOffsetsResponse;
-use kafka_protocol::messages::MetadataResponse;
-use kafka_protocol::messages::ProduceResponse;
-use kafka_protocol::messages::ProducerId;
-use kafka_protocol::messages::ResponseHeader;
-use kafka_protocol::messages::SaslAuthenticateResponse;
-use kafka_protocol::messages::SaslHandshakeResponse;
-use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
-use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
-use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
-use kafka_protocol::messages::list_offsets_request::ListOffsetsTopic;
-use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
-use kafka_protocol::messages::list_offsets_response::ListOffsetsTopicResponse;
-use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
-use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
-use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use kafka_protocol::messages::produce_response::BatchIndexAndErrorMessage;
-use kafka_protocol::messages::produce_response::LeaderIdAndEpoch;
-use kafka_protocol::messages::produce_response::NodeEndpoint;
-use kafka_protocol::messages::produce_response::PartitionProduceResponse;
-use kafka_protocol::messages::produce_response::TopicProduceResponse;
+use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+};
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::messages::produce_response::{
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
+    TopicProduceResponse,
+};
+use kafka_protocol::messages::{
+    ApiVersionsResponse, BrokerId, FetchResponse, FindCoordinatorResponse, InitProducerIdResponse,
+    ListOffsetsRequest, ListOffsetsResponse, MetadataResponse, ProduceResponse, ProducerId,
+    ResponseHeader, SaslAuthenticateResponse, SaslHandshakeResponse, TopicName,
+};
 use logdrive::internals::outputs::kafka::errors::ErrorCode;
 use logdrive::internals::outputs::kafka::server;
-use logdrive::internals::outputs::kafka::wire::ApiKey;
-use logdrive::internals::outputs::kafka::wire::Reader;
-use logdrive::internals::outputs::kafka::wire::api_versions;
-use logdrive::internals::outputs::kafka::wire::fetch;
-use logdrive::internals::outputs::kafka::wire::find_coordinator;
-use logdrive::internals::outputs::kafka::wire::header;
-use logdrive::internals::outputs::kafka::wire::init_producer_id;
-use logdrive::internals::outputs::kafka::wire::list_offsets;
-use logdrive::internals::outputs::kafka::wire::metadata;
-use logdrive::internals::outputs::kafka::wire::produce;
-use logdrive::internals::outputs::kafka::wire::sasl_authenticate;
-use logdrive::internals::outputs::kafka::wire::sasl_handshake;
+use logdrive::internals::outputs::kafka::wire::{
+    ApiKey, Reader, api_versions, fetch, find_coordinator, header, init_producer_id, list_offsets,
+    metadata, produce, sasl_authenticate, sasl_handshake,
+};
 
-use crate::bodies::every_prefix_fails;
-use crate::bodies::ours;
-use crate::bodies::text;
-use crate::bodies::theirs;
+use crate::bodies::{every_prefix_fails, ours, text, theirs};
 
 fn topic_name(name: &'static str) -> TopicName {
     TopicName(text(name))

@@ -3,21 +3,15 @@
 #![allow(dead_code, reason = "each test file uses a part of it")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
-use std::io::BufRead;
-use std::io::BufReader;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Output;
-use std::process::Stdio;
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
 
 #[path = "../../../../tests/support/build.rs"]
 mod build;
 
-use build::build;
-use build::profile_dir;
+use build::{build, profile_dir};
 
 /// `bindings/c`.
 pub fn package() -> &'static Path {

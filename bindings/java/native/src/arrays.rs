@@ -5,9 +5,7 @@
 
 use std::mem::MaybeUninit;
 
-use jni_sys::JNIEnv;
-use jni_sys::jbyteArray;
-use jni_sys::jint;
+use jni_sys::{JNIEnv, jbyteArray, jint};
 use logdrive::Code;
 
 /// Up to this many bytes are copied to the stack, and more to the heap.

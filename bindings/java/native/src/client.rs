@@ -1,15 +1,8 @@
 //! The native methods that open, configure, flush and close a client.
 
-use jni_sys::JNIEnv;
-use jni_sys::jbyteArray;
-use jni_sys::jclass;
-use jni_sys::jint;
-use jni_sys::jlong;
-use logdrive::Code;
-use logdrive::Config;
-use logdrive::Error;
-use logdrive_bindings::client::OpenClient;
-use logdrive_bindings::client::patience;
+use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
+use logdrive::{Code, Config, Error};
+use logdrive_bindings::client::{OpenClient, patience};
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;

@@ -3,12 +3,9 @@
 //! Log calls avoid the table's lock through a per-thread cache (`recent` in `bindings/shared`).
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use logdrive::Code;
-use logdrive::Logger;
+use logdrive::{Code, Logger};
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::recent;
 

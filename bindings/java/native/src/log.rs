@@ -1,16 +1,11 @@
 //! The log call.
 
-use jni_sys::JNIEnv;
-use jni_sys::jbyteArray;
-use jni_sys::jclass;
-use jni_sys::jint;
-use jni_sys::jlong;
-use logdrive::Code;
-use logdrive::Severity;
+use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use logdrive::internals::client::levels::Route;
 use logdrive::internals::record::Structured;
 use logdrive::internals::record::directives::Origin;
 use logdrive::internals::record::value::Fields;
+use logdrive::{Code, Severity};
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;

@@ -2,10 +2,7 @@
 
 use std::fmt::Write as _;
 
-use jni_sys::JNIEnv;
-use jni_sys::jbyteArray;
-use jni_sys::jclass;
-use jni_sys::jlong;
+use jni_sys::{JNIEnv, jbyteArray, jclass, jlong};
 use logdrive::Snapshot;
 use logdrive::stats::Figure;
 use logdrive_bindings::guard;

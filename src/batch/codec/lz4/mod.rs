@@ -12,18 +12,13 @@
 
 use std::ops::RangeInclusive;
 
-use lz4_flex::block::CompressTable;
-use lz4_flex::block::DecompressError;
-use lz4_flex::block::compress_into_with_table;
-use lz4_flex::block::decompress_into;
-use lz4_flex::block::decompress_into_with_dict;
-use lz4_flex::block::get_maximum_output_size;
+use lz4_flex::block::{
+    CompressTable, DecompressError, compress_into_with_table, decompress_into,
+    decompress_into_with_dict, get_maximum_output_size,
+};
 use twox_hash::XxHash32;
 
-use crate::batch::codec::CappedOutput;
-use crate::batch::codec::Failure;
-use crate::batch::codec::Hint;
-use crate::batch::codec::check_end;
+use crate::batch::codec::{CappedOutput, Failure, Hint, check_end};
 
 mod block;
 

@@ -4,23 +4,16 @@
 //! name. The sidecar starts a client under that name, which adopts the spool, and closes it when
 //! everything is delivered.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::Client;
-use crate::Config;
-use crate::InstanceId;
 use crate::common::clock::Clock;
 use crate::common::ids::Moment;
-use crate::config::Adopter;
-use crate::config::Settings;
-use crate::slots;
-use crate::slots::FoundSlot;
-use crate::slots::Owner;
+use crate::config::{Adopter, Settings};
+use crate::slots::{FoundSlot, Owner};
+use crate::{Client, Config, InstanceId, slots};
 
 use crate::cli::commands::sidecar::events;
 use crate::cli::commands::sidecar::plan::ClientPlan;

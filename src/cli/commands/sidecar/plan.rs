@@ -4,26 +4,21 @@
 //! This only validates and starts nothing. Errors name the setting and how to fix it.
 
 use std::collections::BTreeMap;
-use std::env;
 use std::error::Error;
-use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
 
-use crate::Config;
 use crate::common::service;
-use crate::config;
 use crate::sidecar::admission::RecordLimits;
 use crate::sys::file::effective_user;
+use crate::{Config, config};
 use serde::Deserialize;
 
 use crate::cli::commands::sidecar::Arguments;
-use crate::cli::target::Defaults;
-use crate::cli::target::Target;
+use crate::cli::target::{Defaults, Target};
 use crate::sidecar::files::config::Tail;
 use crate::sidecar::journal::Journal;
-use crate::sidecar::listen::Listen;
-use crate::sidecar::listen::Protocol;
+use crate::sidecar::listen::{Listen, Protocol};
 use crate::transport::local::LocalTarget;
 
 /// The sidecar's default options. A checkpoint must not be more durable than its records, and log

@@ -6,25 +6,21 @@ mod screen;
 mod table;
 
 use std::error::Error;
-use std::io;
 use std::io::IsTerminal;
 use std::path::PathBuf;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use crate::cli::processes;
-use crate::common::clock::Clock;
-use crate::common::clock::UtcMillis;
+use crate::common::clock::{Clock, UtcMillis};
 use crate::stats::json::problems_to_json;
 use crate::stats::problem::ProblemKind;
 use serde_json::{Value, json};
 
 use crate::cli::Outcome;
-use crate::cli::commands::top::row::Row;
-use crate::cli::commands::top::row::Rows;
+use crate::cli::commands::top::row::{Row, Rows};
 use crate::cli::commands::top::table::Order;
-use crate::cli::processes::Processes;
-use crate::cli::processes::State;
+use crate::cli::processes::{Processes, State};
 use crate::common::stdio;
 
 /// The time between the two samples that a rate needs. Processes publish once a second.

@@ -4,10 +4,7 @@ use std::collections::HashMap;
 
 use crate::InstanceId;
 
-use crate::cli::processes::Process;
-use crate::cli::processes::Processes;
-use crate::cli::processes::State;
-use crate::cli::processes::number;
+use crate::cli::processes::{Process, Processes, State, number};
 
 /// Records per second.
 #[derive(Clone, Copy, Debug, PartialEq)]

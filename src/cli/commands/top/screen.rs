@@ -7,23 +7,14 @@ use std::time::Duration;
 
 use crate::InstanceId;
 use crate::common::clock::Clock;
-use crossterm::cursor;
-use crossterm::event;
-use crossterm::event::Event;
-use crossterm::event::KeyCode;
-use crossterm::event::KeyEvent;
-use crossterm::event::KeyModifiers;
-use crossterm::queue;
-use crossterm::style::Attribute;
-use crossterm::style::SetAttribute;
-use crossterm::terminal;
+use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
+use crossterm::style::{Attribute, SetAttribute};
 use crossterm::terminal::ClearType;
+use crossterm::{cursor, event, queue, terminal};
 
-use crate::cli::commands::top::detail;
-use crate::cli::commands::top::row::Row;
-use crate::cli::commands::top::row::Rows;
-use crate::cli::commands::top::table;
+use crate::cli::commands::top::row::{Row, Rows};
 use crate::cli::commands::top::table::Order;
+use crate::cli::commands::top::{detail, table};
 use crate::cli::delivery;
 
 /// The refresh interval.

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::common::clock::Clock;
-use crate::common::clock::UtcMillis;
+use crate::common::clock::{Clock, UtcMillis};
 use crate::record::line;
 use crate::stats::problem::{Problem, ProblemKind};
 

@@ -25,8 +25,7 @@ use std::fmt;
 use tracing_core::span::{Attributes, Id, Record};
 use tracing_core::{Event, Interest, Level, Metadata, Subscriber, callsite};
 use tracing_subscriber::filter::Filtered;
-use tracing_subscriber::layer::Context;
-use tracing_subscriber::layer::Layer as _;
+use tracing_subscriber::layer::{Context, Layer as _};
 use tracing_subscriber::registry::{LookupSpan, SpanRef};
 
 use crate::client::Client;

@@ -9,24 +9,12 @@ use std::sync::Arc;
 
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::server;
-use crate::outputs::kafka::server::Request;
-use crate::outputs::kafka::server::RequestError;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::EncodeError;
-use crate::outputs::kafka::wire::RequestHeader;
-use crate::outputs::kafka::wire::Writer;
-use crate::outputs::kafka::wire::fetch;
-use crate::outputs::kafka::wire::fetch::PartitionFound;
-use crate::outputs::kafka::wire::fetch::PartitionWanted;
-use crate::outputs::kafka::wire::find_coordinator;
-use crate::outputs::kafka::wire::header;
-use crate::outputs::kafka::wire::init_producer_id;
-use crate::outputs::kafka::wire::join_group;
-use crate::outputs::kafka::wire::list_offsets;
-use crate::outputs::kafka::wire::metadata;
-use crate::outputs::kafka::wire::produce;
-use crate::outputs::kafka::wire::sasl_authenticate;
-use crate::outputs::kafka::wire::sasl_handshake;
+use crate::outputs::kafka::server::{Request, RequestError};
+use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted};
+use crate::outputs::kafka::wire::{
+    ApiKey, EncodeError, RequestHeader, Writer, fetch, find_coordinator, header, init_producer_id,
+    join_group, list_offsets, metadata, produce, sasl_authenticate, sasl_handshake,
+};
 use crate::outputs::sasl;
 use crate::outputs::sasl::Users;
 

@@ -3,8 +3,7 @@
 use proptest::prelude::*;
 
 use crate::outputs::kafka::broker::*;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::api_versions;
+use crate::outputs::kafka::wire::{Reader, api_versions};
 
 fn broker() -> Broker {
     Broker::new("192.0.2.1".to_owned(), 9092, |topic| topic != "bad")

@@ -5,10 +5,8 @@ use std::time::Duration;
 use thiserror::Error;
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::EncodeError;
-use crate::outputs::kafka::wire::WireError;
 use crate::outputs::kafka::wire::frame::FrameError;
+use crate::outputs::kafka::wire::{ApiKey, EncodeError, WireError};
 use crate::outputs::sasl::SaslError;
 
 /// A fatal error. The connection must be closed, and its batches in flight are in doubt.

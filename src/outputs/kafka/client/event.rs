@@ -5,9 +5,7 @@ use std::time::Duration;
 use crate::common::sort::Sort;
 use crate::outputs::kafka::client::error::SessionError;
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::metadata;
-use crate::outputs::kafka::wire::produce;
+use crate::outputs::kafka::wire::{ApiKey, metadata, produce};
 
 /// An event that a session reports to its driver.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,16 +9,8 @@ mod session;
 mod versions;
 
 pub(crate) use error::CommandError;
-pub(crate) use event::Answer;
-pub(crate) use event::BrokerView;
-pub(crate) use event::ClusterView;
-pub(crate) use event::Event;
-pub(crate) use event::Leader;
-pub(crate) use event::Outcome;
-pub(crate) use event::Produced;
-pub(crate) use event::TopicView;
+pub(crate) use event::{
+    Answer, BrokerView, ClusterView, Event, Leader, Outcome, Produced, TopicView,
+};
 pub use session::Acks;
-pub(crate) use session::Authentication;
-pub(crate) use session::ProduceRequest;
-pub(crate) use session::Session;
-pub(crate) use session::SessionOptions;
+pub(crate) use session::{Authentication, ProduceRequest, Session, SessionOptions};

@@ -4,10 +4,7 @@
 //! returns UNSUPPORTED_VERSION (35) in the layout of version 0.
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
+use crate::outputs::kafka::wire::{ApiKey, Reader, WireError, Writer};
 
 const API: ApiKey = ApiKey::ApiVersions;
 

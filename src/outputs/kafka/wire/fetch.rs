@@ -3,9 +3,7 @@
 //! librdkafka writes record batches of magic 2 only if the peer advertises this API.
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
+use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 
 /// The request.
 #[derive(Clone, Debug, PartialEq, Eq)]

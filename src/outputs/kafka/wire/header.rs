@@ -5,9 +5,7 @@
 //! plus tagged fields where the body is flexible; except for ApiVersions, whose response header is
 //! classic in every version (KIP-511), because the client does not know the version yet.
 
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
+use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 
 /// The requests that a producer or our receiver speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -1,10 +1,7 @@
 //! InitProducerId (22), versions 0-4: a producer id for idempotence, without transactions.
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
+use crate::outputs::kafka::wire::{ApiKey, Reader, WireError, Writer};
 
 const API: ApiKey = ApiKey::InitProducerId;
 

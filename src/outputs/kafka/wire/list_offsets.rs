@@ -1,9 +1,7 @@
 //! ListOffsets (2), versions 1-5, the server's direction only.
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
+use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 
 /// The special timestamp for the end of a partition.
 pub const LATEST: i64 = -1;

@@ -1,10 +1,7 @@
 //! Metadata (3), versions 0-13: brokers, topics, partitions and their leaders.
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
+use crate::outputs::kafka::wire::{ApiKey, Reader, WireError, Writer};
 
 const API: ApiKey = ApiKey::Metadata;
 

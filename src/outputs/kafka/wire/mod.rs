@@ -25,9 +25,6 @@ pub mod sasl_handshake;
 mod tests;
 mod writer;
 
-pub use header::ApiKey;
-pub use header::RequestHeader;
-pub use reader::Reader;
-pub use reader::WireError;
-pub use writer::EncodeError;
-pub use writer::Writer;
+pub use header::{ApiKey, RequestHeader};
+pub use reader::{Reader, WireError};
+pub use writer::{EncodeError, Writer};

@@ -4,12 +4,7 @@
 //! [`request_tail`] follows the last. A server borrows the batches from the frame.
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::EncodeError;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::RequestHeader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
+use crate::outputs::kafka::wire::{ApiKey, EncodeError, Reader, RequestHeader, WireError, Writer};
 
 const API: ApiKey = ApiKey::Produce;
 

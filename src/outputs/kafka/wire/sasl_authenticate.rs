@@ -1,10 +1,7 @@
 //! SaslAuthenticate (36), versions 0-2, in both directions: one step of the exchange.
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
+use crate::outputs::kafka::wire::{ApiKey, Reader, WireError, Writer};
 
 const API: ApiKey = ApiKey::SaslAuthenticate;
 

@@ -1,9 +1,7 @@
 //! SaslHandshake (17), versions 0-1, in both directions: choose a mechanism.
 
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
+use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 
 /// The request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,14 +3,9 @@
 use super::simulation::*;
 use fastrand::Rng;
 
-use crate::common::ids::EndpointId;
-use crate::common::ids::Moment;
-use crate::sender::load_balancer::Action;
-use crate::sender::load_balancer::Endpoint;
-use crate::sender::load_balancer::LoadBalancer;
-use crate::sender::load_balancer::Options;
-use crate::sender::load_balancer::Target;
+use crate::common::ids::{EndpointId, Moment};
 use crate::sender::load_balancer::server::ServerState;
+use crate::sender::load_balancer::{Action, Endpoint, LoadBalancer, Options, Target};
 
 #[test]
 fn a_hundred_changed_answers_lose_nothing_and_stall_nobody() {

@@ -2,12 +2,8 @@
 
 use super::simulation::*;
 use crate::common::ids::Moment;
-use crate::sender::load_balancer::Action;
-use crate::sender::load_balancer::Batch;
-use crate::sender::load_balancer::CloseReason;
-use crate::sender::load_balancer::LaneState;
-use crate::sender::load_balancer::Options;
 use crate::sender::load_balancer::server::ServerState;
+use crate::sender::load_balancer::{Action, Batch, CloseReason, LaneState, Options};
 
 #[test]
 fn a_dead_receiver_takes_nothing_and_the_others_do_not_notice() {

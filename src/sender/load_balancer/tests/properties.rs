@@ -6,14 +6,8 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::simulation::address;
-use crate::common::ids::EndpointId;
-use crate::common::ids::LaneId;
-use crate::common::ids::Moment;
-use crate::sender::load_balancer::Action;
-use crate::sender::load_balancer::Batch;
-use crate::sender::load_balancer::Endpoint;
-use crate::sender::load_balancer::LoadBalancer;
-use crate::sender::load_balancer::Options;
+use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::sender::load_balancer::{Action, Batch, Endpoint, LoadBalancer, Options};
 
 #[derive(Clone, Debug)]
 enum Step {

@@ -4,24 +4,14 @@
 //! Invariants: one seed, one run; each batch is queued at its host, in flight on one lane, or done.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::collections::BinaryHeap;
-use std::collections::HashSet;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BinaryHeap, HashSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::common::ids::EndpointId;
-use crate::common::ids::LaneId;
-use crate::common::ids::Moment;
-use crate::sender::load_balancer::Action;
-use crate::sender::load_balancer::Batch;
-use crate::sender::load_balancer::CloseReason;
-use crate::sender::load_balancer::Endpoint;
-use crate::sender::load_balancer::LoadBalancer;
-use crate::sender::load_balancer::Options;
+use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::sender::load_balancer::{Action, Batch, CloseReason, Endpoint, LoadBalancer, Options};
 
 pub(super) struct Receiver {
     pub(super) is_up: bool,

@@ -13,11 +13,9 @@ use std::ops::Range;
 use memchr::memchr_iter;
 
 use crate::common::clock;
-use crate::sidecar::files::parse::json::Members;
-use crate::sidecar::files::parse::json::Value;
+use crate::sidecar::files::parse::json::{Members, Value};
 use crate::sidecar::files::parse::lines::without_line_ending;
-use crate::sidecar::files::parse::multiline::Multiline;
-use crate::sidecar::files::parse::multiline::Trace;
+use crate::sidecar::files::parse::multiline::{Multiline, Trace};
 
 pub(crate) const STREAMS: [&str; 2] = ["stdout", "stderr"];
 /// The number of lines sampled to decide whether a file at an unknown path is a container log.

@@ -3,20 +3,13 @@
 use std::{iter, mem};
 
 use crate::common::names::{RESOURCE_NAME, is_reserved};
-use crate::record::Record;
-use crate::record::Severity;
-use crate::record::Structured;
 use crate::record::value::{self, FieldsBuf, Kind};
-use crate::sidecar::files::parse::Format;
-use crate::sidecar::files::parse::json;
-use crate::sidecar::files::parse::json::Value;
-use crate::sidecar::files::parse::json::{Member, Members};
-use crate::sidecar::files::parse::multiline;
-use crate::sidecar::files::parse::severity;
+use crate::record::{Record, Severity, Structured};
+use crate::sidecar::files::parse::json::{Member, Members, Value};
 use crate::sidecar::files::parse::severity::Level;
 use crate::sidecar::files::parse::timestamp::{Rank, Timestamps};
-use crate::sidecar::time::ParsedTime;
-use crate::sidecar::time::PreviousTime;
+use crate::sidecar::files::parse::{Format, json, multiline, severity};
+use crate::sidecar::time::{ParsedTime, PreviousTime};
 
 /// A JSON line with more fields, or with a longer field name, is shipped as text.
 const FIELDS_MAX: usize = 256;

@@ -1,11 +1,7 @@
 //! Converts a file's bytes to UTF-8 with line feeds, and maps positions back to file offsets.
 
-use encoding_rs::Encoding;
-use encoding_rs::UTF_8;
-use encoding_rs::UTF_16BE;
-use encoding_rs::UTF_16LE;
-use memchr::memchr;
-use memchr::memchr_iter;
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use memchr::{memchr, memchr_iter};
 
 /// The number of bytes sampled to guess the encoding of a file without a byte order mark.
 const SAMPLE_BYTES: usize = 1_024;

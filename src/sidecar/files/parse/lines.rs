@@ -3,8 +3,7 @@
 
 use memchr::memchr;
 
-use crate::sidecar::files::parse::multiline::Multiline;
-use crate::sidecar::files::parse::multiline::Trace;
+use crate::sidecar::files::parse::multiline::{Multiline, Trace};
 
 /// Splits text into records according to the multiline mode and the size limit.
 #[derive(Clone, Copy)]

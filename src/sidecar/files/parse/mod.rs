@@ -1,16 +1,14 @@
 //! Turns the bytes of a log file into records. Does no I/O, and allocates nothing per line.
 
 use std::ops::Range;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use encoding_rs::Encoding;
 use memchr::memrchr;
 
-use crate::common::ids::Moment;
-use crate::common::ids::StreamId;
+use crate::common::ids::{Moment, StreamId};
 use crate::record::Severity;
 use crate::sidecar::files::Now;
 use crate::sidecar::filter::Filter;
@@ -30,12 +28,7 @@ mod strftime;
 pub(crate) mod timestamp;
 
 use containers::Joiner;
-use emitter::Counts;
-use emitter::Emitter;
-use emitter::Raw;
-use emitter::RecordMeta;
-use emitter::Scratch;
-use emitter::Sink;
+use emitter::{Counts, Emitter, Raw, RecordMeta, Scratch, Sink};
 use encoding::Charset;
 use lines::Splitter;
 use multiline::Multiline;

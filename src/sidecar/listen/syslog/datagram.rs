@@ -1,12 +1,11 @@
 //! Syslog over UDP and Unix datagram sockets. Senders cannot wait, so overload drops and counts.
 
-use std::fs;
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use socket2::SockRef;
 use tokio::net::{UdpSocket, UnixDatagram};

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::batch::HEADER_BYTES;
-use crate::outputs::kafka::client::Outcome;
 use crate::outputs::kafka::client::error::SessionError;
-use crate::outputs::kafka::client::{Answer, ProduceRequest, SessionOptions};
+use crate::outputs::kafka::client::{Answer, Outcome, ProduceRequest, SessionOptions};
 use crate::outputs::kafka::wire::{ApiKey, EncodeError, produce};
 use crate::outputs::transmit::{Transmit, TransmitBatch};
 

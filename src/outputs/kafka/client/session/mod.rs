@@ -11,33 +11,19 @@ use zeroize::Zeroize;
 
 use crate::batch::HEADER_BYTES;
 use crate::common::ids::Moment;
-use crate::outputs::kafka::client::error::CommandError;
-use crate::outputs::kafka::client::error::SessionError;
-use crate::outputs::kafka::client::event::ClusterView;
-use crate::outputs::kafka::client::event::Event;
-use crate::outputs::kafka::client::event::Outcome;
-use crate::outputs::kafka::client::event::Produced;
+use crate::outputs::kafka::client::error::{CommandError, SessionError};
+use crate::outputs::kafka::client::event::{ClusterView, Event, Outcome, Produced};
 use crate::outputs::kafka::client::session::batches::Batches;
 use crate::outputs::kafka::client::versions;
 use crate::outputs::kafka::client::versions::Versions;
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::ApiKey;
-use crate::outputs::kafka::wire::EncodeError;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::RequestHeader;
-use crate::outputs::kafka::wire::WireError;
-use crate::outputs::kafka::wire::Writer;
-use crate::outputs::kafka::wire::api_versions;
 use crate::outputs::kafka::wire::api_versions::ApiRange;
 use crate::outputs::kafka::wire::frame::FrameBuffer;
-use crate::outputs::kafka::wire::header;
-use crate::outputs::kafka::wire::init_producer_id;
-use crate::outputs::kafka::wire::metadata;
-use crate::outputs::kafka::wire::produce;
-use crate::outputs::kafka::wire::sasl_authenticate;
-use crate::outputs::kafka::wire::sasl_handshake;
-use crate::outputs::sasl::Exchange;
-use crate::outputs::sasl::Step;
+use crate::outputs::kafka::wire::{
+    ApiKey, EncodeError, Reader, RequestHeader, WireError, Writer, api_versions, header,
+    init_producer_id, metadata, produce, sasl_authenticate, sasl_handshake,
+};
+use crate::outputs::sasl::{Exchange, Step};
 use crate::outputs::transmit::Transmit;
 
 mod batches;

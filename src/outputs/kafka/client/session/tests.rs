@@ -3,15 +3,11 @@
 use super::*;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::server;
-use crate::outputs::kafka::wire::Reader;
-use crate::outputs::kafka::wire::RequestHeader;
-use crate::outputs::kafka::wire::Writer;
-use crate::outputs::kafka::wire::api_versions;
 use crate::outputs::kafka::wire::api_versions::ApiRange;
 use crate::outputs::kafka::wire::frame::FrameError;
-use crate::outputs::kafka::wire::header;
-use crate::outputs::kafka::wire::metadata;
-use crate::outputs::kafka::wire::produce;
+use crate::outputs::kafka::wire::{
+    Reader, RequestHeader, Writer, api_versions, header, metadata, produce,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const START: Moment = Moment(1_000_000_000);

@@ -10,9 +10,7 @@ use std::sync::Arc;
 use zeroize::Zeroizing;
 
 use crate::outputs::kafka::client::versions::Versions;
-use crate::outputs::sasl::Credentials;
-use crate::outputs::sasl::Exchange;
-use crate::outputs::sasl::NONCE_BYTES;
+use crate::outputs::sasl::{Credentials, Exchange, NONCE_BYTES};
 
 /// A broker's error message is cut to this many characters.
 const MESSAGE_CHARS_MAX: usize = 300;

@@ -3,17 +3,12 @@
 #![cfg(feature = "receiver")]
 
 use super::*;
-use crate::outputs::kafka::broker::Broker;
-use crate::outputs::kafka::broker::BrokerError;
-use crate::outputs::kafka::broker::Handled;
-use crate::outputs::kafka::client::Acks;
-use crate::outputs::kafka::client::SessionOptions;
+use crate::outputs::kafka::broker::{Broker, BrokerError, Handled};
 use crate::outputs::kafka::client::session::*;
+use crate::outputs::kafka::client::{Acks, SessionOptions};
 use crate::outputs::kafka::server;
-use crate::outputs::kafka::wire::Writer;
-use crate::outputs::kafka::wire::header;
-use crate::outputs::sasl::Secret;
-use crate::outputs::sasl::Users;
+use crate::outputs::kafka::wire::{Writer, header};
+use crate::outputs::sasl::{Secret, Users};
 
 const START: Moment = Moment(1_000_000_000);
 
