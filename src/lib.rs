@@ -49,9 +49,9 @@
 //! │                 SUPPORT
 //! ├── config/       options and their validation
 //! ├── slots/        per-process directories and their locks
-//! ├── links/        state shared between the background threads
+//! ├── coordination/ state shared between the background threads
 //! ├── stats/        counters and snapshots
-//! ├── common/       IDs, errors, events, clocks, checksums
+//! ├── primitives/   IDs, errors, events, clocks, checksums
 //! ├── sys/          system call wrappers
 //! │                 SERVERS AND TOOLS
 //! ├── receiver/     Kafka-compatible server and relay
@@ -94,11 +94,11 @@ pub mod stats;
 #[cfg(all(feature = "cli", not(fuzzing)))]
 mod cli;
 mod client;
-mod common;
-mod links;
+mod coordination;
 mod log_files;
 mod outputs;
 mod pipeline;
+mod primitives;
 mod ring;
 mod sender;
 #[cfg(feature = "cli")]
@@ -119,11 +119,11 @@ pub use client::logger::Logger;
 pub use client::logger::context::{Context, Scope};
 pub use client::test_client::{LoggedRecord, TestClient};
 pub use client::to_value::{Bytes, ToValue, ValueWriter};
-pub use common::error::{self, Code, Error};
-pub use common::event::Event;
-pub use common::ids::InstanceId;
-pub use common::warning::{Warning, WarningKind};
 pub use config::Config;
+pub use primitives::error::{self, Code, Error};
+pub use primitives::event::Event;
+pub use primitives::ids::InstanceId;
+pub use primitives::warning::{Warning, WarningKind};
 pub use record::Severity;
 pub use stats::Snapshot;
 
@@ -140,7 +140,7 @@ pub mod inspect;
 #[doc(hidden)]
 pub mod record;
 #[doc(hidden)]
-pub use common::{checksum, clock, ids};
+pub use primitives::{checksum, clock, ids};
 
 #[cfg(all(doctest, feature = "tracing"))]
 #[doc = include_str!("../docs/rust.md")]

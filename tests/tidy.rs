@@ -13,7 +13,7 @@ mod text;
 /// The entries of `src/`, lowest first. A layer may use only the layers before it.
 const LAYERS: &[&str] = &[
     "sys",
-    "common",
+    "primitives",
     "record",
     "ring",
     "batch",
@@ -25,7 +25,7 @@ const LAYERS: &[&str] = &[
     "inspect",
     "config",
     "slots",
-    "links",
+    "coordination",
     "sender",
     "pipeline",
     "client",

@@ -13,8 +13,8 @@ use crate::batch::format::{HEADER_BYTES, Header, LENGTH_OVERHEAD_BYTES};
 use crate::batch::identity::{IDENTITY_BYTES, IDENTITY_NAME};
 use crate::batch::reader::RecordProblem;
 use crate::batch::{RECORDS_BYTES_MAX_HARD, identity, reader, varint};
-use crate::common::checksum;
-use crate::common::ids::BatchIdentity;
+use crate::primitives::checksum;
+use crate::primitives::ids::BatchIdentity;
 use crate::record::plan::Rendered;
 
 /// Name (UTF-8 by convention) and value of a record header; a value may be absent.

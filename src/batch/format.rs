@@ -5,8 +5,8 @@
 use thiserror::Error;
 
 use crate::batch::codec::Codec;
-use crate::common::checksum;
-use crate::common::ids::BATCH_HEADER_BYTES;
+use crate::primitives::checksum;
+use crate::primitives::ids::BATCH_HEADER_BYTES;
 
 // Field offsets. All fields are big-endian, and the CRC covers ATTRIBUTES to the end of the body.
 const BASE_OFFSET: usize = 0;

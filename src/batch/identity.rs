@@ -9,7 +9,7 @@
 //! ```
 
 use crate::batch::reader::RecordView;
-use crate::common::ids::{BatchIdentity, InstanceId};
+use crate::primitives::ids::{BatchIdentity, InstanceId};
 
 /// The name of the header. Attributes of applications should not begin with `logdrive.`.
 pub const IDENTITY_NAME: &[u8] = b"logdrive.id";

@@ -90,7 +90,7 @@ mod tests {
             .is_ok_and(|it| merger.push(&it, 0..it.record_count(), &Rewrite::default()))
     }
     use crate::batch::{self, Record, RecordIter, Rewrite};
-    use crate::common::ids::{BatchIdentity, InstanceId};
+    use crate::primitives::ids::{BatchIdentity, InstanceId};
 
     fn sealed(first_record: u64, records: &[(i64, Vec<u8>)], codec: Codec) -> (Header, Vec<u8>) {
         let mut builder = Builder::default();

@@ -14,7 +14,7 @@ use crate::batch::codec::{Compressor, DecompressError};
 use crate::batch::format::{HEADER_BYTES, HeaderError};
 use crate::batch::reader::RecordError;
 use crate::batch::unpacked::Unpacked;
-use crate::common::ids::BatchIdentity;
+use crate::primitives::ids::BatchIdentity;
 
 /// The header that keeps a rewritten record's original timestamp, in decimal milliseconds since
 /// 1970.

@@ -8,8 +8,8 @@ use proptest::option;
 use proptest::prelude::*;
 
 use crate::batch::*;
-use crate::common::checksum;
-use crate::common::ids::{BatchIdentity, InstanceId};
+use crate::primitives::checksum;
+use crate::primitives::ids::{BatchIdentity, InstanceId};
 
 const T0: i64 = 1_700_000_000_000;
 const LIMIT: usize = RECORDS_BYTES_MAX_HARD;

@@ -9,7 +9,7 @@ use crate::batch::{
     Builder, Compressor, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, Record, RecordError,
     RecordIter, RecordView, Rewrite, SplitBatch, SplitError, decompress,
 };
-use crate::common::ids::BatchIdentity;
+use crate::primitives::ids::BatchIdentity;
 
 /// The uncompressed records of a batch.
 pub(crate) struct Unpacked {

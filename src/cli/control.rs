@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::cli::processes::{self, Process, Processes, State};
-use crate::common::names;
+use crate::primitives::names;
 use crate::slots::control::{self, CONTROL_FILE, Request};
 use crate::sys::directory::Directory;
 use crate::sys::{file, uptime};
@@ -50,7 +50,7 @@ impl Application {
 
     /// One entry for each running client, ordered by PID.
     pub(crate) fn running(&mut self) -> Vec<Process> {
-        let mut all = self.processes.look();
+        let mut all = self.processes.refresh();
         all.retain(|it| it.name == self.name && it.state == State::Running);
         all.sort_by_key(|process| process.pid);
         all
@@ -126,7 +126,7 @@ fn answer(process: &Process, is_done: impl Fn(&[&str]) -> bool) -> Answer {
     let control = &process.control;
     let applied = control["applied"].as_array().into_iter().flatten();
     match (control, control["error"].as_str()) {
-        (Value::Null, _) if process.figures.is_null() => Answer::Idle,
+        (Value::Null, _) if process.snapshot.is_null() => Answer::Idle,
         (Value::Null, _) => Answer::Refused("its version of logdrive is too old".to_owned()),
         (Value::Bool(false), _) => Answer::Refused("it has control=off".to_owned()),
         (_, Some(error)) => Answer::Refused(error.to_owned()),

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::common::clock::Clock;
-use crate::common::ids::Moment;
-use crate::common::stdio;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
+use crate::primitives::stdio;
 use crate::{Client, Code, config};
 use signal_hook::consts::{SIGINT, SIGTERM};
 
@@ -171,7 +171,8 @@ impl Delivery {
 
     /// The time since `waiting_since` or the last acknowledgement, whichever is later.
     fn stalled_for(&mut self, waiting_since: Moment) -> Duration {
-        let answers = self.client.accounts().into_iter().flat_map(|it| it.read().sender.answers);
+        let answers =
+            self.client.all_telemetry().into_iter().flat_map(|it| it.read().sender.answers);
         let answered = answers.map(|(_, count)| count).sum();
         let now = self.clock.moment();
         if answered != self.answered.0 {

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::batch::RecordView;
-use crate::common::clock::Clock;
+use crate::primitives::clock::Clock;
 use crate::{Severity, config};
 use chrono::{DateTime, Days, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
 use memchr::memmem;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::cli::processes::number;
-use crate::common::loss::DropReason;
 use crate::pipeline::Refusal;
+use crate::primitives::loss::DropReason;
 use crate::stats::blocked::BlockedQueue;
 use crate::stats::health::records;
 use crate::stats::problem::{Problem, ProblemKind};
@@ -103,7 +103,7 @@ fn text(object: &Value, name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::ids::Moment;
+    use crate::primitives::ids::Moment;
     use crate::stats::Counters;
     use crate::stats::blocked::SenderSnapshot;
     use crate::stats::json::problems_to_json;

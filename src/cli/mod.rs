@@ -7,7 +7,6 @@ mod commands;
 mod control;
 mod dead_letters;
 mod delivery;
-mod figures;
 mod filter;
 mod health;
 mod input;
@@ -17,6 +16,7 @@ mod option_file;
 mod plain_text;
 mod processes;
 mod progress;
+mod prometheus;
 mod record_json;
 mod retention;
 mod sites;
@@ -31,7 +31,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 
-use crate::common::stdio;
+use crate::primitives::stdio;
 use commands::{
     cat, doctor, drain, exporter, level, manual, receive, ship, sidecar, spool, top, verify,
 };

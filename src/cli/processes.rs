@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use crate::cli::health;
 use crate::cli::sites::Site;
-use crate::common::clock::Clock;
-use crate::common::ids::Moment;
 use crate::inspect::spool;
-use crate::slots::{FiguresReader, FoundSlot, Owner};
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
+use crate::slots::{FoundSlot, Owner, StatsFileReader};
 use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::problem::Problem;
 use crate::sys::file::effective_user;
@@ -32,7 +32,7 @@ const SPOOL_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) enum State {
     Running,
     /// The process has exited, and its spool is an orphan.
-    Left,
+    Orphaned,
     /// The process has exited, and another one is delivering its spool.
     Adopted,
 }
@@ -57,7 +57,7 @@ pub(crate) struct Process {
     pub destination: Option<String>,
     pub waiting: Waiting,
     /// Its `Snapshot::to_json`, at most a second old while it runs. Null if it has published none.
-    pub figures: Value,
+    pub snapshot: Value,
     /// A sidecar's unread input: `files`, `bytes`, and the `largest` with `path` and `bytes`.
     pub unread: Value,
     /// Its answer to the control file; `false` with `control=off`, null if it publishes none.
@@ -80,21 +80,21 @@ pub(crate) type RootId = (u64, u64);
 pub(crate) struct Ended {
     pub instance: InstanceId,
     pub name: String,
-    pub figures: Value,
+    pub snapshot: Value,
 }
 
 impl Ended {
-    pub(crate) fn read(instance: InstanceId, name: &str, reader: &FiguresReader) -> Self {
-        Self { instance, name: name.to_owned(), figures: said(reader).figures }
+    pub(crate) fn read(instance: InstanceId, name: &str, reader: &StatsFileReader) -> Self {
+        Self { instance, name: name.to_owned(), snapshot: published(reader).snapshot }
     }
 }
 
 /// The content of a process's statistics file.
 #[derive(Default)]
-struct Said {
+struct Published {
     owner: String,
     written_ms: u64,
-    figures: Value,
+    snapshot: Value,
     unread: Value,
     control: Value,
     sites: Vec<Site>,
@@ -108,7 +108,7 @@ pub(crate) struct Processes {
     dirs: Vec<PathBuf>,
     /// The name, root and statistics file of each instance. The files stay open, so that the final
     /// statistics can be read after they are deleted.
-    readers: HashMap<InstanceId, (String, RootId, FiguresReader)>,
+    readers: HashMap<InstanceId, (String, RootId, StatsFileReader)>,
     /// The directories that the last scan searched or found rings in.
     pub roots: BTreeMap<RootId, PathBuf>,
     /// The backlog read from each spool without current statistics, and when it was read.
@@ -133,7 +133,7 @@ impl Processes {
     }
 
     /// Returns the current processes, sorted by name and instance.
-    pub(crate) fn look(&mut self) -> Vec<Process> {
+    pub(crate) fn refresh(&mut self) -> Vec<Process> {
         let given = self.dirs.iter().map(|dir| (dir.clone(), PathBuf::from("/")));
         let places = if self.dirs.is_empty() { places() } else { given.collect() };
         self.roots =
@@ -150,9 +150,9 @@ impl Processes {
         self.health_checks.retain(|instance, _| listed.contains(instance));
         // A slot without statistics is hidden if its process publishes others. It is a second
         // client, or a spool adopted from an older version.
-        let speaks = |one: &Process| one.state == State::Running && !one.figures.is_null();
+        let speaks = |one: &Process| one.state == State::Running && !one.snapshot.is_null();
         let speakers: BTreeSet<_> = processes.iter().filter(|one| speaks(one)).map(owner).collect();
-        let is_silent = |one: &Process| one.state == State::Running && one.figures.is_null();
+        let is_silent = |one: &Process| one.state == State::Running && one.snapshot.is_null();
         let is_wanted = |one: &Process| !(is_silent(one) && speakers.contains(&owner(one)));
         processes.into_iter().filter(is_wanted).collect()
     }
@@ -186,34 +186,35 @@ impl Processes {
     fn process(&mut self, slot: &FoundSlot) -> Process {
         let FoundSlot { name, instance, .. } = slot;
         // The file is reopened each time, since it may have been recreated.
-        if let Ok(reader) = FiguresReader::open(&slot.ring_dir, *instance)
+        if let Ok(reader) = StatsFileReader::open(&slot.ring_dir, *instance)
             && let Some(root) = slots::root_above(&slot.ring_dir)
             && let Some(id) = root_id(root)
         {
             self.roots.entry(id).or_insert_with(|| root.to_owned());
             self.readers.insert(*instance, (name.clone(), id, reader));
         }
-        let said = self.readers.get(instance).map(|(.., reader)| said(reader)).unwrap_or_default();
+        let published =
+            self.readers.get(instance).map(|(.., reader)| published(reader)).unwrap_or_default();
         let owner = slot.owner_name.clone().unwrap_or_default();
         let state = match &slot.owner {
-            Owner::Dead => State::Left,
-            _lives if !said.owner.is_empty() && said.owner != owner => State::Adopted,
+            Owner::Dead => State::Orphaned,
+            _lives if !published.owner.is_empty() && published.owner != owner => State::Adopted,
             Owner::Alive | Owner::Unknown(_) => State::Running,
         };
-        let waiting = match (state, &said.figures) {
-            (State::Left, _) | (State::Running, Value::Null) => self.read_spool(slot),
-            (State::Running | State::Adopted, figures) => Waiting {
-                records: number(figures, "stored"),
-                bytes: number(figures, "stored_bytes"),
-                oldest_ms: number(figures, "oldest_ms"),
+        let waiting = match (state, &published.snapshot) {
+            (State::Orphaned, _) | (State::Running, Value::Null) => self.read_spool(slot),
+            (State::Running | State::Adopted, snapshot) => Waiting {
+                records: number(snapshot, "stored"),
+                bytes: number(snapshot, "stored_bytes"),
+                oldest_ms: number(snapshot, "oldest_ms"),
             },
         };
         let problems = match state {
-            State::Running => self.problems_of(*instance, &said),
-            State::Left => vec![health::exited(waiting.records)],
+            State::Running => self.problems_of(*instance, &published),
+            State::Orphaned => vec![health::exited(waiting.records)],
             State::Adopted => Vec::new(),
         };
-        let named = if said.owner.is_empty() { &owner } else { &said.owner };
+        let named = if published.owner.is_empty() { &owner } else { &published.owner };
         Process {
             name: name.clone(),
             instance: *instance,
@@ -221,28 +222,28 @@ impl Processes {
             state,
             destination: slot.destination.as_ref().map(ToString::to_string),
             waiting,
-            figures: said.figures,
-            unread: said.unread,
-            control: said.control,
-            sites: said.sites,
-            suppressed: said.suppressed,
+            snapshot: published.snapshot,
+            unread: published.unread,
+            control: published.control,
+            sites: published.sites,
+            suppressed: published.suppressed,
             root: slots::root_above(&slot.ring_dir).map(Path::to_owned),
-            written_ms: said.written_ms,
+            written_ms: published.written_ms,
             problems,
         }
     }
 
-    fn problems_of(&mut self, instance: InstanceId, said: &Said) -> Vec<Problem> {
+    fn problems_of(&mut self, instance: InstanceId, published: &Published) -> Vec<Problem> {
         // A client starts its threads, and publishes, at its first record.
-        if said.figures.is_null() {
+        if published.snapshot.is_null() {
             return Vec::new();
         }
-        let problems = said.problems.clone().unwrap_or_else(|| {
-            let stats = health::snapshot(&said.figures);
+        let problems = published.problems.clone().unwrap_or_else(|| {
+            let stats = health::snapshot(&published.snapshot);
             let observed = Observation { stats: &stats, blocked: &[], failed_sources: &[] };
             self.health_checks.entry(instance).or_default().assess(&observed, self.clock.moment())
         });
-        let age_ms = (Clock::start().wall_nanos() / 1_000_000).saturating_sub(said.written_ms);
+        let age_ms = (Clock::start().wall_nanos() / 1_000_000).saturating_sub(published.written_ms);
         health::silent(age_ms).into_iter().chain(problems).collect()
     }
 }
@@ -255,8 +256,8 @@ fn waiting_in(slot: &FoundSlot) -> Waiting {
 }
 
 /// Returns a numeric statistic, or 0 if it is missing.
-pub(crate) fn number(figures: &Value, name: &str) -> u64 {
-    figures[name].as_u64().unwrap_or_default()
+pub(crate) fn number(snapshot: &Value, name: &str) -> u64 {
+    snapshot[name].as_u64().unwrap_or_default()
 }
 
 /// Fails if a `--dir` cannot be listed, which would otherwise look like an idle host.
@@ -272,18 +273,18 @@ fn owner(process: &Process) -> (String, Option<u32>) {
     (process.name.clone(), process.pid)
 }
 
-fn said(reader: &FiguresReader) -> Said {
+fn published(reader: &StatsFileReader) -> Published {
     let text = reader.read().unwrap_or_default();
-    let mut said: Value = serde_json::from_str(&text).unwrap_or_default();
-    Said {
-        owner: said["owner"].as_str().unwrap_or_default().to_owned(),
-        written_ms: number(&said, "written_ms"),
-        figures: said.get_mut("figures").map(Value::take).unwrap_or_default(),
-        unread: said.get_mut("unread").map(Value::take).unwrap_or_default(),
-        control: said.get_mut("control").map(Value::take).unwrap_or_default(),
-        sites: serde::Deserialize::deserialize(&said["sites"]).unwrap_or_default(),
-        suppressed: number(&said, "suppressed"),
-        problems: said["problems"].as_array().map(|problems| health::parse(problems)),
+    let mut published: Value = serde_json::from_str(&text).unwrap_or_default();
+    Published {
+        owner: published["owner"].as_str().unwrap_or_default().to_owned(),
+        written_ms: number(&published, "written_ms"),
+        snapshot: published.get_mut("figures").map(Value::take).unwrap_or_default(),
+        unread: published.get_mut("unread").map(Value::take).unwrap_or_default(),
+        control: published.get_mut("control").map(Value::take).unwrap_or_default(),
+        sites: serde::Deserialize::deserialize(&published["sites"]).unwrap_or_default(),
+        suppressed: number(&published, "suppressed"),
+        problems: published["problems"].as_array().map(|problems| health::parse(problems)),
     }
 }
 
@@ -332,18 +333,18 @@ fn is_of_user(path: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::slots::{FiguresWriter, Roots};
+    use crate::slots::{SlotDirs, StatsFileWriter};
 
     #[test]
     fn stale_statistics_and_those_of_an_older_version_are_not_healthy() {
         let dir = tempfile::tempdir().unwrap();
-        let roots = Roots::new(Some(dir.path()), None, "shop");
+        let roots = SlotDirs::new(Some(dir.path()), None, "shop");
         let slot = roots.create().unwrap();
-        let mut writer = FiguresWriter::new(&roots, slot.instance());
+        let mut writer = StatsFileWriter::new(&roots, slot.instance());
         let mut kinds = |age_ms: u64, members: &str| {
             let written_ms = Clock::start().wall_nanos() / 1_000_000 - age_ms;
             writer.write(&format!(r#"{{"written_ms":{written_ms},{members}}}"#)).unwrap();
-            let process = Processes::new(&[dir.path().to_owned()]).look().remove(0);
+            let process = Processes::new(&[dir.path().to_owned()]).refresh().remove(0);
             Vec::from_iter(process.problems.iter().map(|problem| problem.kind.name()))
         };
         assert_eq!(kinds(0, r#""figures":{},"problems":[]"#), [""; 0]);

@@ -4,8 +4,8 @@ use std::io;
 use std::io::{IsTerminal, Write as _};
 use std::time::Duration;
 
-use crate::common::clock::Clock;
-use crate::common::ids::Moment;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
 
 /// The minimum interval between updates of the progress line.
 const SHOW_INTERVAL: Duration = Duration::from_millis(200);

@@ -8,10 +8,10 @@ use serde::Serialize;
 
 use crate::batch::RecordView;
 use crate::batch::identity::IDENTITY_NAME;
-use crate::common::names::{RESOURCE_NAME, TYPES_HEADER};
 use crate::inspect::records::CataloguedRecord;
 use crate::inspect::survey;
 use crate::inspect::survey::Owner;
+use crate::primitives::names::{RESOURCE_NAME, TYPES_HEADER};
 use crate::record::json::UniqueNames;
 
 use crate::cli::json;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::common::plural::counted;
-use crate::common::service;
+use crate::primitives::plural::counted;
+use crate::primitives::service;
 use crate::receiver::Options;
 
 /// The smallest segment size. A lower `--keep-bytes` cannot hold one full segment.

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::{Serialize, Serializer};
 
 use crate::Snapshot;
-use crate::common::plural::counted;
+use crate::primitives::plural::counted;
 use crate::stats::ReceiverStats;
 
 use crate::cli::{Outcome, json};

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 
 use crate::Config;
-use crate::common::service;
 use crate::config::ConfigError;
+use crate::primitives::service;
 
 /// The client defaults of one command.
 pub(crate) struct Defaults {

@@ -18,9 +18,9 @@ use serde_json::Value;
 
 use crate::InstanceId;
 use crate::cli::commands::doctor;
-use crate::cli::figures;
 use crate::cli::processes::Ended;
-use crate::slots::{ENDED_DIR, ENDED_MAX, FiguresReader};
+use crate::cli::prometheus;
+use crate::slots::{ENDED_DIR, ENDED_MAX, StatsFileReader};
 use crate::sys::file::{open_private, remove_if_exists};
 
 const FILE: &str = "totals.json";
@@ -72,7 +72,7 @@ impl Totals {
         }
         let files: Vec<_> = waiting(&path_of(&directory.handle)).collect();
         for (path, instance, name) in &files {
-            if let Ok(reader) = FiguresReader::open_path(path) {
+            if let Ok(reader) = StatsFileReader::open_path(path) {
                 self.add(Ended::read(*instance, name, &reader));
             }
         }
@@ -83,12 +83,12 @@ impl Totals {
     }
 
     /// Adds a process in memory, unless it has been added before.
-    pub(crate) fn add(&mut self, Ended { instance, name, figures }: Ended) {
+    pub(crate) fn add(&mut self, Ended { instance, name, snapshot }: Ended) {
         let instance = instance.to_string();
         let has_room = self.names.len() < NAMES_MAX || self.names.contains_key(&name);
         // Each run of `doctor` has a new name, which would leave a permanent series.
         if has_room && !doctor::is_client_name(&name) && !self.added.contains(&instance) {
-            figures::add_ended(self.names.entry(name).or_default(), &figures);
+            prometheus::add_ended(self.names.entry(name).or_default(), &snapshot);
             self.added.truncate(ADDED_MAX - 1);
             self.added.push_front(instance);
             self.revision = self.revision.saturating_add(1);
@@ -173,7 +173,7 @@ mod tests {
         Ended {
             instance: InstanceId([id; 16]),
             name: "job".to_owned(),
-            figures: json!({ "accepted": 5 }),
+            snapshot: json!({ "accepted": 5 }),
         }
     }
 

@@ -7,7 +7,7 @@ use crate::log_files::layout::TopicPartition;
 use crate::slots;
 
 use crate::cli::Outcome;
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 /// Explains why each directory has no matching data. Returns `Bad` if the user evidently meant
 /// another directory or command.

@@ -1,8 +1,8 @@
 //! A log call whose typed attributes are copied straight from the caller to the ring.
 
 use crate::client::logger::Logger;
-use crate::common::error::Code;
-use crate::common::names::is_reserved;
+use crate::primitives::error::Code;
+use crate::primitives::names::is_reserved;
 use crate::record::context::InContext;
 use crate::record::site::label::Label;
 use crate::record::value::{FIELD_HEAD_BYTES, FieldsBuf, Value};

@@ -9,10 +9,10 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use crate::client::Client;
-use crate::common::clock::Clock;
-use crate::common::error::{Code, Error};
-use crate::common::ids::Moment;
 use crate::pipeline::stop::FlushRequest;
+use crate::primitives::clock::Clock;
+use crate::primitives::error::{Code, Error};
+use crate::primitives::ids::Moment;
 use crate::stats::Snapshot;
 use crate::sys::mutex::Mutex;
 use crate::sys::{signals, thread};
@@ -133,11 +133,11 @@ impl Client {
     /// `DeadlineExceeded` on timeout, or `Io` if the helper thread cannot be started.
     pub async fn flush_async(&self, deadline: Duration) -> Result<FlushReport, Error> {
         let before = self.reported_losses();
-        if let (Some(node), Some(request)) = (self.node(), self.request_flush()) {
-            let clock = *self.shared.calls.lineage().clock();
+        if let (Some(process), Some(request)) = (self.process(), self.request_flush()) {
+            let clock = *self.shared.core.fork_chain().clock();
             let (start, waker) = (clock.moment(), Mutex::default());
             let flush = Pending { request, clock, start, timeout: deadline, waker };
-            if !node.flushes.watch(flush)?.await {
+            if !process.flushes.watch(flush)?.await {
                 return Err(self.overdue());
             }
         }
@@ -148,25 +148,26 @@ impl Client {
     /// others are known to be delivered.
     #[cfg(feature = "cli")]
     pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
-        let account = self.node()?.pipeline()?.account();
-        account.count_rejected(numbers)
+        let telemetry = self.process()?.pipeline()?.telemetry();
+        telemetry.count_rejected(numbers)
     }
 
     /// For bindings: the totals that earlier flushes have reported.
     #[doc(hidden)]
     pub fn reported_losses(&self) -> FlushReport {
-        self.node().map(|node| *node.flushes.reported.lock()).unwrap_or_default()
+        self.process().map(|process| *process.flushes.reported.lock()).unwrap_or_default()
     }
 
     /// For bindings: returns the losses beyond the totals `before`, and marks them as reported.
     #[doc(hidden)]
     pub fn report_losses_since(&self, before: FlushReport) -> FlushReport {
         let stats = self.stats();
-        let additional = self.accounts().iter().skip(1).map(|it| dropped(&it.read())).sum::<u64>();
+        let additional =
+            self.all_telemetry().iter().skip(1).map(|it| dropped(&it.read())).sum::<u64>();
         let dropped = dropped(&stats) + additional;
         let refused = stats.refused_total();
-        if let Some(node) = self.node() {
-            *node.flushes.reported.lock() = FlushReport { dropped, refused };
+        if let Some(process) = self.process() {
+            *process.flushes.reported.lock() = FlushReport { dropped, refused };
         }
         FlushReport {
             dropped: dropped.saturating_sub(before.dropped),

@@ -1,13 +1,14 @@
 //! The application-facing API. [`Client`] opens, flushes and closes a pipeline.
 //!
-//! Log calls are in `logger`, the macros in `statement`, and fork handling in `lineage`. A log call
-//! writes to the calling thread's ring; this module never handles batches, spools or protocols.
+//! Log calls are in `logger`, the macros in `statement`, and fork handling in `fork_chain`. A log
+//! call writes to the calling thread's ring; this module never handles batches, spools or
+//! protocols.
 
 mod borrowed;
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub mod facade;
 pub(crate) mod flush;
-mod lineage;
+mod fork_chain;
 pub(crate) mod logger;
 mod macros;
 pub(crate) mod site;
@@ -20,17 +21,17 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crate::client::lineage::{Lineage, Node};
-use crate::client::logger::{Calls, Logger};
-use crate::common::error::{Code, Error};
-use crate::common::ids::StreamId;
-use crate::common::names;
-use crate::common::warning::Warning;
+use crate::client::fork_chain::{ForkChain, ProcessState};
+use crate::client::logger::{Logger, LoggerCore};
 use crate::config::{Builder, Config, Control};
 use crate::pipeline::StartError;
-use crate::pipeline::account::Account;
-use crate::pipeline::intake::Intake;
+use crate::pipeline::source::RecordSource;
 use crate::pipeline::stop::FlushRequest;
+use crate::pipeline::telemetry::Telemetry;
+use crate::primitives::error::{Code, Error};
+use crate::primitives::ids::StreamId;
+use crate::primitives::names;
+use crate::primitives::warning::Warning;
 use crate::record::Severity;
 use crate::ring::Consumer;
 use crate::stats::health::records;
@@ -51,12 +52,12 @@ const FIRST_STREAM: StreamId = StreamId(0);
 /// A forked child can keep using the client. Its first record creates its own files and threads.
 #[derive(Clone)]
 pub struct Client {
-    shared: Arc<Shared>,
+    shared: Arc<ClientInner>,
     logger: Logger,
 }
 
-struct Shared {
-    calls: Arc<Calls>,
+struct ClientInner {
+    core: Arc<LoggerCore>,
     /// Reads the rings of a `memory://` client.
     capture: Option<Mutex<Consumer>>,
     /// Whether changes of the level invalidate the caches of `tracing`.
@@ -112,7 +113,7 @@ impl Client {
     pub fn start(config: &Config) -> Result<Self, Error> {
         let settings = config.settings()?;
         if !settings.client.is_in_memory {
-            Lineage::check_places(&settings).map_err(start_error)?;
+            ForkChain::check_dirs(&settings).map_err(start_error)?;
         }
         Self::start_probed(config)
     }
@@ -127,36 +128,40 @@ impl Client {
     pub fn start_probed(config: &Config) -> Result<Self, Error> {
         let settings = Arc::new(config.settings()?);
         if settings.client.is_in_memory {
-            let (lineage, arena) = Lineage::without_pipeline(settings).map_err(start_error)?;
-            return Ok(Self::over(lineage, Some(Consumer::new(arena))));
+            let (fork_chain, arena) = ForkChain::without_pipeline(settings).map_err(start_error)?;
+            return Ok(Self::over(fork_chain, Some(Consumer::new(arena))));
         }
-        let lineage = Lineage::start(settings, Vec::new()).map_err(start_error)?;
-        Ok(Self::over(lineage, None))
+        let fork_chain = ForkChain::start(settings, Vec::new()).map_err(start_error)?;
+        Ok(Self::over(fork_chain, None))
     }
 
     /// Like [`Client::start`], with a sidecar's sources in addition to log calls.
     ///
     /// The spool never falls back to memory, because a source forgets its input once that is
     /// committed. Starting therefore fails if the disk is not writable.
-    pub(crate) fn start_with(config: &Config, others: Vec<Box<dyn Intake>>) -> Result<Self, Error> {
+    pub(crate) fn start_with(
+        config: &Config,
+        others: Vec<Box<dyn RecordSource>>,
+    ) -> Result<Self, Error> {
         let mut settings = config.settings()?;
         settings.spool.memory_bytes_max = Some(0);
-        let started = Lineage::check_places(&settings)
-            .and_then(|()| Lineage::start(Arc::new(settings), others));
+        let started = ForkChain::check_dirs(&settings)
+            .and_then(|()| ForkChain::start(Arc::new(settings), others));
         Ok(Self::over(started.map_err(start_error)?, None))
     }
 
-    fn over(lineage: Lineage, capture: Option<Consumer>) -> Self {
-        let calls =
-            Arc::new_cyclic(|calls: &Weak<Calls>| Calls::new(lineage.controlling(calls.clone())));
-        let logger = Logger::new(calls.clone(), FIRST_STREAM);
+    fn over(fork_chain: ForkChain, capture: Option<Consumer>) -> Self {
+        let core = Arc::new_cyclic(|core: &Weak<LoggerCore>| {
+            LoggerCore::new(fork_chain.controlling(core.clone()))
+        });
+        let logger = Logger::new(core.clone(), FIRST_STREAM);
         // A change that is already in force applies from the first call.
         logger.level_override();
-        if calls.lineage().settings().client.control == Control::Eager {
+        if core.fork_chain().settings().client.control == Control::Eager {
             logger.start_threads();
         }
-        let shared = Shared {
-            calls,
+        let shared = ClientInner {
+            core,
             capture: capture.map(Mutex::new),
             #[cfg(feature = "tracing")]
             is_watched: false.into(),
@@ -176,7 +181,7 @@ impl Client {
         if settings.client.is_in_memory {
             return Ok(());
         }
-        Lineage::probe(&settings).map_err(start_error)
+        ForkChain::probe(&settings).map_err(start_error)
     }
 
     /// Returns the logger for another stream (Kafka topic). Takes a lock, so keep the result.
@@ -186,10 +191,10 @@ impl Client {
     /// `InvalidArgument` for an invalid topic name, or `TooManyStreams` beyond 64.
     pub fn stream(&self, name: &str) -> Result<Logger, Error> {
         Self::check_stream_name(name)?;
-        let calls = &self.shared.calls;
-        let node = calls.lineage().node_for_record().ok_or(Error::from(Code::Starting))?;
-        let stream = node.stream(name).ok_or(Error::from(Code::TooManyStreams))?;
-        Ok(Logger::new(calls.clone(), stream))
+        let core = &self.shared.core;
+        let process = core.fork_chain().process_for_record().ok_or(Error::from(Code::Starting))?;
+        let stream = process.stream(name).ok_or(Error::from(Code::TooManyStreams))?;
+        Ok(Logger::new(core.clone(), stream))
     }
 
     /// For bindings that start a client lazily: checks that [`Client::stream`] would accept `name`.
@@ -247,9 +252,9 @@ impl Client {
 
     /// Returns a snapshot of the main destination's metrics. Takes a lock and allocates.
     pub fn stats(&self) -> Snapshot {
-        let snapshot = self.node().and_then(|node| Some(node.pipeline()?.snapshot()));
+        let snapshot = self.process().and_then(|process| Some(process.pipeline()?.snapshot()));
         let mut snapshot = snapshot.unwrap_or_default();
-        let refused = self.shared.calls.lineage().refused_without_node();
+        let refused = self.shared.core.fork_chain().refused_without_process();
         if refused > 0 {
             snapshot.refused.push(("starting", refused));
         }
@@ -259,17 +264,18 @@ impl Client {
     /// Like [`Client::stats`], for the destination that `destination.NAME` has added. Refused calls
     /// are counted only in [`Client::stats`]. Returns `None` for an unknown name.
     pub fn destination_stats(&self, name: &str) -> Option<Snapshot> {
-        let destinations = &self.shared.calls.lineage().settings().destinations;
+        let destinations = &self.shared.core.fork_chain().settings().destinations;
         let mut additional = destinations.iter().skip(1).filter_map(|it| it.role.as_ref());
         let index = additional.find(|role| role.name == name)?.index;
-        let snapshot = self.node().and_then(|node| Some(node.pipeline()?.snapshot_of(index)));
+        let snapshot =
+            self.process().and_then(|process| Some(process.pipeline()?.snapshot_of(index)));
         Some(snapshot.unwrap_or_default())
     }
 
     /// Returns whether the search for orphaned spools has finished, so that `stored` in
     /// [`Client::stats`] includes their records.
     pub fn adoption_done(&self) -> bool {
-        let is_done = self.node().and_then(|node| Some(node.pipeline()?.adoption_done()));
+        let is_done = self.process().and_then(|process| Some(process.pipeline()?.adoption_done()));
         is_done.unwrap_or(true)
     }
 
@@ -284,14 +290,14 @@ impl Client {
     /// `Io` if an additional destination has dropped records, which the returned statistics of the
     /// main one would not show.
     pub fn close(self, deadline: Duration) -> Result<Snapshot, Error> {
-        if !self.shared.calls.lineage().stop(deadline) {
+        if !self.shared.core.fork_chain().stop(deadline) {
             return Err(self.overdue());
         }
-        for account in self.accounts().iter().skip(1) {
-            let count = flush::dropped(&account.read());
+        for telemetry in self.all_telemetry().iter().skip(1) {
+            let count = flush::dropped(&telemetry.read());
             if count > 0 {
                 let loss = format!("dropped {}", records(count));
-                return Err(Error::new(Code::Io, account.settings().labelled(&loss)));
+                return Err(Error::new(Code::Io, telemetry.settings().labelled(&loss)));
             }
         }
         Ok(self.stats())
@@ -311,7 +317,7 @@ impl Client {
     ///
     /// `Closed`, or `Starting` if the new files cannot be created. The ID is then unchanged.
     pub fn renew_identity(&self) -> Result<(), Error> {
-        self.shared.calls.lineage().renew().map_err(Error::from)
+        self.shared.core.fork_chain().renew().map_err(Error::from)
     }
 
     /// Returns a `DeadlineExceeded` error with the known causes.
@@ -325,53 +331,53 @@ impl Client {
 
     /// Explains why a flush has not finished.
     pub(crate) fn obstacles(&self) -> Option<String> {
-        let of_destination = |account: Account| {
-            let (health, settings) = (account.health(), account.settings());
+        let of_destination = |telemetry: Telemetry| {
+            let (health, settings) = (telemetry.health(), telemetry.settings());
             if settings.role.is_none() {
                 return health.obstacles();
             }
             let cause = health.obstacles().unwrap_or_else(|| "no acknowledgement".to_owned());
             (health.stats.sender.stored > 0).then(|| settings.labelled(&cause))
         };
-        let all = self.accounts().into_iter().filter_map(of_destination);
+        let all = self.all_telemetry().into_iter().filter_map(of_destination);
         all.reduce(|all, next| format!("{all}; {next}"))
     }
 
     /// Returns the main destination's statistics and problems.
     pub(crate) fn health(&self) -> Health {
-        self.account().map(|account| account.health()).unwrap_or_default()
+        self.telemetry().map(|telemetry| telemetry.health()).unwrap_or_default()
     }
 
     /// Returns the `close.deadline` option.
     #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
     pub(crate) fn close_deadline(&self) -> Duration {
-        self.shared.calls.lineage().settings().client.close_deadline
+        self.shared.core.fork_chain().settings().client.close_deadline
     }
 
     /// Sets the minimum severity for all loggers that no rule of the option `level` matches.
     pub fn set_level(&self, level: Severity) {
-        self.shared.calls.set_level(level);
+        self.shared.core.set_level(level);
     }
 
     /// For bindings that use `Config::poll_warnings`: removes and returns the due warnings.
     #[doc(hidden)]
     pub fn take_warnings(&self) -> Vec<Warning> {
-        let Some(account) = self.account() else { return Vec::new() };
-        if self.node().is_some_and(|node| !node.registry().arena().is_closed()) {
+        let Some(telemetry) = self.telemetry() else { return Vec::new() };
+        if self.process().is_some_and(|process| !process.registry().arena().is_closed()) {
             self.warn(Check::Periodic);
         }
-        account.warnings.take()
+        telemetry.warnings.take()
     }
 
     /// For bindings that flush when their runtime shuts down: issues the final warnings, and
     /// prevents a second wait at process exit.
     #[doc(hidden)]
     pub fn finish_exit_flush(&self, is_flushed: bool) {
-        if let Some(node) = self.node() {
+        if let Some(process) = self.process() {
             if is_flushed {
-                node.note_exit_flushed()
+                process.mark_exit_flushed()
             } else {
-                node.skip_exit_flush()
+                process.skip_exit_flush()
             }
             self.warn(Check::Final { has_backlog: !is_flushed });
         }
@@ -380,9 +386,9 @@ impl Client {
     /// Keeps refusals for these reasons out of the stream, for a caller that repeats such calls.
     #[cfg(feature = "cli")]
     pub(crate) fn never_report(&self, reasons: &[&str]) {
-        let Some(node) = self.node() else { return };
+        let Some(process) = self.process() else { return };
         for reason in crate::ring::Refusal::ALL.iter().filter(|it| reasons.contains(&it.name())) {
-            let destinations = node.registry().arena().all_progress();
+            let destinations = process.registry().arena().all_progress();
             destinations.for_each(|progress| progress.store_reported_refusals(*reason, u64::MAX));
         }
     }
@@ -391,32 +397,35 @@ impl Client {
     /// and warns of those that remain after `deadline`.
     #[doc(hidden)]
     pub fn recover_at_exit(&self, deadline: Duration) {
-        let recovery = self.node().and_then(|node| Some(node.pipeline()?.request_recovery()));
+        let recovery =
+            self.process().and_then(|process| Some(process.pipeline()?.request_recovery()));
         if let Some(recovery) = recovery {
             self.warn(Check::Final { has_backlog: !recovery.wait(deadline) });
         }
     }
 
-    pub(crate) fn account(&self) -> Option<Account> {
-        Some(self.node()?.pipeline()?.account())
+    pub(crate) fn telemetry(&self) -> Option<Telemetry> {
+        Some(self.process()?.pipeline()?.telemetry())
     }
 
     /// One per destination, the main one first.
-    pub(crate) fn accounts(&self) -> Vec<Account> {
-        self.node().and_then(|node| Some(node.pipeline()?.accounts())).unwrap_or_default()
+    pub(crate) fn all_telemetry(&self) -> Vec<Telemetry> {
+        self.process()
+            .and_then(|process| Some(process.pipeline()?.all_telemetry()))
+            .unwrap_or_default()
     }
 
     fn warn(&self, check: Check) {
-        self.accounts().iter().for_each(|account| account.warn(check));
+        self.all_telemetry().iter().for_each(|telemetry| telemetry.warn(check));
     }
 
     fn request_flush(&self) -> Option<FlushRequest> {
-        Some(self.node()?.pipeline()?.request_flush())
+        Some(self.process()?.pipeline()?.request_flush())
     }
 
     /// Returns this process's state, or `None` in a forked child that has not logged.
-    fn node(&self) -> Option<&Node> {
-        self.shared.calls.lineage().node()
+    fn process(&self) -> Option<&ProcessState> {
+        self.shared.core.fork_chain().process()
     }
 }
 
@@ -432,15 +441,15 @@ impl std::ops::Deref for Client {
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client")
-            .field("topic", &self.shared.calls.lineage().settings().topic)
+            .field("topic", &self.shared.core.fork_chain().settings().topic)
             .finish()
     }
 }
 
-impl Drop for Shared {
+impl Drop for ClientInner {
     fn drop(&mut self) {
-        let lineage = self.calls.lineage();
+        let fork_chain = self.core.fork_chain();
         // Undelivered records stay in the spool, and a warning says so.
-        let _stored = lineage.stop(lineage.settings().client.close_deadline);
+        let _stored = fork_chain.stop(fork_chain.settings().client.close_deadline);
     }
 }

@@ -7,9 +7,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::client::logger::{Logger, Route};
-use crate::common::error::Code;
-use crate::common::ids::StreamId;
-use crate::common::names::TEMPLATE_NAME;
+use crate::primitives::error::Code;
+use crate::primitives::ids::StreamId;
+use crate::primitives::names::TEMPLATE_NAME;
 use crate::record::context::InContext;
 use crate::record::site::label::Label;
 use crate::record::site::{self, Descriptor, Kind, Raw, SiteBody, SiteId, VALUES_MAX, Values};

@@ -5,9 +5,9 @@
 use std::ops::Deref;
 
 use crate::client::Client;
-use crate::common::error::Error;
-use crate::common::sort::Sort;
 use crate::config::Config;
+use crate::primitives::error::Error;
+use crate::primitives::sort::Sort;
 use crate::record::value::FieldsBuf;
 use crate::record::{Reader, RecordView, Severity};
 use crate::ring::consumer::Limits;
@@ -69,9 +69,9 @@ impl Client {
     pub fn take_records(&self) -> Vec<LoggedRecord> {
         let Some(consumer) = &self.shared.capture else { return Vec::new() };
         // A `memory://` client has no background thread to do this.
-        self.node().inspect(|node| node.registry().tend_rate_limit());
+        self.process().inspect(|process| process.registry().maintain_rate_limit());
         let mut consumer = consumer.lock();
-        let redact = self.shared.calls.lineage().settings().batch.redact.as_deref();
+        let redact = self.shared.core.fork_chain().settings().batch.redact.as_deref();
         let (mut slice, mut records) = (Slice::default(), Vec::new());
         loop {
             let more = consumer.drain(&mut slice, LIMITS);
@@ -161,7 +161,7 @@ mod tests {
         assert!(log.logged().is_empty());
         client.flush(Duration::MAX).unwrap();
         client.close(Duration::MAX).unwrap();
-        assert_eq!(log.log(Severity::Info, "late"), Err(crate::common::error::Code::Closed));
+        assert_eq!(log.log(Severity::Info, "late"), Err(crate::primitives::error::Code::Closed));
     }
 
     #[test]

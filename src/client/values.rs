@@ -3,8 +3,8 @@
 use std::fmt::{Display, Write as _};
 
 use crate::client::logger::Logger;
-use crate::common::error::Code;
-use crate::common::names::RESERVED_PREFIX;
+use crate::primitives::error::Code;
+use crate::primitives::names::RESERVED_PREFIX;
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Severity, Structured};

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::common::names;
-use crate::common::sort::Sort;
 use crate::config::target::{is_place, parse_hosts, parse_proxy};
 use crate::config::value::{Accepts, Kind};
 use crate::config::{endpoint, headers};
+use crate::primitives::names;
+use crate::primitives::sort::Sort;
 use crate::record::directives::Directives;
 use crate::record::redact;
 use crate::record::volume::parse_rate;

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::common::event::Event;
-use crate::common::warning::Warning;
 use crate::config::value::{ByName, Confidential, OptionValue, display_duration};
 use crate::config::{Codec, Compression, Config, ConfigError, Directives, SpoolSync, URL};
+use crate::primitives::event::Event;
+use crate::primitives::warning::Warning;
 use crate::record::Severity;
 
 /// A chainable configuration with one typed method per option. Sizes are in bytes.

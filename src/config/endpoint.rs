@@ -3,9 +3,9 @@
 //! A path that is a valid topic name is the topic, as for every other output. Any other path is
 //! the server's endpoint.
 
-use crate::common::names::is_topic;
 use crate::config::percent::decode;
 use crate::outputs::Scheme;
+use crate::primitives::names::is_topic;
 
 pub(super) const OTLP_PATH: &str = "/v1/logs";
 const BULK_PATH: &str = "/_bulk";

@@ -4,7 +4,7 @@
 
 use std::io;
 
-use crate::common::error::{Code, Error};
+use crate::primitives::error::{Code, Error};
 
 /// An invalid configuration. The failed operation has no effect.
 #[derive(Debug, thiserror::Error)]

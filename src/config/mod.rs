@@ -44,7 +44,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 pub use crate::batch::Codec;
-use crate::common::ids::DESTINATIONS_MAX;
 pub use crate::config::builder::Builder;
 pub use crate::config::choices::{
     Compression, Console, Control, Discovery, Format, RingFull, SaslMechanism, SpoolFull,
@@ -69,14 +68,15 @@ pub use crate::config::value::parse_bytes;
 #[doc(hidden)]
 pub use crate::config::value::parse_duration;
 pub use crate::config::value::{Accepts, Kind, OptionValue};
+use crate::primitives::ids::DESTINATIONS_MAX;
 use crate::record::Severity;
 
-use crate::common::event::{Callback, Event, EventCallback};
-use crate::common::warning::{Warning, WarningSink};
 pub(crate) use crate::config::endpoint::Api;
 pub(crate) use crate::config::headers::{HeaderTemplate, SecretSource};
 use crate::config::table::Groups;
 pub use crate::outputs::kafka::client::Acks;
+use crate::primitives::event::{Callback, Event, EventCallback};
+use crate::primitives::warning::{Warning, WarningSink};
 pub use crate::record::directives::{Directives, DirectivesError};
 pub use crate::spool::Sync as SpoolSync;
 
@@ -96,7 +96,7 @@ pub struct Config {
     target: Option<Target>,
     otel: otel::Otel,
     /// The source that set each option, or [`URL`] for the target. Defaults have no entry.
-    sources: BTreeMap<&'static str, Source>,
+    sources: BTreeMap<&'static str, ConfigSource>,
     /// The destinations that `destination.NAME` has added.
     additional: Vec<(String, Config)>,
     /// For an additional destination: the options that it sets instead of inheriting them.
@@ -105,7 +105,7 @@ pub struct Config {
 
 /// Where a value comes from, in order of increasing precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
+enum ConfigSource {
     Otel,
     File,
     Environment,
@@ -140,8 +140,8 @@ impl Config {
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
         let mut changed = self.clone();
         match name {
-            URL => changed.assign_url(Source::Url, value).map_err(|error| error.at("URL"))?,
-            _ => changed.assign(Source::Setter, name, value)?,
+            URL => changed.assign_url(ConfigSource::Url, value).map_err(|error| error.at("URL"))?,
+            _ => changed.assign(ConfigSource::Setter, name, value)?,
         }
         *self = changed;
         Ok(())
@@ -158,7 +158,7 @@ impl Config {
         let place = path.as_ref().display().to_string();
         let mut changed = self.clone();
         file::read(path.as_ref())
-            .and_then(|entries| changed.assign_all(Source::File, &entries))
+            .and_then(|entries| changed.assign_all(ConfigSource::File, &entries))
             .map_err(|error| error.at(place))?;
         *self = changed;
         Ok(())
@@ -216,12 +216,12 @@ impl Config {
         }
         if let Some(url) = url {
             changed
-                .assign_url(Source::Environment, &url)
+                .assign_url(ConfigSource::Environment, &url)
                 .map_err(|error| error.at(url_variable.as_str()))?;
         }
         for (name, variable, value) in entries {
             changed
-                .assign(Source::Environment, &name, &value)
+                .assign(ConfigSource::Environment, &name, &value)
                 .map_err(|error| error.at(variable))?;
         }
         *self = changed;
@@ -342,7 +342,7 @@ impl Config {
     /// Applies the entries of one source. The URL comes first, so that the others override it.
     fn assign_all(
         &mut self,
-        source: Source,
+        source: ConfigSource,
         entries: &[(String, String)],
     ) -> Result<(), ConfigError> {
         if let Some((_, url)) = entries.iter().find(|(name, _)| name == URL) {
@@ -359,7 +359,7 @@ impl Config {
         Ok(())
     }
 
-    fn assign_url(&mut self, source: Source, text: &str) -> Result<(), ConfigError> {
+    fn assign_url(&mut self, source: ConfigSource, text: &str) -> Result<(), ConfigError> {
         let in_memory = text.strip_prefix("memory://").map(|rest| {
             let rest = rest.trim_start_matches('/');
             let topic = if rest.is_empty() || rest.starts_with('?') { "tests" } else { "" };
@@ -367,7 +367,7 @@ impl Config {
             format!("receivers://memory.invalid/{topic}{rest}")
         });
         let url = url::parse(in_memory.as_deref().unwrap_or(text))?;
-        if self.gives_way(URL, source) {
+        if self.try_claim(URL, source) {
             self.groups.client.is_in_memory = in_memory.is_some();
             self.target = Some(url.target);
             self.groups.local.place = url.place;
@@ -381,7 +381,7 @@ impl Config {
 
     /// Validates the value, and stores it unless a source with higher precedence has set the
     /// option.
-    fn assign(&mut self, source: Source, name: &str, value: &str) -> Result<(), ConfigError> {
+    fn assign(&mut self, source: ConfigSource, name: &str, value: &str) -> Result<(), ConfigError> {
         if let Some(names) = additional::split(name) {
             return self.assign_additional(source, names, value);
         }
@@ -389,8 +389,8 @@ impl Config {
             let known = OPTIONS.iter().map(|spec| spec.name).chain([URL]);
             return Err(ConfigError::unknown(name, known));
         };
-        let wins = self.gives_way(spec.name, source);
-        self.note_override(spec, value, wins)?;
+        let wins = self.try_claim(spec.name, source);
+        self.record_override(spec, value, wins)?;
         if wins {
             spec.apply(&mut self.groups, value)
         } else {
@@ -399,19 +399,19 @@ impl Config {
     }
 
     /// Returns whether `source` may set the option, and if so records it as the option's source.
-    fn gives_way(&mut self, name: &'static str, source: Source) -> bool {
+    fn try_claim(&mut self, name: &'static str, source: ConfigSource) -> bool {
         let holder = self.sources.entry(name).or_insert(source);
-        let gives_way = *holder <= source;
-        if gives_way {
+        let try_claim = *holder <= source;
+        if try_claim {
             *holder = source;
         }
-        gives_way
+        try_claim
     }
 
     /// Sets an option or the URL of the destination `name`, which is created if it is new.
     fn assign_additional(
         &mut self,
-        source: Source,
+        source: ConfigSource,
         (name, option): (&str, &str),
         value: &str,
     ) -> Result<(), ConfigError> {
@@ -446,10 +446,10 @@ impl Config {
             let config = Self { overrides: Some(Vec::new()), ..Self::new() };
             self.additional.push((name.to_owned(), config));
         }
-        let (config, url_source) = (&mut self.additional[index].1, source.min(Source::Url));
+        let (config, url_source) = (&mut self.additional[index].1, source.min(ConfigSource::Url));
         let assigned = match option {
             URL if value.trim().is_empty() => {
-                if config.gives_way(URL, url_source) {
+                if config.try_claim(URL, url_source) {
                     config.target = None;
                 }
                 Ok(())
@@ -461,7 +461,7 @@ impl Config {
     }
 
     /// For an additional destination: validates an option, and stores it if its source `wins`.
-    fn note_override(
+    fn record_override(
         &mut self,
         spec: &'static OptionSpec,
         value: &str,
@@ -520,14 +520,18 @@ impl Config {
         (spool.adoption_former_hosts, spool.adoption_insecure_cleartext) = (None, false);
         spool.order = self.groups.spool.order;
         for (option, value) in self.overrides.iter().flatten() {
-            config.assign(Source::Setter, option, value)?;
+            config.assign(ConfigSource::Setter, option, value)?;
         }
-        config.assign(Source::Setter, "name", &format!("{}-{name}", main.groups.client.name))?;
+        config.assign(
+            ConfigSource::Setter,
+            "name",
+            &format!("{}-{name}", main.groups.client.name),
+        )?;
         if let (Some(common), true) =
             (&main.groups.batch.redact, self.sources.contains_key("redact"))
         {
             let own = self.groups.batch.redact.as_deref().unwrap_or_default();
-            config.assign(Source::Setter, "redact", &format!("{common},{own}"))?;
+            config.assign(ConfigSource::Setter, "redact", &format!("{common},{own}"))?;
         }
         Ok(config)
     }
@@ -567,7 +571,7 @@ impl Config {
     /// Removes the destinations whose URL comes from the environment.
     #[cfg(feature = "cli")]
     fn ignore_environment_destinations(&mut self) {
-        let is_explicit = |source: &Source| *source != Source::Environment;
+        let is_explicit = |source: &ConfigSource| *source != ConfigSource::Environment;
         self.additional.retain(|(_, config)| match config.sources.get(URL) {
             Some(source) => is_explicit(source),
             None => config.sources.values().any(is_explicit),

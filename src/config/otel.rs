@@ -6,8 +6,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::common::names::{SERVICE_NAME, is_topic};
-use crate::common::sort::Sort;
 use crate::config::choices::{Discovery, Format, SaslMechanism};
 use crate::config::endpoint::{Api, OTLP_PATH};
 use crate::config::error::{ConfigError, excerpt};
@@ -16,7 +14,9 @@ use crate::config::percent::decode;
 use crate::config::target::Target;
 use crate::config::url::{self, Url};
 use crate::config::value::Confidential;
-use crate::config::{Config, Source, accepted};
+use crate::config::{Config, ConfigSource, accepted};
+use crate::primitives::names::{SERVICE_NAME, is_topic};
+use crate::primitives::sort::Sort;
 
 pub(super) const PREFIX: &str = "OTEL_";
 /// The endpoint that the specification assumes if none is set.
@@ -134,13 +134,15 @@ impl Otel {
             ("CLIENT_KEY", "tls.key_file", is_tls),
         ] {
             if applies && let Some((variable, path)) = self.exporter(suffix) {
-                config.assign(Source::Otel, option, path).map_err(|error| error.at(variable))?;
+                config
+                    .assign(ConfigSource::Otel, option, path)
+                    .map_err(|error| error.at(variable))?;
             }
         }
         if let Some((variable, compression)) = self.exporter("COMPRESSION") {
             match compression.to_ascii_lowercase().as_str() {
                 "none" if config.groups.batch.codec_level.is_none() => {
-                    config.assign(Source::Otel, "codec", "none")?;
+                    config.assign(ConfigSource::Otel, "codec", "none")?;
                 }
                 "none" | "gzip" => {}
                 _ => ignore(config, &variable, "expected gzip or none"),
@@ -150,7 +152,7 @@ impl Otel {
             let limit = config.groups.transport.tcp_user_timeout;
             let timeout = millis.parse().map(|millis| Duration::from_millis(millis).min(limit));
             let text = timeout.map(|it| format!("{}ms", it.as_millis())).unwrap_or_default();
-            if config.assign(Source::Otel, "acknowledgement.deadline", &text).is_err() {
+            if config.assign(ConfigSource::Otel, "acknowledgement.deadline", &text).is_err() {
                 ignore(config, &variable, "expected 100 to 600000 milliseconds");
             }
         }

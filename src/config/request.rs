@@ -4,7 +4,6 @@ use std::os::unix::ffi::OsStrExt;
 
 use twox_hash::XxHash32;
 
-use crate::common::sort::Sort;
 use crate::config::choices::SaslMechanism;
 use crate::config::endpoint::{Api, escape_query};
 use crate::config::error::ConfigError;
@@ -14,6 +13,7 @@ use crate::config::settings::Settings;
 use crate::config::table::HttpSettings;
 use crate::config::target::Target;
 use crate::outputs::sasl::Secret;
+use crate::primitives::sort::Sort;
 
 impl HttpSettings {
     /// Applies the options to `request`, which holds the URL's path and query.

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::event::EventCallback;
 use crate::config::accepted;
 use crate::config::choices::{Control, Format};
 use crate::config::headers::SecretSource;
@@ -19,6 +18,7 @@ use crate::config::table::{
 use crate::config::target::{Target, parse_proxy};
 use crate::outputs::session;
 use crate::outputs::session::Connect;
+use crate::primitives::event::EventCallback;
 use crate::record::Severity;
 use crate::record::json::{Schema, Style};
 use crate::sys::standard_stream::StandardStream;

@@ -7,8 +7,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::batch::Codec;
-use crate::common::event::EventCallback;
-use crate::common::warning::WarningSink;
 use crate::config::accepted::{
     ATTRIBUTES, CLIENT_ID, COMMAND, DIRECTIVES, HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY, NAME,
     PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME, TOPIC, USERNAME, VARIABLE,
@@ -23,6 +21,8 @@ use crate::config::option::{OptionSpec, options};
 use crate::config::value::{Accepts, ByName, Confidential, GIB, KIB, Kind, MIB, Value};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::HttpOptions;
+use crate::primitives::event::EventCallback;
+use crate::primitives::warning::WarningSink;
 use crate::record::Severity;
 use crate::record::directives::Directives;
 use crate::spool::Sync;

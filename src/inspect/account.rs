@@ -12,9 +12,6 @@ use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use crate::common::ids::InstanceId;
-use crate::common::loss::Cause;
-use crate::common::refused::{self, Refused};
 use crate::inspect::collisions::{self, Repeated, Spans};
 pub use crate::inspect::damage::Damage;
 use crate::inspect::ranges::Ranges;
@@ -23,6 +20,9 @@ use crate::inspect::source::{SourceError, SourceFile};
 use crate::inspect::survey::Owner;
 use crate::inspect::{source, survey};
 use crate::log_files::{Deleted, Found, StoredBatch, layout};
+use crate::primitives::ids::InstanceId;
+use crate::primitives::loss::Cause;
+use crate::primitives::refused::{self, Refused};
 
 /// The verification result for one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,13 +7,13 @@
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
-use crate::common::ids::InstanceId;
 use crate::inspect::duplicates::ForeignBatchId;
 use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source::{SourceError, SourceFile};
 use crate::inspect::survey::Owner;
 use crate::inspect::{source, survey};
 use crate::log_files::{Found, StoredBatch};
+use crate::primitives::ids::InstanceId;
 
 /// A run of consecutive records in one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,12 +8,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
 use crate::batch::RecordView;
-use crate::common::ids::InstanceId;
 use crate::inspect::damage::Damage;
 use crate::inspect::snapshot::ListedFile;
 use crate::inspect::source::SourceError;
 use crate::inspect::survey;
 use crate::log_files::Found;
+use crate::primitives::ids::InstanceId;
 
 /// The approximate limit on record numbers compared, at 50 bytes each. Above it, they are sampled.
 const COMPARED_MAX: u64 = 1 << 18;

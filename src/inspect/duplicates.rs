@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 
 use crate::batch::Header;
-use crate::common::ids::InstanceId;
+use crate::primitives::ids::InstanceId;
 
 /// The maximum number of ranges and foreign batches in one generation.
 const REMEMBERED_MAX: usize = 1 << 16;

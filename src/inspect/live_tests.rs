@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use proptest::prelude::*;
 
 use crate::batch::{self, Builder, Codec, Compressor, Record};
-use crate::common::ids::{BatchIdentity, InstanceId};
 use crate::inspect::account::Account;
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::records::{self, CataloguedRecord, ReadError};
 use crate::inspect::snapshot;
 use crate::inspect::timeline::Timeline;
 use crate::log_files::{Deleted, Found, SegmentReader, layout};
+use crate::primitives::ids::{BatchIdentity, InstanceId};
 
 const INSTANCE: InstanceId = InstanceId([1; 16]);
 

@@ -25,11 +25,11 @@ pub(crate) mod timeline;
 
 /// File and directory names in a receiver's directory.
 pub mod layout {
-    pub use crate::common::names::{TOPIC_BYTES_MAX, is_topic as check_topic};
     pub use crate::log_files::layout::{
         LOCK_FILE, SegmentFile, TopicPartition, doubt_path, parse_segment_name, partitions,
         segment_name, segments, torn_path,
     };
+    pub use crate::primitives::names::{TOPIC_BYTES_MAX, is_topic as check_topic};
 }
 
 /// Reads the batches of one segment file.

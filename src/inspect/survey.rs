@@ -6,8 +6,8 @@
 
 use crate::batch;
 use crate::batch::{Codec, DecompressError, Header, RecordError, RecordIter, RecordView};
-use crate::common::ids::InstanceId;
-use crate::common::loss;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::loss;
 
 /// The name of the record header that reports a loss.
 pub const LOSS_NAME: &[u8] = loss::HEADER_NAME.as_bytes();

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use crate::batch;
 use crate::batch::identity::IDENTITY_NAME;
 use crate::batch::{Builder, Codec, Compressor, HEADER_BYTES, Header, Record, RecordHeader};
-use crate::common::ids::{BatchIdentity, InstanceId};
 use crate::inspect::account::Account;
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::records::{CataloguedRecord, ReadError};
@@ -14,6 +13,7 @@ use crate::inspect::survey::{LOSS_NAME, Loss, Owner, Run};
 use crate::inspect::timeline::Timeline;
 use crate::inspect::{records, survey};
 use crate::log_files::layout;
+use crate::primitives::ids::{BatchIdentity, InstanceId};
 
 /// The value of an identity header.
 fn identity(instance: u8, first_record: u64, record_count: u32) -> Vec<u8> {
@@ -59,7 +59,7 @@ fn foreign_batch(producer: (i64, i32), records: &[&[RecordHeader<'_>]]) -> Vec<u
     let (producer_id, sequence) = producer;
     batch::bind(
         &mut head,
-        crate::common::checksum::crc32c(&body),
+        crate::primitives::checksum::crc32c(&body),
         body_bytes,
         producer_id,
         0,
@@ -259,7 +259,7 @@ fn offsets_that_go_back_and_records_that_cannot_be_read_are_damage() {
     let mut unreadable = ours(1, 0, 3, 0);
     let middle = HEADER_BYTES + 3;
     unreadable[middle] ^= 0xff;
-    let crc = crate::common::checksum::crc32c(&unreadable[21..]);
+    let crc = crate::primitives::checksum::crc32c(&unreadable[21..]);
     unreadable[17..21].copy_from_slice(&crc.to_be_bytes());
     let dir = store(dir.path(), "t", &[unreadable, ours(1, 3, 3, 0)]);
     let path = dir.join("t-0").join(layout::segment_name(0));

@@ -13,8 +13,8 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::{fs, io};
 
-use crate::common::ids::InstanceId;
 use crate::log_files::open_private;
+use crate::primitives::ids::InstanceId;
 use crate::sys::file;
 
 const FILE_NAME: &str = "deleted";

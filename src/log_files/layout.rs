@@ -15,8 +15,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::common::names;
-use crate::common::sort::Sort;
+use crate::primitives::names;
+use crate::primitives::sort::Sort;
 
 /// Name of the file that a receiver locks in its directory.
 pub const LOCK_FILE: &str = "lock";

@@ -1,11 +1,11 @@
 //! Reads the records of a stored batch as typed records.
 
 use crate::batch::reader::{Headers, RecordView};
-use crate::common::clock::parse_rfc3339;
-use crate::common::names::{
+use crate::outputs::records;
+use crate::primitives::clock::parse_rfc3339;
+use crate::primitives::names::{
     ORIGIN, RESOURCE_NAME, SEVERITY_HEADER, TIME_HEADER, TYPED_NAME, TYPES_HEADER, is_reserved,
 };
-use crate::outputs::records;
 use crate::record::json::Schema;
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, alias, stored};
@@ -140,7 +140,7 @@ impl<'a> Relayed<'a> {
 mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, Header, Record, RecordIter};
-    use crate::common::ids::{BatchIdentity, InstanceId};
+    use crate::primitives::ids::{BatchIdentity, InstanceId};
     use crate::record::json::{Encoder, Style};
     use crate::record::value::tests::fields;
 

@@ -5,8 +5,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::batch;
 use crate::batch::RecordView;
-use crate::common::ids::InstanceId;
 use crate::outputs::session::Options;
+use crate::primitives::ids::InstanceId;
 use crate::record::json::{Schema, Style};
 
 /// A record's instance and number in base64, which together are unique.
@@ -53,8 +53,8 @@ pub(crate) fn style(options: &Options) -> Style {
 mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, Header, Record, RecordIter};
-    use crate::common::ids::BatchIdentity;
-    use crate::common::names::SEVERITY_HEADER;
+    use crate::primitives::ids::BatchIdentity;
+    use crate::primitives::names::SEVERITY_HEADER;
     use std::collections::BTreeSet;
 
     /// Records of a batch, sealed as by another producer where there is no identity.

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use crate::batch::{Builder, Compressor, Record};
-use crate::common::ids::{BatchIdentity, InstanceId, Moment};
 use crate::outputs::session::{Acks, Answer, Event, Opening, Options, Outgoing, Scheme, Session};
 use crate::outputs::{elasticsearch, lines, otlp};
+use crate::primitives::ids::{BatchIdentity, InstanceId, Moment};
 
 const NOW: Moment = Moment(1);
 const RECORDS: u32 = 2;

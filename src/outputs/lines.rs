@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crate::batch::{Header, RecordIter};
-use crate::common::warning::WEB_PAGE_WARNING;
 use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{Reply, Service};
 use crate::outputs::session::{Answer, Routing, Scheme};
 use crate::outputs::{documents, http};
+use crate::primitives::warning::WEB_PAGE_WARNING;
 use crate::record::json::{Encoder, Style};
 
 /// A web page has one of these tags within its first [`PAGE_START_BYTES`].

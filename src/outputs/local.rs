@@ -7,9 +7,9 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use crate::batch::RecordView;
-use crate::common::clock::{UtcMillis, UtcNanos};
-use crate::common::names::{SEVERITY_HEADER, TIME_HEADER, is_reserved};
 use crate::outputs::session::{Broken, Routing, Scheme};
+use crate::primitives::clock::{UtcMillis, UtcNanos};
+use crate::primitives::names::{SEVERITY_HEADER, TIME_HEADER, is_reserved};
 use crate::record::json::{Encoder, Style};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, line};
@@ -198,7 +198,7 @@ fn append_json(out: &mut Vec<u8>, json: &[u8]) {
 mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, Record, Unpacked};
-    use crate::common::ids::{BatchIdentity, InstanceId};
+    use crate::primitives::ids::{BatchIdentity, InstanceId};
     use crate::record::json::Schema;
 
     fn render(renderer: Renderer, value: &str, headers: &[(&str, &str)]) -> String {

@@ -2,8 +2,8 @@
 
 use crate::batch;
 use crate::batch::{Header, RecordView};
-use crate::common::names::{SEVERITY_HEADER, TIME_HEADER, is_reserved};
 use crate::outputs::transmit::TransmitBatch;
+use crate::primitives::names::{SEVERITY_HEADER, TIME_HEADER, is_reserved};
 
 /// The limit on the decompressed records of a batch.
 const RECORDS_BYTES_MAX: usize = 256 << 20;

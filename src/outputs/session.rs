@@ -14,11 +14,11 @@ use thiserror::Error;
 use zeroize::Zeroize;
 
 use crate::batch::HEADER_BYTES;
-use crate::common::ids::Moment;
 pub(crate) use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::{CustomHeader, HttpOptions};
 use crate::outputs::sasl::{Credentials, NONCE_BYTES};
 use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
+use crate::primitives::ids::Moment;
 
 /// A URL scheme and the properties of its protocol.
 pub struct Scheme {

@@ -1,8 +1,9 @@
 //! Decides which orphans to adopt and when. Scans run at startup and then periodically, since
 //! another process with the same name can die at any time.
 //!
-//! * Every `adoption.interval`, one of the processes lists the slots (see `slots/lookout.rs`). An
-//!   orphan's lock is free, and the kernel grants it to only one of the processes that try.
+//! * Every `adoption.interval`, one of the processes lists the slots (see
+//!   `slots/scan_throttle.rs`). An orphan's lock is free, and the kernel grants it to only one of
+//!   the processes that try.
 //! * Orphans that still have an arena come first. Their rings are committed even if no further
 //!   spool may be opened.
 //! * At most `adoption.slots_max` adopted spools are open at a time. If more are waiting, the
@@ -19,11 +20,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use std::{mem, thread};
 
-use crate::common::event::Event;
-use crate::common::ids::{InstanceId, Moment};
-use crate::pipeline::adopt::{AdoptError, Adopting, Options};
-use crate::pipeline::assembly::Shared;
-use crate::slots::{Lookout, Roots};
+use crate::pipeline::adopt::{AdoptError, OpenOrphan, Options};
+use crate::pipeline::assembly::DestinationContext;
+use crate::primitives::event::Event;
+use crate::primitives::ids::{InstanceId, Moment};
+use crate::slots::{ScanThrottle, SlotDirs};
 use crate::stats::{OTHER_DESTINATION, UNREADABLE_RINGS};
 
 /// The delay before a failed adoption is retried. The cause, such as low memory, may be temporary.
@@ -33,12 +34,12 @@ const IDLE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Finds and seals the orphans of one destination.
 pub(crate) struct Adoption {
-    shared: Shared,
-    roots: Roots,
+    shared: DestinationContext,
+    slot_dirs: SlotDirs,
     options: Options,
-    /// The locations to scan, from [`Roots::searched`].
-    searched: Vec<Roots>,
-    lookout: Lookout,
+    /// The locations to scan, from [`SlotDirs::searched`].
+    searched: Vec<SlotDirs>,
+    scan_throttle: ScanThrottle,
     listed_at: Option<Moment>,
     /// Whether an adoption has failed since the last scan. Other processes should then still scan.
     has_failed: bool,
@@ -48,7 +49,7 @@ pub(crate) struct Adoption {
     unsealed: Vec<Candidate>,
     /// Orphans that wait until fewer than `adoption.slots_max` spools are open.
     waiting: VecDeque<Candidate>,
-    current: Option<(Candidate, Box<Adopting>)>,
+    current: Option<(Candidate, Box<OpenOrphan>)>,
     /// Orphans that failed or were empty, with the time of the attempt.
     refused: BTreeMap<InstanceId, Moment>,
     /// Orphans that belong to another destination.
@@ -58,13 +59,13 @@ pub(crate) struct Adoption {
 }
 
 impl Adoption {
-    pub(crate) fn new(shared: Shared, roots: Roots, options: Options) -> Self {
+    pub(crate) fn new(shared: DestinationContext, slot_dirs: SlotDirs, options: Options) -> Self {
         Self {
             shared,
             options,
-            searched: roots.searched(),
-            lookout: Lookout::new(&roots),
-            roots,
+            searched: slot_dirs.searched(),
+            scan_throttle: ScanThrottle::new(&slot_dirs),
+            slot_dirs,
             listed_at: None,
             has_failed: false,
             scans: 0,
@@ -77,11 +78,11 @@ impl Adoption {
         }
     }
 
-    /// Scans `roots` from now on.
-    pub(crate) fn move_to(&mut self, roots: Roots) {
-        self.searched = roots.searched();
-        self.lookout = Lookout::new(&roots);
-        self.roots = roots;
+    /// Scans `slot_dirs` from now on.
+    pub(crate) fn move_to(&mut self, slot_dirs: SlotDirs) {
+        self.searched = slot_dirs.searched();
+        self.scan_throttle = ScanThrottle::new(&slot_dirs);
+        self.slot_dirs = slot_dirs;
         self.unsealed.clear();
         self.waiting.clear();
         self.listed_at = None;
@@ -89,7 +90,7 @@ impl Adoption {
 
     /// Runs adoption until the thread is told to stop. A relay, which has no batcher, uses this.
     pub(crate) fn run(&mut self) {
-        while !self.shared.handover.batcher_stops() {
+        while !self.shared.mailbox.batcher_stops() {
             if !self.step() {
                 thread::park_timeout(IDLE_PAUSE);
             }
@@ -99,10 +100,10 @@ impl Adoption {
     /// Does a bounded amount of work, which may block on the disk. Returns true if more is ready.
     pub(crate) fn step(&mut self) -> bool {
         if self.current.is_some() {
-            self.go_on();
+            self.advance();
             return true;
         }
-        self.shared.handover.set_adopter();
+        self.shared.mailbox.set_adopter();
         if self.unsealed.is_empty() {
             self.list_if_due();
         }
@@ -110,15 +111,15 @@ impl Adoption {
             self.begin(candidate);
             return true;
         }
-        let recalled = mem::take(&mut self.shared.handover.parking().recalled);
+        let recalled = mem::take(&mut self.shared.mailbox.parking().recalled);
         for instance in recalled {
-            let is_there = |roots: &Roots| roots.spool_dir(instance).is_dir();
-            let roots = self.searched.iter().position(is_there).unwrap_or(0);
-            self.waiting.insert(self.recalled_waiting(), Candidate::new(roots, instance));
+            let is_there = |slot_dirs: &SlotDirs| slot_dirs.spool_dir(instance).is_dir();
+            let slot_dirs = self.searched.iter().position(is_there).unwrap_or(0);
+            self.waiting.insert(self.recalled_waiting(), Candidate::new(slot_dirs, instance));
         }
         let has_room = self.has_room();
         let wants_slot = !has_room && !self.waiting.is_empty();
-        if !mem::replace(&mut self.shared.handover.parking().wants_slot, wants_slot) && wants_slot {
+        if !mem::replace(&mut self.shared.mailbox.parking().wants_slot, wants_slot) && wants_slot {
             self.shared.sender.wake();
         }
         if has_room && let Some(candidate) = self.waiting.pop_front() {
@@ -126,9 +127,9 @@ impl Adoption {
             return true;
         }
         if self.waiting.is_empty() {
-            self.shared.handover.finish_scans(self.scans);
-            if !self.shared.handover.adoption_done() {
-                self.shared.handover.finish_adoption();
+            self.shared.mailbox.finish_scans(self.scans);
+            if !self.shared.mailbox.adoption_done() {
+                self.shared.mailbox.finish_adoption();
                 self.shared.sender.wake();
             }
         }
@@ -137,18 +138,18 @@ impl Adoption {
 
     fn has_room(&self) -> bool {
         let slots_max = self.shared.settings.spool.adoption_slots_max as usize;
-        self.shared.handover.adopted_slots() < slots_max
+        self.shared.mailbox.adopted_slots() < slots_max
     }
 
     /// The number of recalled slots at the front of the queue.
     fn recalled_waiting(&self) -> usize {
-        let parking = self.shared.handover.parking();
+        let parking = self.shared.mailbox.parking();
         self.waiting.iter().take_while(|it| parking.parked.contains(&it.instance)).count()
     }
 
     /// Tells the sender if a slot that could not be adopted is one that it has recalled.
     fn give_up(&self, instance: InstanceId) {
-        let mut parking = self.shared.handover.parking();
+        let mut parking = self.shared.mailbox.parking();
         if parking.parked.remove(&instance) {
             parking.gone.push(instance);
             self.shared.sender.wake();
@@ -158,55 +159,55 @@ impl Adoption {
     fn list_if_due(&mut self) {
         let now = self.shared.clock.moment();
         let interval = self.shared.settings.spool.adoption_interval;
-        let scans = self.shared.handover.scans_requested();
+        let scans = self.shared.mailbox.scans_requested();
         let is_requested = mem::replace(&mut self.scans, scans) != scans;
         if !is_requested && self.listed_at.is_some_and(|at| now.since(at) < interval) {
             return;
         }
         // The first scan is never skipped, so that the statistics include all orphans.
         let is_extra = self.listed_at.replace(now).is_none() || is_requested;
-        if !self.lookout.is_our_turn() && !is_extra {
+        if !self.scan_throttle.is_our_turn() && !is_extra {
             return;
         }
         self.list(now);
         // Others may skip their scan only if this one found nothing. A process that has found work,
         // has just started or is exiting may be gone before it finishes.
         if !is_extra && self.unsealed.is_empty() && self.waiting.is_empty() && !self.has_failed {
-            self.lookout.note();
+            self.scan_throttle.record_scan();
         }
         self.has_failed = false;
     }
 
     fn list(&mut self, now: Moment) {
-        self.roots.make_slots_of_lost_rings();
+        self.slot_dirs.make_slots_of_lost_rings();
         let mut candidates = Vec::new();
-        for (index, roots) in self.searched.iter().enumerate() {
-            roots.remove_unfinished();
-            let left = roots.left_slots().into_iter();
+        for (index, slot_dirs) in self.searched.iter().enumerate() {
+            slot_dirs.remove_unfinished();
+            let left = slot_dirs.orphans().into_iter();
             candidates.extend(left.map(|instance| Candidate::new(index, instance)));
         }
         let is_there = |instance: &InstanceId| candidates.iter().any(|c| c.instance == *instance);
         self.refused.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);
         candidates.retain(|candidate| !self.refused.contains_key(&candidate.instance));
-        let parking = self.shared.handover.parking();
+        let parking = self.shared.mailbox.parking();
         candidates.retain(|candidate| !parking.parked.contains(&candidate.instance));
         // Recalled spools keep their place in the queue.
         self.waiting.retain(|candidate| parking.parked.contains(&candidate.instance));
         drop(parking);
         let (ours, others) = candidates.into_iter().partition::<Vec<_>, _>(|c| self.is_ours(c));
-        let has_arena = |it: &Candidate| self.searched[it.roots].has_arena(it.instance);
+        let has_arena = |it: &Candidate| self.searched[it.slot_dirs].has_arena(it.instance);
         let (unsealed, sealed) = ours.into_iter().partition::<Vec<_>, _>(has_arena);
         self.unsealed = unsealed;
         self.waiting.extend(sealed);
-        self.tell_of_others(others);
+        self.report_foreign(others);
     }
 
     fn is_ours(&self, candidate: &Candidate) -> bool {
-        self.searched[candidate.roots].is_ours(candidate.instance)
+        self.searched[candidate.slot_dirs].is_ours(candidate.instance)
     }
 
     /// Counts the orphans of other destinations, and emits one event for each new one.
-    fn tell_of_others(&mut self, others: Vec<Candidate>) {
+    fn report_foreign(&mut self, others: Vec<Candidate>) {
         let others: BTreeSet<InstanceId> = others.iter().map(|other| other.instance).collect();
         for instance in others.difference(&self.others) {
             let (instance, reason) = (*instance, OTHER_DESTINATION);
@@ -217,25 +218,27 @@ impl Adoption {
     }
 
     fn begin(&mut self, candidate: Candidate) {
-        let Some(slot) = self.searched[candidate.roots].adopt(candidate.instance) else {
+        let Some(slot) = self.searched[candidate.slot_dirs].adopt(candidate.instance) else {
             return self.give_up(candidate.instance);
         };
         let rings_to = self.roots_for_rings(candidate);
-        let (clock, roots) = (&self.shared.clock, &self.searched[rings_to]);
-        match caught(|| Adopting::begin(slot, &self.options, clock, roots, candidate.moves_rings)) {
+        let (clock, slot_dirs) = (&self.shared.clock, &self.searched[rings_to]);
+        match caught(|| {
+            OpenOrphan::begin(slot, &self.options, clock, slot_dirs, candidate.moves_rings)
+        }) {
             Ok(adopting) => {
                 if adopting.has_unreadable_rings() {
-                    self.tell_of_unreadable(candidate.instance);
+                    self.report_unreadable(candidate.instance);
                 }
                 let moved = adopting.rings_moved_to();
                 self.unsealed.extend(moved.map(|instance| Candidate::new(rings_to, instance)));
                 self.current = Some((candidate, Box::new(adopting)));
             }
-            Err(failure) => self.note(candidate, failure),
+            Err(failure) => self.on_failure(candidate, failure),
         }
     }
 
-    fn tell_of_unreadable(&mut self, instance: InstanceId) {
+    fn report_unreadable(&mut self, instance: InstanceId) {
         if self.unreadable.insert(instance) {
             let reason = UNREADABLE_RINGS;
             self.shared.notifier.notify(Event::SlotLeft { instance, reason });
@@ -247,12 +250,12 @@ impl Adoption {
     ///
     /// Locations come in pairs, of which the first has the current layout.
     fn roots_for_rings(&self, candidate: Candidate) -> usize {
-        let here = candidate.roots / 2 * 2;
+        let here = candidate.slot_dirs / 2 * 2;
         if candidate.moves_rings { self.searched.len() - 2 - here } else { here }
     }
 
     /// Commits the next slice, and hands the spool to the sender after the last one.
-    fn go_on(&mut self) {
+    fn advance(&mut self) {
         let Some((candidate, mut adopting)) = self.current.take() else { return };
         let counters = &self.shared.counters.batch;
         let finished = match caught(|| adopting.commit_next()) {
@@ -280,19 +283,19 @@ impl Adoption {
             Ok(Some(source)) => {
                 let (instance, stored) =
                     (candidate.instance, source.reader.totals().stored_records);
-                if !self.shared.handover.parking().parked.remove(&instance) {
+                if !self.shared.mailbox.parking().parked.remove(&instance) {
                     self.shared.notifier.notify(Event::SlotAdopted { instance, stored });
                 }
-                self.shared.handover.give(source);
+                self.shared.mailbox.give(source);
                 self.shared.sender.wake();
             }
-            Err(failure) => self.note(candidate, failure),
+            Err(failure) => self.on_failure(candidate, failure),
         }
     }
 
     /// Handles a failed adoption. It is retried once with the arena moved to the other file system.
     /// After that, the slot is skipped for [`RETRY_AFTER`].
-    fn note(&mut self, candidate: Candidate, failure: Failure) {
+    fn on_failure(&mut self, candidate: Candidate, failure: Failure) {
         self.has_failed = true;
         let counters = &self.shared.counters.batch;
         match failure {
@@ -318,15 +321,15 @@ impl Adoption {
 #[derive(Clone, Copy)]
 struct Candidate {
     /// The index of its location in `Adoption::searched`.
-    roots: usize,
+    slot_dirs: usize,
     instance: InstanceId,
     /// Set after its spool failed to take the rings' records, so that the arena moves elsewhere.
     moves_rings: bool,
 }
 
 impl Candidate {
-    fn new(roots: usize, instance: InstanceId) -> Self {
-        Self { roots, instance, moves_rings: false }
+    fn new(slot_dirs: usize, instance: InstanceId) -> Self {
+        Self { slot_dirs, instance, moves_rings: false }
     }
 }
 

@@ -4,19 +4,19 @@
 
 use std::sync::Arc;
 
-use crate::common::clock::Clock;
-use crate::common::ids::InstanceId;
 use crate::config::{Settings, SpoolFull};
-use crate::links::gate::Gate;
-use crate::links::handover::{Handover, Source};
-use crate::links::notifier::Notifier;
-use crate::links::placement::Placement;
+use crate::coordination::flush_tracker::FlushTracker;
+use crate::coordination::mailbox::{Mailbox, SpoolHandle};
+use crate::coordination::notifier::Notifier;
+use crate::coordination::topic_metadata::TopicMetadata;
 use crate::pipeline::adoption::Adoption;
 use crate::pipeline::{StartError, adopt, prepare};
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::InstanceId;
 use crate::ring::Arena;
 use crate::sender::credentials::CredentialReloader;
 use crate::sender::{RejectionMode, Sender, SystemRuntime};
-use crate::slots::{Roots, Slot};
+use crate::slots::{Slot, SlotDirs};
 use crate::stats::Counters;
 use crate::sys::guard;
 use crate::transport::{Poller, Waker};
@@ -27,7 +27,7 @@ const COPIED_BYTES_MAX: u64 = 8 << 20;
 
 /// What the threads of one destination share.
 #[derive(Clone)]
-pub(crate) struct Shared {
+pub(crate) struct DestinationContext {
     /// The identity of this run, and the name of its slot.
     pub instance: InstanceId,
     /// The index of the destination. The main one has 0.
@@ -37,11 +37,11 @@ pub(crate) struct Shared {
     /// The clock that stamps records.
     pub clock: Clock,
     /// The partition count and batch size limit of each topic.
-    pub placement: Arc<Placement>,
+    pub topic_metadata: Arc<TopicMetadata>,
     /// Flush requests.
-    pub gate: Arc<Gate>,
+    pub flush_tracker: Arc<FlushTracker>,
     /// Requests and state that the batcher and the sender exchange.
-    pub handover: Arc<Handover>,
+    pub mailbox: Arc<Mailbox>,
     /// Statistics.
     pub counters: Arc<Counters>,
     /// Wakes the sender.
@@ -63,16 +63,16 @@ pub(crate) struct Stores {
 }
 
 impl Stores {
-    /// Creates a slot under `roots`, calls `add` on it, and creates the spool.
+    /// Creates a slot under `slot_dirs`, calls `add` on it, and creates the spool.
     ///
     /// The spool comes last, so that a failure leaves nothing that is hard to remove.
     pub(crate) fn make<T>(
-        roots: &Roots,
+        slot_dirs: &SlotDirs,
         settings: &Settings,
         add: impl FnOnce(&Slot) -> Result<T, StartError>,
     ) -> Result<(Self, T), StartError> {
         settings.spool.sigbus_guard.then(guard::install);
-        let slot = roots.create()?;
+        let slot = slot_dirs.create()?;
         let fill = || {
             let poller = Poller::new().map_err(StartError::io("watch sockets"))?;
             let credentials = CredentialReloader::start(settings, poller.waker())?;
@@ -96,7 +96,7 @@ impl Stores {
     pub(crate) fn discard(self) {
         let Self { slot, writer, reader, .. } = self;
         // Any leftover is empty, and the next process with this name removes it.
-        let _left_behind = Source { reader, writer: Some(writer), slot }.remove_drained();
+        let _left_behind = SpoolHandle { reader, writer: Some(writer), slot }.remove_drained();
     }
 
     /// Creates the state that the threads of this destination share.
@@ -104,17 +104,17 @@ impl Stores {
         &self,
         settings: Arc<Settings>,
         clock: Clock,
-        placement: Arc<Placement>,
-        gate: Gate,
-    ) -> Shared {
+        topic_metadata: Arc<TopicMetadata>,
+        flush_tracker: FlushTracker,
+    ) -> DestinationContext {
         let counters = Arc::<Counters>::default();
-        Shared {
+        DestinationContext {
             instance: self.slot.instance(),
             destination: settings.role.as_ref().map_or(0, |role| role.index),
             clock,
-            placement,
-            gate: Arc::new(gate),
-            handover: Arc::new(Handover::new(self.slot.instance())),
+            topic_metadata,
+            flush_tracker: Arc::new(flush_tracker),
+            mailbox: Arc::new(Mailbox::new(self.slot.instance())),
             counters: counters.clone(),
             sender: self.poller.waker(),
             notifier: Notifier::new(settings.on_event.clone(), counters),
@@ -140,33 +140,34 @@ impl Stores {
         }
     }
 
-    /// Builds the spool writer, the sender, and the adoption of orphans under `roots`.
+    /// Builds the spool writer, the sender, and the adoption of orphans under `slot_dirs`.
     ///
     /// `arena` is the client's own arena. A relay has none.
     pub(crate) fn assemble(
         self,
-        shared: &Shared,
-        roots: Roots,
+        shared: &DestinationContext,
+        slot_dirs: SlotDirs,
         arena: Option<Arc<Arena>>,
         refusals: RejectionMode,
     ) -> (spool::Writer, Sender, Adoption) {
-        let adoption = Adoption::new(shared.clone(), roots, self.adopt_options(&shared.settings));
+        let adoption =
+            Adoption::new(shared.clone(), slot_dirs, self.adopt_options(&shared.settings));
         let seed =
             self.slot.instance().0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
         let in_flight_bytes_total = self.in_flight_bytes_total(&shared.settings);
         let sender = Sender::new(sender::Parts {
             in_flight_bytes_total,
             rejection_mode: refusals,
-            own: Source { reader: self.reader, writer: None, slot: self.slot },
+            own: SpoolHandle { reader: self.reader, writer: None, slot: self.slot },
             arena: arena.map(|arena| (arena, shared.destination)),
-            placement: shared.placement.clone(),
+            topic_metadata: shared.topic_metadata.clone(),
             settings: shared.settings.clone(),
             seed,
             waker: self.poller.waker(),
             runtime: Box::new(SystemRuntime::new(shared.clock, self.poller)),
             credentials: self.credentials,
-            gate: shared.gate.clone(),
-            handover: shared.handover.clone(),
+            flush_tracker: shared.flush_tracker.clone(),
+            mailbox: shared.mailbox.clone(),
             counters: shared.counters.clone(),
             notifier: shared.notifier.clone(),
         });

@@ -2,34 +2,34 @@
 
 use std::sync::{Arc, Weak};
 
-use crate::common::clock::Clock;
 use crate::config::Settings;
-use crate::links::gate::Gate;
-use crate::pipeline::account::{Account, Notice};
-use crate::pipeline::assembly::{Shared, Stores};
+use crate::coordination::flush_tracker::FlushTracker;
+use crate::pipeline::assembly::{DestinationContext, Stores};
+use crate::pipeline::backpressure::Backpressure;
 use crate::pipeline::batcher::Batcher;
+use crate::pipeline::durability::DurabilityWarnings;
 use crate::pipeline::encode::Encoder;
-use crate::pipeline::intake::{self, Intake, Rings};
-use crate::pipeline::pressure::Pressure;
-use crate::pipeline::promises::Promises;
+use crate::pipeline::source::{self, RecordSource, Rings};
+use crate::pipeline::telemetry::{StatsPublisher, Telemetry};
 use crate::pipeline::threads::Threads;
 use crate::pipeline::warnings::Warnings;
 use crate::pipeline::workers::{self, Workers};
 use crate::pipeline::{StartError, adopt, prepare, reclaim};
+use crate::primitives::clock::Clock;
 use crate::ring::{Arena, Registry};
 use crate::sender::RejectionMode;
-use crate::slots::{Roots, Slot};
+use crate::slots::{Slot, SlotDirs};
 
 /// A branch whose files exist but which is not yet connected to the rings.
 pub(super) struct Prepared {
     pub(super) stores: Stores,
-    pub(super) shared: Shared,
-    roots: Roots,
+    pub(super) shared: DestinationContext,
+    slot_dirs: SlotDirs,
     encoders: Vec<Encoder>,
 }
 
 pub(super) struct Branch {
-    pub(super) account: Account,
+    pub(super) telemetry: Telemetry,
     pub(super) threads: Arc<Threads>,
 }
 
@@ -41,15 +41,15 @@ impl Prepared {
         pid: Option<u32>,
         add: &mut dyn FnMut(&Slot) -> Result<(), StartError>,
     ) -> Result<Self, StartError> {
-        let roots = Roots::of(&settings);
-        reclaim::run(&roots, &settings, &clock);
-        let placement = prepare::placement(&settings);
-        let encoder = |_| Encoder::new(settings.clone(), placement.clone(), pid);
+        let slot_dirs = SlotDirs::of(&settings);
+        reclaim::run(&slot_dirs, &settings, &clock);
+        let topic_metadata = prepare::topic_metadata(&settings);
+        let encoder = |_| Encoder::new(settings.clone(), topic_metadata.clone(), pid);
         let encoders = (0..workers::encoder_count(&settings.batch)).map(encoder);
         let encoders = encoders.collect::<Result<_, _>>()?;
-        let (stores, ()) = Stores::make(&roots, &settings, add)?;
-        let shared = stores.share(settings, clock, placement, Gate::default());
-        Ok(Self { stores, shared, roots, encoders })
+        let (stores, ()) = Stores::make(&slot_dirs, &settings, add)?;
+        let shared = stores.share(settings, clock, topic_metadata, FlushTracker::default());
+        Ok(Self { stores, shared, slot_dirs, encoders })
     }
 
     /// Builds the stages. `others` are the sources besides the rings. The threads start immediately
@@ -58,39 +58,49 @@ impl Prepared {
         self,
         (arena, registry): (&Arc<Arena>, Weak<Registry>),
         rings: Rings,
-        mut others: Vec<Box<dyn Intake>>,
+        mut others: Vec<Box<dyn RecordSource>>,
         warnings: Arc<Warnings>,
     ) -> Branch {
-        let Self { stores, shared, roots, mut encoders } = self;
+        let Self { stores, shared, slot_dirs, mut encoders } = self;
         encoders.iter_mut().for_each(|encoder| encoder.set_arena_bytes(arena.bytes()));
-        let account = Account::new(&shared, arena, &stores.writer, warnings);
+        let telemetry = Telemetry::new(&shared, arena, &stores.writer, warnings);
         let workers = Workers::new(encoders, shared.counters.clone());
-        let notice = Notice::new(account.clone(), &roots, registry, workers.site_counts().clone());
-        let promises = Promises::new(&shared, &stores.writer.condition(), &stores.slot);
-        let starts_now = roots.has_left_slots() || !others.is_empty();
+        let publisher = StatsPublisher::new(
+            telemetry.clone(),
+            &slot_dirs,
+            registry,
+            workers.site_counts().clone(),
+        );
+        let durability = DurabilityWarnings::new(&shared, &stores.writer.condition(), &stores.slot);
+        let starts_now = slot_dirs.has_orphans() || !others.is_empty();
         if !others.is_empty() {
-            adopt::keep_positions(&roots, &stores.adopt_options(&shared.settings));
-            others.iter_mut().for_each(|intake| intake.count_in(&shared.counters));
-            others.iter_mut().for_each(|intake| intake.begin(&stores.slot, shared.clock));
+            adopt::keep_positions(&slot_dirs, &stores.adopt_options(&shared.settings));
+            others.iter_mut().for_each(|source| source.count_in(&shared.counters));
+            others.iter_mut().for_each(|source| source.begin(&stores.slot, shared.clock));
         }
-        let (writer, sender, adoption) =
-            stores.assemble(&shared, roots.clone(), Some(arena.clone()), RejectionMode::Divided);
+        let (writer, sender, adoption) = stores.assemble(
+            &shared,
+            slot_dirs.clone(),
+            Some(arena.clone()),
+            RejectionMode::Divided,
+        );
         let (policy, notifier) = (shared.settings.spool.full, shared.notifier.clone());
-        let pressure = Pressure::new(shared.instance, roots, policy, writer.options(), notifier);
+        let backpressure =
+            Backpressure::new(shared.instance, slot_dirs, policy, writer.options(), notifier);
         let batcher = Batcher::new(
             shared.clone(),
-            intake::sources(rings, others),
+            source::with_rings(rings, others),
             arena.clone(),
             workers,
             writer,
-            pressure,
-            promises,
+            backpressure,
+            durability,
         );
-        let threads = Arc::new(Threads::new(&shared, Some((batcher, notice)), adoption, sender));
+        let threads = Arc::new(Threads::new(&shared, Some((batcher, publisher)), adoption, sender));
         if starts_now {
             // After a failure, the first record tries again.
             let _tried_again = threads.start();
         }
-        Branch { account, threads }
+        Branch { telemetry, threads }
     }
 }

@@ -11,9 +11,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::clock::{Calibration, UtcMillis};
-use crate::links::supervise;
+use crate::coordination::supervise;
 use crate::pipeline::mapping;
+use crate::primitives::clock::{Calibration, UtcMillis};
 use crate::record::value::FieldsBuf;
 use crate::record::{Reader, line};
 use crate::ring::Slice;
@@ -24,19 +24,19 @@ use crate::sys::stderr;
 /// The limit on buffered output.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 /// How long closing waits for buffered output to be written.
-const PATIENCE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
 /// The batcher's handle to the console thread.
 pub(crate) struct Console {
-    shared: Arc<Shared>,
+    shared: Arc<ConsoleBuffer>,
     counters: Arc<Counters>,
     has_thread: bool,
     reader: Reader,
 }
 
 #[derive(Default)]
-struct Shared {
+struct ConsoleBuffer {
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -45,7 +45,7 @@ struct Shared {
 struct State {
     lines: String,
     /// The number of records skipped because the buffer was full.
-    left_out: u64,
+    skipped: u64,
     ends: bool,
     has_ended: bool,
 }
@@ -74,7 +74,7 @@ impl Console {
             // An unreadable record is skipped here. The encoder sends a placeholder for it.
             let Ok(record) = self.reader.read(encoded) else { continue };
             if state.lines.len() >= WAITING_BYTES_MAX {
-                state.left_out += 1;
+                state.skipped += 1;
                 continue;
             }
             let millis = mapping::wall_nanos(record.time(), calibration) / NANOS_PER_MILLI;
@@ -95,7 +95,7 @@ impl Console {
         mut write: impl FnMut(&[u8]) -> io::Result<()> + Send + 'static,
     ) -> io::Result<()> {
         let parts = Arc::new(Mutex::new(Some(self.shared.clone())));
-        let body = move |shared: &mut Arc<Shared>| shared.run(&mut write);
+        let body = move |shared: &mut Arc<ConsoleBuffer>| shared.run(&mut write);
         // The thread is never joined, because it may be blocked in a write.
         supervise::start("logdrive-print", self.counters.clone(), parts, body).map(drop)
     }
@@ -107,12 +107,12 @@ impl Drop for Console {
         self.shared.changed.notify_all();
         if self.has_thread {
             let state = self.shared.state.lock();
-            drop(self.shared.changed.wait_timeout_while(state, PATIENCE, |it| !it.has_ended));
+            drop(self.shared.changed.wait_timeout_while(state, CLOSE_TIMEOUT, |it| !it.has_ended));
         }
     }
 }
 
-impl Shared {
+impl ConsoleBuffer {
     fn run(&self, write: &mut impl FnMut(&[u8]) -> io::Result<()>) {
         let mut lines = String::new();
         loop {
@@ -124,13 +124,13 @@ impl Shared {
             }
             lines.clear();
             std::mem::swap(&mut lines, &mut state.lines);
-            let left_out = std::mem::take(&mut state.left_out);
+            let skipped = std::mem::take(&mut state.skipped);
             drop(state);
-            if left_out > 0 {
+            if skipped > 0 {
                 // Writing into a string does not fail.
                 let _infallible = writeln!(
                     lines,
-                    "logdrive: {left_out} records were logged and not shown: the console is too \
+                    "logdrive: {skipped} records were logged and not shown: the console is too \
                      slow"
                 );
             }
@@ -143,7 +143,7 @@ impl Shared {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::ids::StreamId;
+    use crate::primitives::ids::StreamId;
     use crate::record::{Record, Severity};
     use std::sync::mpsc;
 

@@ -9,7 +9,7 @@ use crate::config::Settings;
 use crate::record::directives::Directives;
 use crate::record::json;
 use crate::record::volume::parse_rate;
-use crate::slots::Roots;
+use crate::slots::SlotDirs;
 use crate::slots::control::{self, Request};
 use crate::sys::{file, uptime};
 
@@ -65,7 +65,7 @@ impl Overrides {
         if !settings.follows_control() {
             return Self::default();
         }
-        let requests = read(&Roots::of(settings).control_file()).unwrap_or_default();
+        let requests = read(&SlotDirs::of(settings).control_file()).unwrap_or_default();
         Self::of(&active(&requests)).unwrap_or_default()
     }
 
@@ -83,8 +83,8 @@ impl Overrides {
 }
 
 impl Follower {
-    pub(super) fn new(roots: &Roots) -> Self {
-        let path = roots.control_file();
+    pub(super) fn new(slot_dirs: &SlotDirs) -> Self {
+        let path = slot_dirs.control_file();
         Self {
             path,
             requests: Vec::new(),
@@ -96,8 +96,8 @@ impl Follower {
         }
     }
 
-    pub(super) fn move_to(&mut self, roots: &Roots) {
-        self.path = roots.control_file();
+    pub(super) fn move_to(&mut self, slot_dirs: &SlotDirs) {
+        self.path = slot_dirs.control_file();
     }
 
     /// Reads the file and applies any change. Returns a warning once for each new error.

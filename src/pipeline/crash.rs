@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::common::clock::{Calibration, UtcMillis};
-use crate::common::ids::{PartId, SourceId, SourcePosition, StreamId};
+use crate::primitives::clock::{Calibration, UtcMillis};
+use crate::primitives::ids::{PartId, SourceId, SourcePosition, StreamId};
 use crate::record::{Record, Severity};
 use crate::ring::{Arena, Slice, slice};
 
@@ -61,7 +61,7 @@ impl Crash {
     /// Returns `None` if the report is among the `committed` positions.
     pub(super) fn unless_in(self, committed: &[SourcePosition]) -> Option<Self> {
         if committed.contains(&REPORTED) {
-            self.arena.progress(self.destination).note_crash_reported();
+            self.arena.progress(self.destination).mark_crash_reported();
             return None;
         }
         Some(self)

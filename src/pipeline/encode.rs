@@ -12,17 +12,17 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use crate::batch::{Builder, Codec, Compressor, SealError, Sealed};
-use crate::common::clock::Calibration;
-use crate::common::ids::{BatchIdentity, InstanceId, STREAMS_MAX, SourcePosition, StreamId};
-use crate::common::names::{HOST_NAME, PROCESS_ID};
 use crate::config::Settings;
-use crate::links::placement;
-use crate::links::placement::Placement;
+use crate::coordination::topic_metadata;
+use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::kafka::murmur2::partition_of;
 use crate::pipeline::mapping::Mapping;
+use crate::primitives::clock::Calibration;
+use crate::primitives::ids::{BatchIdentity, InstanceId, STREAMS_MAX, SourcePosition, StreamId};
+use crate::primitives::names::{HOST_NAME, PROCESS_ID};
 use crate::record::site::Call;
 use crate::record::value::{Fields, FieldsBuf, Value};
-use crate::record::volume::{SiteCounts, Tally};
+use crate::record::volume::{SiteCounter, SiteCounts};
 use crate::record::{ParseError, Reader, RecordView, Severity};
 use crate::ring::Slice;
 use crate::spool::CommitError;
@@ -192,14 +192,14 @@ impl OpenBatch {
 /// Encodes the records of slices into sealed batches.
 pub(crate) struct Encoder {
     settings: Arc<Settings>,
-    placement: Arc<Placement>,
+    topic_metadata: Arc<TopicMetadata>,
     compressor: Compressor,
     /// Taken while a slice is encoded, and recreated after an error.
     reader: Option<Reader>,
     /// The call-site descriptors of a recovered arena.
     stored_sites: Option<Arc<[u8]>>,
     mapping: Mapping,
-    tally: Tally,
+    site_counter: SiteCounter,
     /// The open batch of each stream for unkeyed records, followed by those for keyed records.
     open: Vec<OpenBatch>,
     /// The most partitions of a stream that had keyed records in the last slice.
@@ -212,13 +212,13 @@ pub(crate) struct Encoder {
 }
 
 impl Encoder {
-    /// Creates an encoder. `placement` provides partition counts and batch size limits, and `pid`
-    /// is the logging process, if known.
+    /// Creates an encoder. `topic_metadata` provides partition counts and batch size limits, and
+    /// `pid` is the logging process, if known.
     ///
     /// Fails if the compression level is out of range.
     pub(crate) fn new(
         settings: Arc<Settings>,
-        placement: Arc<Placement>,
+        topic_metadata: Arc<TopicMetadata>,
         pid: Option<u32>,
     ) -> Result<Self, batch::LevelError> {
         let level = settings.batch.codec_level.map(u32::cast_signed);
@@ -240,12 +240,12 @@ impl Encoder {
             spread_bytes: 0,
             arena_bytes: 0,
             settings,
-            placement,
+            topic_metadata,
             compressor,
             reader: None,
             stored_sites: None,
             mapping,
-            tally: Tally::default(),
+            site_counter: SiteCounter::default(),
             open: Vec::from_iter((0..2 * STREAMS_MAX).map(|_| OpenBatch::default())),
             spare_bodies: Vec::new(),
             ratio,
@@ -259,7 +259,7 @@ impl Encoder {
 
     /// Adds the volume of each call site to `counts` from now on.
     pub(super) fn count_sites_in(&mut self, counts: Arc<SiteCounts>) {
-        self.tally = Tally::new(counts);
+        self.site_counter = SiteCounter::new(counts);
     }
 
     /// Returns the target size of the next slice, uncompressed.
@@ -269,7 +269,7 @@ impl Encoder {
 
     /// Sizes the next slice so that its largest batch is full, but it fits the memory limits and
     /// about a third of a segment.
-    fn note_spread(&mut self, slice: &Slice, group: &SealedGroup) {
+    fn update_slice_size(&mut self, slice: &Slice, group: &SealedGroup) {
         let sizes = self.open.iter().map(|open| open.sealed_bytes);
         let spread = sizes.clone().sum::<usize>() / sizes.max().unwrap_or(0).max(1);
         // Each partition's records need an identity header per slice.
@@ -361,7 +361,7 @@ impl Encoder {
         };
         self.reset();
         for stream in 0..STREAMS_MAX {
-            let limit = self.placement.stream_bytes_max(StreamId(stream as u16));
+            let limit = self.topic_metadata.stream_bytes_max(StreamId(stream as u16));
             let bytes = limit.min(self.settings.batch.bytes as usize);
             let raw_bytes_max = if ticket.compresses { self.raw_bytes_for(bytes) } else { bytes };
             self.open[stream].raw_bytes_max = raw_bytes_max;
@@ -372,7 +372,8 @@ impl Encoder {
                 .with_sites(self.stored_sites.clone(), self.settings.sends_types())
         });
         // Keyed records are sorted by partition, so that the sender copies them in runs.
-        let counts = self.placement.places_keys().then(|| self.placement.partition_counts());
+        let counts =
+            self.topic_metadata.partitions_by_key().then(|| self.topic_metadata.partition_counts());
         let mut keyed = Vec::new();
         for encoded in slice.encoded_records() {
             if plans_calls && self.push_call(encoded, &mut reader, &mut group)? {
@@ -395,13 +396,13 @@ impl Encoder {
             self.push(read(&mut reader, encoded), encoded, &mut group)?;
         }
         self.reader = Some(reader);
-        self.tally.end_slice();
+        self.site_counter.end_slice();
         for index in 0..self.open.len() {
             if !self.open[index].builder.is_empty() {
                 self.seal(index, &mut group)?;
             }
         }
-        self.note_spread(slice, &group);
+        self.update_slice_size(slice, &group);
         group.slice_bytes = self.slice_bytes();
         Ok(group)
     }
@@ -458,7 +459,7 @@ impl Encoder {
             }
         };
         let Some(message_bytes) = pushed else { return Ok(false) };
-        self.tally.count_call(call.index, open.builder.raw_bytes() - bytes_before);
+        self.site_counter.count_call(call.index, open.builder.raw_bytes() - bytes_before);
         open.severity_max = open.severity_max.max(call.severity as u8);
         group.bytes_in += message_bytes as u64;
         Ok(true)
@@ -479,7 +480,7 @@ impl Encoder {
                 let bytes =
                     encoded.len().max(record.body.len() + record.encoded_attributes().len());
                 let appended = self.append(record, bytes, group)?;
-                self.tally.count(encoded, record, appended);
+                self.site_counter.count(encoded, record, appended);
             }
             Ok(_) | Err(_) => {
                 group.malformed += 1;
@@ -499,7 +500,7 @@ impl Encoder {
         bytes: usize,
         group: &mut SealedGroup,
     ) -> Result<usize, EncodeError> {
-        let is_keyed = record.key.is_some() && self.placement.places_keys();
+        let is_keyed = record.key.is_some() && self.topic_metadata.partitions_by_key();
         let index = usize::from(record.stream.0) + usize::from(is_keyed) * STREAMS_MAX;
         if self.open[index].is_full(bytes) {
             self.seal(index, group)?;
@@ -513,7 +514,7 @@ impl Encoder {
 
     fn seal(&mut self, index: usize, group: &mut SealedGroup) -> Result<(), EncodeError> {
         let stream = StreamId((index % STREAMS_MAX) as u16);
-        let partition = if index < STREAMS_MAX { placement::ANY } else { spool::MIXED_KEYS };
+        let partition = if index < STREAMS_MAX { topic_metadata::ANY } else { spool::MIXED_KEYS };
         let open = &mut self.open[index];
         open.sealed_bytes += open.builder.raw_bytes();
         let identity = BatchIdentity {
@@ -541,7 +542,7 @@ impl Encoder {
     /// exceeds `batch.bytes_max` or its topic's limit.
     fn add(&mut self, batch: SealedBatch, group: &mut SealedGroup) -> Result<(), EncodeError> {
         let bytes = batch::HEADER_BYTES + batch.body.len();
-        let topic_max = self.placement.stream_bytes_max(batch.stream);
+        let topic_max = self.topic_metadata.stream_bytes_max(batch.stream);
         if bytes > topic_max.min(self.settings.batch.bytes_max as usize)
             && let Some(halves) =
                 batch::split(&batch.sealed.header, &batch.body, &mut self.compressor)?

@@ -10,7 +10,7 @@ use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
 use crate::pipeline::Pipeline;
-use crate::pipeline::assembly::Shared;
+use crate::pipeline::assembly::DestinationContext;
 use crate::stats::monitor::Check;
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
@@ -54,7 +54,7 @@ pub(crate) fn unregister(pipeline: &Arc<Mutex<Pipeline>>) {
 }
 
 /// Skips the exit flush of `pipeline`, because a binding has completed its own.
-pub(crate) fn note_flushed(pipeline: &Arc<Mutex<Pipeline>>) {
+pub(crate) fn mark_flushed(pipeline: &Arc<Mutex<Pipeline>>) {
     unregister(pipeline);
     open().flushed.push(Arc::downgrade(pipeline));
 }
@@ -81,24 +81,25 @@ fn flush_all() {
     for weak in unflushed {
         let Some(pipeline) = weak.upgrade() else { continue };
         let pipeline = pipeline.lock();
-        let Shared { clock, settings, .. } = pipeline.account().shared;
+        let DestinationContext { clock, settings, .. } = pipeline.telemetry().shared;
         let timeouts = [settings.client.close_deadline.min(timeout), timeout];
         let ends = timeouts.map(|timeout| clock.moment().after(timeout));
-        pipeline.account().warnings.use_stderr();
-        pipeline.registry().arena().recorder().note_end();
+        pipeline.telemetry().warnings.use_stderr();
+        pipeline.registry().arena().recorder().mark_ended();
         let requests = (pipeline.request_recovery(), pipeline.request_flush());
-        flushes.push((weak, requests, pipeline.accounts(), clock, ends));
+        flushes.push((weak, requests, pipeline.all_telemetry(), clock, ends));
     }
-    for (pipeline, (recovery, flush), accounts, clock, [end, latest_end]) in flushes {
+    for (pipeline, (recovery, flush), all_telemetry, clock, [end, latest_end]) in flushes {
         let start = clock.moment();
         let mut is_flushed = flush.wait(end.since(start));
         // Records can be counted in a warning only after the batcher has seen them.
-        let is_uncounted = || accounts.iter().all(|account| account.read().sender.stored == 0);
+        let is_uncounted =
+            || all_telemetry.iter().all(|telemetry| telemetry.read().sender.stored == 0);
         while !is_flushed && is_uncounted() && clock.moment() < latest_end {
             is_flushed = flush.wait(POLL_INTERVAL);
         }
         let is_recovered = is_flushed && recovery.wait(end.since(clock.moment()));
-        accounts.iter().for_each(|it| it.warn(Check::Final { has_backlog: !is_recovered }));
+        all_telemetry.iter().for_each(|it| it.warn(Check::Final { has_backlog: !is_recovered }));
         let mut open = open();
         open.waited += clock.moment().since(start);
         open.flushed.extend(is_flushed.then_some(pipeline));
@@ -110,7 +111,7 @@ fn close_all() {
     let mut timeout = TIMEOUT.saturating_sub(open().waited);
     for pipeline in flushed.iter().filter_map(Weak::upgrade) {
         let Some(stopping) = pipeline.lock().begin_stop() else { continue };
-        let Shared { clock, settings, .. } = stopping.main.shared.clone();
+        let DestinationContext { clock, settings, .. } = stopping.main.shared.clone();
         let start = clock.moment();
         stopping.finish_at_exit(settings.client.close_deadline.min(timeout));
         timeout = timeout.saturating_sub(clock.moment().since(start));

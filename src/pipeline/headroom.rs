@@ -4,7 +4,7 @@
 //! The headroom lies above the reserve for WARN and above. Nothing is evicted under these policies,
 //! so what a blocked topic takes of it is gone until that topic is delivered.
 
-use crate::links::topic_loads::TopicLoads;
+use crate::coordination::topic_loads::TopicLoads;
 use crate::ring::StreamSet;
 
 /// Flowing topics need the active segment, one that awaits compaction, and the next.
@@ -68,7 +68,7 @@ impl Headroom {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::ids::StreamId;
+    use crate::primitives::ids::StreamId;
     use std::sync::Arc;
 
     const MIB: u64 = 1 << 20;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Registry/Producer -> [rings] -> Batcher -> Workers -> [spool] -> Sender -> connections
-//!                                    ^---- Handover, Gate, Counters ----^
+//!                                    ^- Mailbox, FlushTracker, Counters -^
 //! ```
 //!
 //! [`Pipeline::start`] builds the stages, the first record starts the threads, and
@@ -20,50 +20,50 @@ use std::sync::{Arc, Weak};
 use thiserror::Error;
 
 use crate::batch::LevelError;
-use crate::common::clock::Clock;
-use crate::common::ids::InstanceId;
-use crate::common::warning::WarningKind;
 use crate::config::Settings;
-use crate::pipeline::account::Account;
 use crate::pipeline::branch::{Branch, Prepared};
 use crate::pipeline::control::Controlled;
-use crate::pipeline::intake::{Intake, Rings};
 use crate::pipeline::recovery::Recovery;
+use crate::pipeline::source::{RecordSource, Rings};
 use crate::pipeline::stop::{FlushRequest, Stopping, StoppingDestination};
+use crate::pipeline::telemetry::Telemetry;
 use crate::pipeline::warnings::Warnings;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::warning::WarningKind;
 use crate::ring::{Arena, Registry};
 use crate::sender::credentials::CredentialsError;
-use crate::slots::{Roots, SlotError};
+use crate::slots::{SlotDirs, SlotError};
 use crate::spool::SpoolError;
 use crate::stats::Snapshot;
 use crate::sys::mapping::Mapping;
 use crate::sys::signals;
 use crate::{ring, slots};
 
-pub(crate) mod account;
 pub(crate) mod adopt;
 pub(crate) mod adoption;
 pub(crate) mod assembly;
+mod auto_codec;
+mod backpressure;
 mod batcher;
-mod bottleneck;
 mod branch;
 mod console;
 pub(crate) mod control;
 mod crash;
+mod durability;
 pub(crate) mod encode;
 pub(crate) mod exit;
 mod headroom;
-pub(crate) mod intake;
 mod linger;
 mod mapping;
 pub(crate) mod prepare;
-mod pressure;
-mod promises;
 mod reclaim;
 pub(crate) mod recovery;
 mod refusals;
 pub(crate) mod relay;
+pub(crate) mod source;
 pub(crate) mod stop;
+pub(crate) mod telemetry;
 mod template;
 mod threads;
 mod warnings;
@@ -111,18 +111,18 @@ pub(crate) struct Pipeline {
 }
 
 /// Rejects configured directories that can never be used.
-pub(crate) fn check_places(settings: &Settings) -> Result<(), StartError> {
+pub(crate) fn check_dirs(settings: &Settings) -> Result<(), StartError> {
     let chosen = [("ring.dir", &settings.ring.dir), ("spool.dir", &settings.spool.dir)];
     let chosen = chosen.map(|(option, dir)| (option, dir.as_deref()));
     slots::check_chosen(chosen, &settings.client.name)?;
-    settings.destinations.iter().try_for_each(|destination| check_places(destination))
+    settings.destinations.iter().try_for_each(|destination| check_dirs(destination))
 }
 
 /// Checks that a slot can be created, by creating and removing an empty one.
 pub(crate) fn probe(settings: &Settings) -> Result<(), StartError> {
     let _held_back = signals::block_file_size_signal();
-    check_places(settings)?;
-    let slot = Roots::of(settings).create()?;
+    check_dirs(settings)?;
+    let slot = SlotDirs::of(settings).create()?;
     // If the removal fails, the next process with this name removes the empty slot.
     let _left_behind = slot.remove();
     Ok(())
@@ -134,9 +134,9 @@ pub(crate) fn private_arena(settings: &Settings) -> Result<Arena, StartError> {
         settings,
         settings.ring.bytes_max.unwrap_or(prepare::ARENA_BYTES_MAX),
     );
-    let (routes, bytes) =
-        ([ring::Route::plain(InstanceId([0; 16]))], prepare::recorder_bytes(settings));
-    let arena = Arena::create_for(&routes, bytes, &options, Mapping::anonymous);
+    let (destination_infos, bytes) =
+        ([ring::DestinationInfo::plain(InstanceId([0; 16]))], prepare::recorder_bytes(settings));
+    let arena = Arena::create_for(&destination_infos, bytes, &options, Mapping::anonymous);
     arena.map_err(StartError::io("map the rings"))
 }
 
@@ -151,8 +151,9 @@ fn prepare_branches(
     for (index, settings) in settings.each_destination().iter().enumerate().rev() {
         let prepared = Prepared::new(settings.clone(), clock, pid, &mut |slot| {
             if index == 0 {
-                let route = |it: &Prepared| prepare::route(&it.stores.slot, &it.shared.settings);
-                let additional = Vec::from_iter(branches.iter().map(route));
+                let destination_info =
+                    |it: &Prepared| prepare::destination_info(&it.stores.slot, &it.shared.settings);
+                let additional = Vec::from_iter(branches.iter().map(destination_info));
                 arena = Some(prepare::make_arena(slot, settings, &additional)?);
             }
             Ok(())
@@ -177,7 +178,7 @@ impl Pipeline {
     pub(crate) fn start(
         settings: Arc<Settings>,
         clock: Clock,
-        mut others: Vec<Box<dyn Intake>>,
+        mut others: Vec<Box<dyn RecordSource>>,
     ) -> Result<Self, StartError> {
         let _held_back = signals::block_file_size_signal();
         // Records from other sources were not logged by this process.
@@ -187,7 +188,7 @@ impl Pipeline {
         // All destinations share one event thread and one warning thread.
         prepared.iter_mut().for_each(|branch| branch.shared.notifier = main.notifier.clone());
         let warnings = Warnings::new(&settings.client, main.counters);
-        for name in Roots::of(&main.settings).removed_destinations(&settings) {
+        for name in SlotDirs::of(&main.settings).removed_destinations(&settings) {
             let message = format!(
                 "a destination that is no longer configured may have undelivered records; restore \
                  it, or run `logdrive drain --name {name}`"
@@ -205,7 +206,7 @@ impl Pipeline {
             let threads = Vec::from_iter(branches.iter().map(|branch| branch.threads.clone()));
             let first = arena.clone();
             let starter = Box::new(move || {
-                first.current().recorder().note_running();
+                first.current().recorder().mark_running();
                 threads.iter().all(|threads| threads.start().is_ok())
             });
             Registry::with_starter(arena, starter)
@@ -221,7 +222,7 @@ impl Pipeline {
 
     /// Sets the client to which the control file applies.
     pub(crate) fn control(&self, client: Weak<dyn Controlled>) {
-        self.branches[0].account.controlled.get_or_init(|| client);
+        self.branches[0].telemetry.controlled.get_or_init(|| client);
     }
 
     /// Whether the threads were started.
@@ -232,15 +233,15 @@ impl Pipeline {
     /// Asks all destinations to seal what was accepted so far. The caller can wait on the result
     /// without holding the pipeline's lock.
     pub(crate) fn request_flush(&self) -> FlushRequest {
-        let mut request = FlushRequest::new(self.branches[0].account.shared.clock);
-        for Branch { account, threads } in &self.branches {
+        let mut request = FlushRequest::new(self.branches[0].telemetry.shared.clock);
+        for Branch { telemetry, threads } in &self.branches {
             if self.registry.arena().has_rings() {
                 // If the threads cannot be started, the flush times out.
                 let _tried_again = threads.start();
             } else if threads.are_parked() {
                 continue;
             }
-            request.add(&account.shared.gate);
+            request.add(&telemetry.shared.flush_tracker);
             threads.wake_batcher();
         }
         request
@@ -249,10 +250,10 @@ impl Pipeline {
     /// Asks for a scan for orphans, such as children that have ended since the last one.
     pub(crate) fn request_recovery(&self) -> Recovery {
         let mut destinations = Vec::new();
-        for Branch { account: Account { shared, .. }, threads } in &self.branches {
+        for Branch { telemetry: Telemetry { shared, .. }, threads } in &self.branches {
             let is_needed = !threads.are_parked()
-                || Roots::of(&shared.settings).has_left_slots() && threads.start().is_ok();
-            shared.handover.request_scan();
+                || SlotDirs::of(&shared.settings).has_orphans() && threads.start().is_ok();
+            shared.mailbox.request_scan();
             destinations.extend(is_needed.then(|| shared.clone()));
         }
         Recovery { destinations }
@@ -261,8 +262,8 @@ impl Pipeline {
     /// Whether all orphans were found, so that `stored` includes them.
     pub(crate) fn adoption_done(&self) -> bool {
         // Without threads there was nothing to adopt.
-        self.branches.iter().all(|Branch { account, threads }| {
-            threads.are_parked() || account.shared.counters.sender().adoption_done
+        self.branches.iter().all(|Branch { telemetry, threads }| {
+            threads.are_parked() || telemetry.shared.counters.sender().adoption_done
         })
     }
 
@@ -271,21 +272,26 @@ impl Pipeline {
     pub(crate) fn begin_stop(&mut self) -> Option<Stopping> {
         self.registry.close();
         let mut destinations = Vec::new();
-        for Branch { account, threads } in &self.branches {
-            let ((batcher, sender), account) = (threads.stop()?, account.clone());
-            destinations.push(StoppingDestination { batcher, sender, account, is_resolved: false });
+        for Branch { telemetry, threads } in &self.branches {
+            let ((batcher, sender), telemetry) = (threads.stop()?, telemetry.clone());
+            destinations.push(StoppingDestination {
+                batcher,
+                sender,
+                telemetry,
+                is_resolved: false,
+            });
         }
-        Some(Stopping { destinations, main: self.account() })
+        Some(Stopping { destinations, main: self.telemetry() })
     }
 
     /// Returns the main destination's metrics and warnings, which need no lock on the pipeline.
-    pub(crate) fn account(&self) -> Account {
-        self.branches[0].account.clone()
+    pub(crate) fn telemetry(&self) -> Telemetry {
+        self.branches[0].telemetry.clone()
     }
 
-    /// Like [`Pipeline::account`], for every destination.
-    pub(crate) fn accounts(&self) -> Vec<Account> {
-        self.branches.iter().map(|branch| branch.account.clone()).collect()
+    /// Like [`Pipeline::telemetry`], for every destination.
+    pub(crate) fn all_telemetry(&self) -> Vec<Telemetry> {
+        self.branches.iter().map(|branch| branch.telemetry.clone()).collect()
     }
 
     /// The current statistics of the main destination.
@@ -295,8 +301,8 @@ impl Pipeline {
 
     /// The current statistics of the destination with this index.
     pub(crate) fn snapshot_of(&self, destination: usize) -> Snapshot {
-        let Branch { account, threads } = &self.branches[destination];
-        let mut snapshot = account.read();
+        let Branch { telemetry, threads } = &self.branches[destination];
+        let mut snapshot = telemetry.read();
         // Otherwise it keeps the value that the sender published together with `stored`.
         snapshot.sender.adoption_done |= threads.are_parked();
         snapshot

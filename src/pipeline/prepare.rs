@@ -15,13 +15,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 
-use crate::common::ids::InstanceId;
 use crate::config::{Settings, SpoolStore};
-use crate::links::placement::Placement;
+use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::session::Routing;
 use crate::pipeline::StartError;
-use crate::ring::{Arena, Route};
-use crate::slots::{Roots, Slot};
+use crate::primitives::ids::InstanceId;
+use crate::ring::{Arena, DestinationInfo};
+use crate::slots::{Slot, SlotDirs};
 use crate::sys::file::FileSystem;
 use crate::sys::mapping::Mapping;
 use crate::sys::memory;
@@ -53,8 +53,8 @@ const MEMORY_MODE_BYTES: u64 = 16 * MIB;
 const MEMORY_MODE_DIVISOR: u64 = 16;
 
 /// Returns the description of a destination that is stored in the arena.
-pub(crate) fn route(slot: &Slot, settings: &Settings) -> Route {
-    Route {
+pub(crate) fn destination_info(slot: &Slot, settings: &Settings) -> DestinationInfo {
+    DestinationInfo {
         instance: slot.instance(),
         name: settings.client.name.clone(),
         topic: settings.topic.clone(),
@@ -72,20 +72,24 @@ pub(crate) fn recorder_bytes(settings: &Settings) -> usize {
 pub(crate) fn make_arena(
     slot: &Slot,
     settings: &Settings,
-    additional: &[Route],
+    additional: &[DestinationInfo],
 ) -> Result<(Arena, ring::Options), StartError> {
-    let (path, routes) = (slot.arena_path(), [&[route(slot, settings)], additional].concat());
-    let share = Share::of(path.parent().unwrap_or(&path));
+    let (path, destination_infos) =
+        (slot.arena_path(), [&[destination_info(slot, settings)], additional].concat());
+    let share = TmpfsBudget::of(path.parent().unwrap_or(&path));
     // The arena must hold two records of the maximum size, as validation requires of an explicit
     // size.
     let least = (2 * settings.ring.record_bytes_max).next_multiple_of(MIB);
     let automatic = share.map_or(Some(ARENA_BYTES_MAX), |share| share.arena_bytes());
     let create = |bytes: u64, is_sparse| {
         let options = ring_options(settings, bytes.max(least));
-        let arena =
-            create_arena(&path, (&routes, recorder_bytes(settings)), &options, is_sparse, |_| {
-                Ok(())
-            });
+        let arena = create_arena(
+            &path,
+            (&destination_infos, recorder_bytes(settings)),
+            &options,
+            is_sparse,
+            |_| Ok(()),
+        );
         Some((arena.ok()?, options))
     };
     // Only tmpfs allocates through a mapping reliably, and only there does a file cost memory.
@@ -96,14 +100,19 @@ pub(crate) fn make_arena(
     }
     // Without room for a file, the arena uses private memory, which the statistics show.
     let options = ring_options(settings, whole.unwrap_or(0).max(least));
-    let arena = Arena::create_for(&routes, recorder_bytes(settings), &options, Mapping::anonymous);
+    let arena = Arena::create_for(
+        &destination_infos,
+        recorder_bytes(settings),
+        &options,
+        Mapping::anonymous,
+    );
     Ok((arena.map_err(StartError::io("map the rings"))?, options))
 }
 
 /// Creates an arena in a new file and passes it to `prepare`. A failure leaves no file.
 pub(crate) fn create_arena(
     path: &Path,
-    (routes, recorder_bytes): (&[Route], usize),
+    (destination_infos, recorder_bytes): (&[DestinationInfo], usize),
     options: &ring::Options,
     is_sparse: bool,
     prepare: impl FnOnce(&Arena) -> io::Result<()>,
@@ -111,7 +120,7 @@ pub(crate) fn create_arena(
     let create = if is_sparse { Mapping::create_sparse } else { Mapping::create };
     let mut is_created = false;
     let map = |bytes| create(path, bytes).inspect(|_| is_created = true);
-    let arena = Arena::create_for(routes, recorder_bytes, options, map)
+    let arena = Arena::create_for(destination_infos, recorder_bytes, options, map)
         .and_then(|it| prepare(&it).map(|()| it));
     if arena.is_err() && is_created {
         // Recovery removes a file that stays, since it has no records.
@@ -122,17 +131,17 @@ pub(crate) fn create_arena(
 
 /// Whether the arena at `path` must stop growing, because many processes share its tmpfs and the
 /// rest of that is for other programs.
-pub(crate) fn is_left_to_others(path: &Path) -> bool {
+pub(crate) fn must_stop_growing(path: &Path) -> bool {
     let dir = path.parent().unwrap_or(path);
     let Ok(system) = FileSystem::of(dir) else { return false };
-    let share = Share::in_place(&system, None, 1);
+    let share = TmpfsBudget::in_place(&system, None, 1);
     // Counting slots lists directories, so it comes last.
     share.free_bytes < share.others_bytes() && slots::count_beside(dir) > PROCESSES_SURE
 }
 
 /// Creates empty topic metadata. Only Kafka partitions records by key.
-pub(crate) fn placement(settings: &Settings) -> Arc<Placement> {
-    Arc::new(Placement::new(settings.target.scheme.routing == Routing::Partitions))
+pub(crate) fn topic_metadata(settings: &Settings) -> Arc<TopicMetadata> {
+    Arc::new(TopicMetadata::new(settings.target.scheme.routing == Routing::Partitions))
 }
 
 /// Returns the options for an arena of `bytes`.
@@ -150,7 +159,7 @@ pub(crate) fn ring_options(settings: &Settings, bytes: u64) -> ring::Options {
 /// Returns the spool's options. Limits that are not configured are sized to fit the file system.
 pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options {
     // A directory that could not be created is assumed to be on disk.
-    let share = Share::of(slot.spool_dir());
+    let share = TmpfsBudget::of(slot.spool_dir());
     let segment_bytes = match (settings.spool.segment_bytes, share) {
         (SEGMENT_BYTES_LEAST, Some(share)) => share.segment_bytes(SEGMENT_BYTES_LEAST),
         (bytes, Some(_) | None) => bytes,
@@ -188,7 +197,9 @@ pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
     let automatic = || match FileSystem::of(root) {
         Ok(system) if system.is_tmpfs() => {
             let destinations = settings.destination_count() as u64;
-            Share::in_place(&system, memory::limit_bytes(), 1).divided(destinations).spool_bytes()
+            TmpfsBudget::in_place(&system, memory::limit_bytes(), 1)
+                .divided(destinations)
+                .spool_bytes()
         }
         Ok(system) if system.total_bytes > 0 => DISK_SPOOL_BYTES.min(system.total_bytes / 4 * 3),
         Ok(_) | Err(_) => DISK_SPOOL_BYTES,
@@ -211,7 +222,7 @@ impl Volume {
         if system.total_bytes == 0 {
             return Self { total_bytes: u64::MAX, available_bytes: u64::MAX };
         }
-        let occupied_bytes = Roots::of(settings).bytes_beside(InstanceId([0; 16]));
+        let occupied_bytes = SlotDirs::of(settings).bytes_beside(InstanceId([0; 16]));
         let available_bytes = system.free_bytes.saturating_add(occupied_bytes);
         Self { total_bytes: system.total_bytes, available_bytes }
     }
@@ -234,7 +245,7 @@ impl Volume {
 
 /// The capacity of a tmpfs, as measured when a process starts.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Share {
+pub(crate) struct TmpfsBudget {
     /// The size of the tmpfs, or `u64::MAX` if it has no limit.
     total_bytes: u64,
     free_bytes: u64,
@@ -244,7 +255,7 @@ pub(crate) struct Share {
     slots: u64,
 }
 
-impl Share {
+impl TmpfsBudget {
     /// Measures the tmpfs that holds the slot directory `dir`. Returns `None` for any other or an
     /// unknown file system.
     pub(crate) fn of(dir: &Path) -> Option<Self> {
@@ -320,16 +331,16 @@ mod tests {
 
     /// What is taken by so many processes that start at once, arenas and the two segments that each
     /// has in any case.
-    fn taken(share: Share, processes: u64) -> u64 {
+    fn taken(share: TmpfsBudget, processes: u64) -> u64 {
         let one = |slots| {
-            let share = Share { slots, ..share };
+            let share = TmpfsBudget { slots, ..share };
             share.arena_bytes().unwrap() / 64 * 67 + 2 * share.segment_bytes(4 * MIB)
         };
         (1..=processes).map(one).sum()
     }
 
-    fn share(total_bytes: u64, limit_bytes: u64) -> Share {
-        Share { total_bytes, free_bytes: total_bytes, limit_bytes, slots: 1 }
+    fn share(total_bytes: u64, limit_bytes: u64) -> TmpfsBudget {
+        TmpfsBudget { total_bytes, free_bytes: total_bytes, limit_bytes, slots: 1 }
     }
 
     #[test]
@@ -350,7 +361,7 @@ mod tests {
         let path = dir.path().display();
         let url = format!("receivers://127.0.0.1:1/t?ring.dir={path}/ring&spool.dir={path}/spool");
         let settings = crate::config::Config::from_url(&url).unwrap().settings().unwrap();
-        let slot = Roots::of(&settings).create().unwrap();
+        let slot = SlotDirs::of(&settings).create().unwrap();
         let options = spool_options(&slot, &settings);
         let (mut writer, _) = spool::create(slot.spool_dir(), slot.instance(), &options).unwrap();
         writer.reserve().unwrap();
@@ -366,7 +377,7 @@ mod tests {
         let container = share(64 * MIB, u64::MAX);
         assert!(taken(container, 16) <= 48 * MIB, "{}", taken(container, 16));
         assert!(container.arena_bytes().unwrap() + container.spool_bytes() <= 48 * MIB);
-        let late = Share { slots: 17, free_bytes: 16 * MIB, ..container };
+        let late = TmpfsBudget { slots: 17, free_bytes: 16 * MIB, ..container };
         assert_eq!(late.arena_bytes(), None);
         assert!(late.headroom().is_strict);
     }
@@ -385,9 +396,9 @@ mod tests {
     fn with_ample_room_or_no_limit_sizes_are_the_usual_ones() {
         // What the system says of a tmpfs without a limit.
         let unlimited = FileSystem { kind: FileSystemKind::Tmpfs, free_bytes: 0, total_bytes: 0 };
-        for share in [share(8 << 30, u64::MAX), Share::in_place(&unlimited, None, 1)] {
+        for share in [share(8 << 30, u64::MAX), TmpfsBudget::in_place(&unlimited, None, 1)] {
             assert_eq!(share.arena_bytes(), Some(SPARSE_ARENA_BYTES_MAX));
-            let share = Share { slots: 32, ..share };
+            let share = TmpfsBudget { slots: 32, ..share };
             assert!(share.arena_bytes() >= Some(ARENA_BYTES_MAX));
             assert_eq!(share.segment_bytes(4 * MIB), 4 * MIB);
             assert_eq!(share.spool_bytes(), SPOOL_BYTES_MAX);

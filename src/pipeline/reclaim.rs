@@ -9,14 +9,14 @@ use std::cmp::Reverse;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use crate::common::clock::Clock;
-use crate::common::ids::InstanceId;
-use crate::common::sort::Sort;
 use crate::config::{Settings, SpoolFull};
-use crate::links::handover::Source;
-use crate::pipeline::adopt::{AdoptError, Adopting, Options};
+use crate::coordination::mailbox::SpoolHandle;
+use crate::pipeline::adopt::{AdoptError, OpenOrphan, Options};
 use crate::pipeline::prepare;
-use crate::slots::{LOSSES_FULL, Roots};
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::sort::Sort;
+use crate::slots::{LOSSES_FULL, SlotDirs};
 use crate::sys::file::FileSystem;
 use crate::sys::guard;
 use crate::{sender, spool};
@@ -39,14 +39,14 @@ const MERGED_PER_START: usize = 2 * EVICTED_PER_START;
 /// The approximate space that the small files of an orphan without an arena occupy.
 const SLOT_OVERHEAD_BYTES: u64 = 16 << 10;
 
-/// Frees space that orphans below `roots` hold.
-pub(super) fn run(roots: &Roots, settings: &Arc<Settings>, clock: &Clock) {
-    let reclaimer = Reclaimer { roots, settings, clock, options: OnceCell::new() };
+/// Frees space that orphans below `slot_dirs` hold.
+pub(super) fn run(slot_dirs: &SlotDirs, settings: &Arc<Settings>, clock: &Clock) {
+    let reclaimer = Reclaimer { slot_dirs, settings, clock, options: OnceCell::new() };
     reclaimer.seal();
-    let is_filling = FileSystem::of(&roots.spool).is_ok_and(|system| {
+    let is_filling = FileSystem::of(&slot_dirs.spool).is_ok_and(|system| {
         system.total_bytes > 0 && system.free_bytes < (system.total_bytes / 4).min(AMPLE_BYTES)
     });
-    let mut orphans = roots.sealed_orphans(if is_filling { 1 } else { UNEVICTED_MAX });
+    let mut orphans = slot_dirs.sealed_orphans(if is_filling { 1 } else { UNEVICTED_MAX });
     if settings.spool.full == SpoolFull::DropOldest && !orphans.is_empty() {
         reclaimer.evict(&mut orphans, if is_filling { SLOT_OVERHEAD_BYTES } else { 0 });
     }
@@ -54,7 +54,7 @@ pub(super) fn run(roots: &Roots, settings: &Arc<Settings>, clock: &Clock) {
 }
 
 struct Reclaimer<'a> {
-    roots: &'a Roots,
+    slot_dirs: &'a SlotDirs,
     settings: &'a Arc<Settings>,
     clock: &'a Clock,
     options: OnceCell<Options>,
@@ -65,24 +65,24 @@ impl Reclaimer<'_> {
     /// after a failure.
     fn with_orphan<T>(
         &self,
-        place: &Roots,
+        place: &SlotDirs,
         instance: InstanceId,
-        work: impl FnOnce(Adopting) -> Result<Option<T>, AdoptError>,
+        work: impl FnOnce(OpenOrphan) -> Result<Option<T>, AdoptError>,
     ) -> Option<T> {
         let slot = place.adopt(instance)?;
         let options = self.options.get_or_init(|| {
             self.settings.spool.sigbus_guard.then(guard::install);
             Options::new(self.settings.clone(), prepare::spool_options(&slot, self.settings))
         });
-        let work = || work(Adopting::begin(slot, options, self.clock, self.roots, false)?);
+        let work = || work(OpenOrphan::begin(slot, options, self.clock, self.slot_dirs, false)?);
         // Unwind safety: the slot and all state derived from it are dropped by the panic.
         catch_unwind(AssertUnwindSafe(work)).ok()?.ok()?
     }
 
     fn seal(&self) {
-        let searched = self.roots.searched();
-        let unsealed = searched.iter().flat_map(|roots| {
-            roots.unsealed_orphans().into_iter().map(move |instance| (roots, instance))
+        let searched = self.slot_dirs.searched();
+        let unsealed = searched.iter().flat_map(|slot_dirs| {
+            slot_dirs.unsealed_orphans().into_iter().map(move |instance| (slot_dirs, instance))
         });
         let unsealed = Vec::from_iter(unsealed);
         let mut owed = unsealed.len().saturating_sub(UNSEALED_MAX).min(SEALED_PER_START);
@@ -103,7 +103,7 @@ impl Reclaimer<'_> {
     }
 
     fn is_short_of_space(&self) -> bool {
-        FileSystem::of(&self.roots.ring).is_ok_and(|system| {
+        FileSystem::of(&self.slot_dirs.ring).is_ok_and(|system| {
             let wanted_bytes = self.settings.ring.bytes_max.unwrap_or(0).saturating_mul(2);
             let ample_bytes = (system.total_bytes / 2).min(AMPLE_BYTES).max(wanted_bytes);
             system.total_bytes > 0 && system.free_bytes < ample_bytes
@@ -113,18 +113,18 @@ impl Reclaimer<'_> {
     /// Evicts the oldest of `orphans` that exceed the quota, and updates their sizes.
     fn evict(&self, orphans: &mut [(InstanceId, u64)], overhead_bytes: u64) {
         let total: u64 = orphans.iter().map(|(_, bytes)| bytes + overhead_bytes).sum();
-        let quota = prepare::nominal_quota_bytes(&self.roots.spool, self.settings);
+        let quota = prepare::nominal_quota_bytes(&self.slot_dirs.spool, self.settings);
         let (mut excess, mut evicted) = (total.saturating_sub(quota), 0);
         for (instance, bytes) in orphans.iter_mut().filter(|it| it.1 > 0).take(ATTEMPTS_MAX) {
             if excess == 0 || evicted == EVICTED_PER_START {
                 return;
             }
-            self.with_orphan(self.roots, *instance, |adopting| {
+            self.with_orphan(self.slot_dirs, *instance, |adopting| {
                 let Some(mut source) = adopting.finish()? else { return Ok(None) };
                 sender::evict_orphan(&mut source.reader);
                 Ok(source.writer.as_mut().map(spool::Writer::discard_free).transpose()?)
             });
-            let left = spool::occupied_bytes(&self.roots.spool_dir(*instance));
+            let left = spool::occupied_bytes(&self.slot_dirs.spool_dir(*instance));
             let freed = std::mem::replace(bytes, left).saturating_sub(left);
             excess = excess.saturating_sub(freed + if left == 0 { overhead_bytes } else { 0 });
             evicted += usize::from(freed > 0);
@@ -135,15 +135,15 @@ impl Reclaimer<'_> {
     ///
     /// Such an orphan stays until its losses are reported, which may take a whole outage.
     fn merge(&self, empty: Vec<InstanceId>) {
-        let counted = empty.into_iter().map(|it| (self.roots.inherited_loss_count(it), it));
+        let counted = empty.into_iter().map(|it| (self.slot_dirs.inherited_loss_count(it), it));
         let mut counted = Vec::from_iter(counted.filter(|(count, _)| *count < LOSSES_FULL));
         if counted.len() < 2 {
             return;
         }
         counted.order_by_key(|(count, _)| Reverse(*count));
         let mut sources = counted.into_iter().take(ATTEMPTS_MAX).filter_map(|(_, instance)| {
-            self.with_orphan(self.roots, instance, |adopting| {
-                let is_drained = |source: &mut Source| {
+            self.with_orphan(self.slot_dirs, instance, |adopting| {
+                let is_drained = |source: &mut SpoolHandle| {
                     while source.reader.index() {}
                     source.reader.is_drained()
                 };
@@ -153,7 +153,7 @@ impl Reclaimer<'_> {
         let Some(keeper) = sources.next() else { return };
         let is_durable = self.settings.spool.sync != spool::Sync::None;
         for mut source in sources.take(MERGED_PER_START) {
-            if self.roots.inherited_loss_count(keeper.slot.instance()) >= LOSSES_FULL
+            if self.slot_dirs.inherited_loss_count(keeper.slot.instance()) >= LOSSES_FULL
                 || keeper.slot.inherit_losses(&source.take_losses().0, is_durable).is_err()
             {
                 return;

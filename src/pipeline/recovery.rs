@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::pipeline::assembly::Shared;
+use crate::pipeline::assembly::DestinationContext;
 
 /// How long recovery may make no progress before the wait ends.
 const STANDSTILL_MAX: Duration = Duration::from_secs(1);
@@ -11,7 +11,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// A handle for waiting until the orphans found by a scan are delivered.
 pub(crate) struct Recovery {
     /// The destinations that have orphans, or threads to look for them.
-    pub(super) destinations: Vec<Shared>,
+    pub(super) destinations: Vec<DestinationContext>,
 }
 
 impl Recovery {
@@ -20,20 +20,20 @@ impl Recovery {
     pub(crate) fn wait(&self, deadline: Duration) -> bool {
         let Some(clock) = self.destinations.first().map(|shared| shared.clock) else { return true };
         let start = clock.moment();
-        let wait = |shared: &Shared| {
+        let wait = |shared: &DestinationContext| {
             Self::wait_for(shared, deadline.saturating_sub(clock.moment().since(start)))
         };
         self.destinations.iter().filter(|shared| !wait(shared)).count() == 0
     }
 
     /// Like [`Recovery::wait`], for one destination.
-    pub(super) fn wait_for(shared: &Shared, deadline: Duration) -> bool {
-        let Shared { counters, clock, handover, .. } = shared;
+    pub(super) fn wait_for(shared: &DestinationContext, deadline: Duration) -> bool {
+        let DestinationContext { counters, clock, mailbox, .. } = shared;
         let start = clock.moment();
         let (mut last, mut moved_at) = (None, start);
         loop {
             // The order matters: a scan hands over its spools before it counts as finished.
-            let is_handed_over = !handover.is_scan_pending() && handover.adopted_slots() == 0;
+            let is_handed_over = !mailbox.is_scan_pending() && mailbox.adopted_slots() == 0;
             let stats = counters.sender().clone();
             if is_handed_over && stats.adoption_done && stats.adopted_slots == 0 {
                 return true;

@@ -7,10 +7,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::{InstanceId, Moment, StreamId};
-use crate::common::loss;
-use crate::common::refused::{self, Refused};
-use crate::pipeline::assembly::Shared;
+use crate::pipeline::assembly::DestinationContext;
+use crate::primitives::ids::{InstanceId, Moment, StreamId};
+use crate::primitives::loss;
+use crate::primitives::refused::{self, Refused};
 use crate::record::{Record, Severity};
 use crate::ring::{Arena, Refusal, Slice};
 use crate::stats::Counters;
@@ -73,13 +73,15 @@ impl Unreported {
     /// Appends the reports for the spool of `reporter`, unless they are committed.
     pub(super) fn report(&self, slice: &mut Slice, reporter: InstanceId, ticks: u64) {
         for &(reason, total) in &self.totals {
-            let (instance, reason) =
-                (self.arena.routes()[self.destination].instance, reason.name().to_owned());
+            let (instance, reason) = (
+                self.arena.destination_infos()[self.destination].instance,
+                reason.name().to_owned(),
+            );
             push(slice, &Refused { instance, reason, total }, reporter, ticks);
         }
     }
 
-    pub(super) fn note_committed(&mut self) {
+    pub(super) fn on_committed(&mut self) {
         for (reason, total) in self.totals.drain(..) {
             self.arena.progress(self.destination).store_reported_refusals(reason, total);
         }
@@ -103,27 +105,27 @@ pub(super) struct Reporter {
     destination: usize,
     counters: Arc<Counters>,
     counts: [Count; Refusal::ALL.len()],
-    looked_at: Option<Moment>,
+    checked_at: Option<Moment>,
     /// The record number of each uncommitted report, and the arena's count that it covers.
     uncommitted: VecDeque<(u64, Refusal, u64)>,
 }
 
 impl Reporter {
-    pub(super) fn new(arena: Arc<Arena>, shared: &Shared) -> Self {
+    pub(super) fn new(arena: Arc<Arena>, shared: &DestinationContext) -> Self {
         let (destination, counters) = (shared.destination, shared.counters.clone());
         let (counts, uncommitted) = Default::default();
-        Self { arena, destination, counters, counts, looked_at: None, uncommitted }
+        Self { arena, destination, counters, counts, checked_at: None, uncommitted }
     }
 
     /// Reads the counters, if that is due. During `close` only its flushes do, because nothing
     /// would wait for a later report.
-    pub(super) fn look(&mut self, now: Moment, is_flush: bool) {
+    pub(super) fn poll(&mut self, now: Moment, is_flush: bool) {
         let arena = self.arena.current();
-        let is_due = self.looked_at.is_none_or(|at| now.since(at) >= INTERVAL);
+        let is_due = self.checked_at.is_none_or(|at| now.since(at) >= INTERVAL);
         if !is_flush && (!is_due || arena.is_closed()) {
             return;
         }
-        self.looked_at = Some(now);
+        self.checked_at = Some(now);
         let mut reports = self.counters.refusal_reports.lock();
         if reports.pending.len() >= if is_flush { PENDING_MAX } else { PERIODIC_PENDING_MAX } {
             return;
@@ -148,7 +150,7 @@ impl Reporter {
 
     /// Fills an empty slice, whose first record will have the number `first_record`.
     pub(super) fn report(&mut self, slice: &mut Slice, first_record: u64, ticks: u64, now: Moment) {
-        let instance = self.arena.routes()[self.destination].instance;
+        let instance = self.arena.destination_infos()[self.destination].instance;
         let mut reports = self.counters.refusal_reports.lock();
         for (reason, count) in Refusal::ALL.into_iter().zip(&mut self.counts) {
             if std::mem::take(&mut count.is_due) {
@@ -160,16 +162,12 @@ impl Reporter {
                 push(slice, &Refused { instance, reason, total }, instance, ticks);
             }
         }
-        self.looked_at = Some(now);
+        self.checked_at = Some(now);
     }
 
     /// Records that the records below `next_record` are committed, and returns how many of the new
     /// ones are reports. Those that are only in memory are repeated after a crash.
-    pub(super) fn note_committed(
-        &mut self,
-        next_record: u64,
-        is_in_file: impl Fn() -> bool,
-    ) -> u64 {
+    pub(super) fn on_committed(&mut self, next_record: u64, is_in_file: impl Fn() -> bool) -> u64 {
         let count = self.uncommitted.partition_point(|(number, ..)| *number < next_record);
         for (_, reason, total) in self.uncommitted.drain(..count).filter(|_| is_in_file()) {
             self.arena.current().progress(self.destination).store_reported_refusals(reason, total);

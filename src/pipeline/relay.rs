@@ -1,7 +1,7 @@
 //! The pipeline of a relay, which forwards sealed batches unchanged.
 //!
 //! ```text
-//! Relay::ingest -> [spool] -> Sender -> connections   Relay::progress <- Gate, Losses
+//! Relay::ingest -> [spool] -> Sender -> connections   Relay::progress <- FlushTracker, Losses
 //! ```
 //!
 //! * Bodies are never decompressed. The sender only rewrites the header's producer fields.
@@ -17,20 +17,20 @@ use std::time::Duration;
 use thiserror::Error;
 
 use crate::batch::{HEADER_BYTES, Header};
-use crate::common::checksum;
-use crate::common::clock::Clock;
-use crate::common::ids::Moment;
-use crate::common::loss::Cause;
 use crate::config::{Adopter, Settings};
-use crate::links::gate::Gate;
-use crate::links::handover::{Handover, Source};
-use crate::links::placement::{self, ANY};
-use crate::pipeline::assembly::{Shared, Stores};
+use crate::coordination::flush_tracker::FlushTracker;
+use crate::coordination::mailbox::{Mailbox, SpoolHandle};
+use crate::coordination::topic_metadata::{self, ANY};
+use crate::pipeline::assembly::{DestinationContext, Stores};
 use crate::pipeline::threads::Threads;
 use crate::pipeline::{StartError, prepare};
+use crate::primitives::checksum;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
+use crate::primitives::loss::Cause;
 pub(crate) use crate::sender::RejectionMode;
 use crate::sender::Sender;
-use crate::slots::Roots;
+use crate::slots::SlotDirs;
 use crate::spool::{CommitError, DropReason};
 use crate::stats::Counters;
 use crate::{pipeline, spool};
@@ -61,7 +61,7 @@ pub(crate) enum IngestError {
 
 /// The reason why an accepted batch was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum GivenUp {
+pub(crate) enum DropCause {
     /// The next hop rejected the batch as too large.
     TooLarge,
     /// The next hop rejected the batch permanently.
@@ -78,8 +78,8 @@ pub(crate) enum GivenUp {
 ///
 /// Dropping it leaves the stored batches for the next relay with the same name.
 pub(crate) struct Relay {
-    shared: Shared,
-    roots: Roots,
+    shared: DestinationContext,
+    slot_dirs: SlotDirs,
     writer: spool::Writer,
     /// The number of the last accepted batch.
     taken: Option<u64>,
@@ -89,38 +89,38 @@ pub(crate) struct Relay {
 /// A view of the outcomes of accepted batches.
 #[derive(Clone, Copy)]
 pub(crate) struct Progress<'a> {
-    gate: &'a Gate,
-    handover: &'a Handover,
+    flush_tracker: &'a FlushTracker,
+    mailbox: &'a Mailbox,
 }
 
 impl Progress<'_> {
     /// Returns the outcome of batch `number`, or `None` while it is pending.
     ///
     /// The result does not depend on earlier batches, so a blocked one delays no other response.
-    pub(crate) fn of(&self, number: u64) -> Option<Result<(), GivenUp>> {
-        if !self.gate.is_resolved(number) {
+    pub(crate) fn of(&self, number: u64) -> Option<Result<(), DropCause>> {
+        if !self.flush_tracker.is_resolved(number) {
             return None;
         }
         // The sender records a loss before it marks the batch as resolved.
-        let losses = self.handover.losses();
+        let losses = self.mailbox.losses();
         Some(match losses.cause_of(number) {
             None if losses.remembers(number) => Ok(()),
-            None => Err(GivenUp::Forgotten),
-            Some(Cause::Dropped(DropReason::TooLarge)) => Err(GivenUp::TooLarge),
-            Some(Cause::Dropped(DropReason::Rejected)) => Err(GivenUp::Rejected),
-            Some(Cause::Dropped(DropReason::Quota | DropReason::InDoubt)) => Err(GivenUp::NoRoom),
+            None => Err(DropCause::Forgotten),
+            Some(Cause::Dropped(DropReason::TooLarge)) => Err(DropCause::TooLarge),
+            Some(Cause::Dropped(DropReason::Rejected)) => Err(DropCause::Rejected),
+            Some(Cause::Dropped(DropReason::Quota | DropReason::InDoubt)) => Err(DropCause::NoRoom),
             Some(
                 Cause::Dropped(DropReason::Unreadable | DropReason::Overflow)
                 | Cause::Damaged
                 | Cause::Unknown(_),
-            ) => Err(GivenUp::Damaged),
+            ) => Err(DropCause::Damaged),
         })
     }
 }
 
 /// The final outcomes of a relay whose spool was deleted.
 pub(crate) struct Discarded {
-    gate: Arc<Gate>,
+    flush_tracker: Arc<FlushTracker>,
     /// The numbers of the resolved records of unresolved batches.
     ended: BTreeSet<u64>,
 }
@@ -128,7 +128,7 @@ pub(crate) struct Discarded {
 impl Discarded {
     /// Whether the record at `index` of batch `number` was delivered or dropped.
     pub(crate) fn is_resolved(&self, number: u64, index: u32) -> bool {
-        self.gate.is_resolved(number) || self.ended.contains(&(number + u64::from(index)))
+        self.flush_tracker.is_resolved(number) || self.ended.contains(&(number + u64::from(index)))
     }
 }
 
@@ -148,18 +148,19 @@ impl Relay {
             let refuse = StartError::io("forward to several destinations");
             return Err(refuse(std::io::ErrorKind::Unsupported.into()));
         }
-        pipeline::check_places(&settings)?;
+        pipeline::check_dirs(&settings)?;
         let spool_dir = settings.spool.dir.as_deref();
         let ring_dir = settings.ring.dir.as_deref().or(spool_dir);
-        let roots = Roots::new(ring_dir, spool_dir, &settings.client.name);
-        let roots = roots.of_adopter(Adopter::new(&settings));
-        let (stores, ()) = Stores::make(&roots, &settings, |_slot| Ok(()))?;
-        let gate = Gate::watched_by(Box::new(on_progress));
-        let placement = prepare::placement(&settings);
-        let shared = stores.share(settings, clock, placement, gate);
-        let (writer, sender, adoption) = stores.assemble(&shared, roots.clone(), None, refusals);
+        let slot_dirs = SlotDirs::new(ring_dir, spool_dir, &settings.client.name);
+        let slot_dirs = slot_dirs.of_adopter(Adopter::new(&settings));
+        let (stores, ()) = Stores::make(&slot_dirs, &settings, |_slot| Ok(()))?;
+        let flush_tracker = FlushTracker::watched_by(Box::new(on_progress));
+        let topic_metadata = prepare::topic_metadata(&settings);
+        let shared = stores.share(settings, clock, topic_metadata, flush_tracker);
+        let (writer, sender, adoption) =
+            stores.assemble(&shared, slot_dirs.clone(), None, refusals);
         let threads = Threads::new(&shared, None, adoption, sender);
-        let relay = Self { shared, roots, writer, taken: None, threads };
+        let relay = Self { shared, slot_dirs, writer, taken: None, threads };
         relay.threads.start().map_err(|error| {
             // One of the threads may have started.
             relay.end_threads();
@@ -169,9 +170,9 @@ impl Relay {
     }
 
     fn end_threads(&self) {
-        self.shared.handover.stop_batcher();
+        self.shared.mailbox.stop_batcher();
         self.threads.wake_batcher();
-        self.shared.handover.stop_sender();
+        self.shared.mailbox.stop_sender();
         self.shared.sender.wake();
     }
 
@@ -183,10 +184,10 @@ impl Relay {
     pub(crate) fn ingest(&mut self, batch: &Incoming<'_>) -> Result<u64, IngestError> {
         let number = self.writer.next_record();
         let header = unbound(batch.header);
-        let key = batch.key.filter(|_| self.shared.placement.places_keys());
+        let key = batch.key.filter(|_| self.shared.topic_metadata.partitions_by_key());
         let frame = spool::Batch {
             topic: batch.topic,
-            partition: key.map_or(ANY, placement::mark_of),
+            partition: key.map_or(ANY, topic_metadata::mark_of),
             severity_max: 0,
             batch_number: number,
             first_record: number,
@@ -221,7 +222,7 @@ impl Relay {
     /// on the disk.
     pub(crate) fn maintain(&mut self, now: Moment) {
         if self.writer.will_allocate() {
-            self.writer.set_other_bytes(self.roots.bytes_beside(self.shared.instance));
+            self.writer.set_other_bytes(self.slot_dirs.bytes_beside(self.shared.instance));
         }
         self.writer.prepare(now);
         if self.writer.sync_due(now).is_err() {
@@ -231,7 +232,7 @@ impl Relay {
 
     /// Returns a view of the outcomes of accepted batches.
     pub(crate) fn progress(&self) -> Progress<'_> {
-        Progress { gate: &self.shared.gate, handover: &self.shared.handover }
+        Progress { flush_tracker: &self.shared.flush_tracker, mailbox: &self.shared.mailbox }
     }
 
     /// Returns the counters, which other threads may read.
@@ -244,7 +245,7 @@ impl Relay {
     /// Returns true if none remains. Otherwise the next relay with the same name delivers the rest.
     pub(crate) fn stop(self, deadline: Duration) -> bool {
         let is_answered =
-            self.taken.is_none_or(|last| self.shared.gate.wait_through(last, deadline));
+            self.taken.is_none_or(|last| self.shared.flush_tracker.wait_through(last, deadline));
         let Some(mut own) = self.join().and_then(Sender::into_own) else { return false };
         own.writer = Some(self.writer);
         match own.remove_drained() {
@@ -258,13 +259,13 @@ impl Relay {
     pub(crate) fn discard(self) -> Discarded {
         let own = self.join().and_then(Sender::into_own);
         let ended = own.iter().flat_map(|own| own.reader.resolved_in_part()).collect();
-        if let Some(Source { reader, slot, .. }) = own {
+        if let Some(SpoolHandle { reader, slot, .. }) = own {
             drop((reader, self.writer));
             // A spool that stays is delivered by the next relay, which only causes duplicates.
             let _ = std::fs::remove_dir_all(slot.spool_dir());
             slot.discard();
         }
-        Discarded { gate: self.shared.gate, ended }
+        Discarded { flush_tracker: self.shared.flush_tracker, ended }
     }
 
     fn join(&self) -> Option<Sender> {

@@ -5,13 +5,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::clock::Clock;
-use crate::links::gate::Gate;
-use crate::links::handover::Source;
-use crate::pipeline::account::Account;
+use crate::coordination::flush_tracker::FlushTracker;
+use crate::coordination::mailbox::SpoolHandle;
 use crate::pipeline::batcher::Batcher;
 use crate::pipeline::recovery::Recovery;
-use crate::pipeline::threads::{BatcherThread, Ended};
+use crate::pipeline::telemetry::Telemetry;
+use crate::pipeline::threads::{BatcherThread, StoppingThread};
+use crate::primitives::clock::Clock;
 use crate::sender::Sender;
 use crate::spool;
 use crate::stats::monitor::Check;
@@ -25,7 +25,7 @@ const GRACE: Duration = Duration::from_secs(10);
 pub(crate) struct FlushRequest {
     clock: Clock,
     /// The request number at each destination that has something to flush.
-    parts: Vec<(Arc<Gate>, u64)>,
+    parts: Vec<(Arc<FlushTracker>, u64)>,
 }
 
 impl FlushRequest {
@@ -34,35 +34,35 @@ impl FlushRequest {
     }
 
     /// Asks a destination to seal everything accepted so far. Its batcher must be woken next.
-    pub(super) fn add(&mut self, gate: &Arc<Gate>) {
-        self.parts.push((gate.clone(), gate.request()));
+    pub(super) fn add(&mut self, flush_tracker: &Arc<FlushTracker>) {
+        self.parts.push((flush_tracker.clone(), flush_tracker.request()));
     }
 
     /// Waits until everything accepted before the request is acknowledged or accounted for.
     /// Returns false if `deadline` passes first.
     pub(crate) fn wait(&self, deadline: Duration) -> bool {
         let (clock, start) = (self.clock, self.clock.moment());
-        self.parts.iter().all(|(gate, number)| {
-            gate.wait(*number, deadline.saturating_sub(clock.moment().since(start)))
+        self.parts.iter().all(|(flush_tracker, number)| {
+            flush_tracker.wait(*number, deadline.saturating_sub(clock.moment().since(start)))
         })
     }
 
     /// Returns whether the pipeline has stopped, so that the result can no longer change.
     pub(crate) fn is_final(&self) -> bool {
-        self.parts.iter().all(|(gate, _)| gate.is_closed())
+        self.parts.iter().all(|(flush_tracker, _)| flush_tracker.is_closed())
     }
 }
 
 /// A pipeline that refuses new records and is about to shut down.
 pub(crate) struct Stopping {
     pub(super) destinations: Vec<StoppingDestination>,
-    pub(super) main: Account,
+    pub(super) main: Telemetry,
 }
 
 pub(super) struct StoppingDestination {
-    pub(super) batcher: Ended<BatcherThread>,
-    pub(super) sender: Ended<Sender>,
-    pub(super) account: Account,
+    pub(super) batcher: StoppingThread<BatcherThread>,
+    pub(super) sender: StoppingThread<Sender>,
+    pub(super) telemetry: Telemetry,
     /// Whether all of its records are acknowledged or accounted for.
     pub(super) is_resolved: bool,
 }
@@ -94,23 +94,23 @@ impl Stopping {
         let start = clock.moment();
         let rest = &|| deadline.saturating_sub(clock.moment().since(start));
         self.flush(rest, awaits_recovery);
-        for StoppingDestination { account, batcher, .. } in &self.destinations {
-            account.shared.handover.stop_batcher();
+        for StoppingDestination { telemetry, batcher, .. } in &self.destinations {
+            telemetry.shared.mailbox.stop_batcher();
             batcher.wake();
         }
         let ended = Vec::from_iter(self.destinations.into_iter().map(|destination| {
-            let (account, is_resolved) = (destination.account.clone(), destination.is_resolved);
-            (account, is_resolved, destination.join(rest))
+            let (telemetry, is_resolved) = (destination.telemetry.clone(), destination.is_resolved);
+            (telemetry, is_resolved, destination.join(rest))
         }));
         // A thread that hangs may still use the arena.
         if ended.iter().all(|(.., own)| own.is_some()) {
             self.main.arena.release();
         }
         let mut is_complete = true;
-        for (account, is_resolved, own) in ended {
+        for (telemetry, is_resolved, own) in ended {
             let is_resolved = own.is_some_and(remove_drained) && is_resolved;
-            account.shared.gate.close(is_resolved);
-            account.warn(Check::Final { has_backlog: true });
+            telemetry.shared.flush_tracker.close(is_resolved);
+            telemetry.warn(Check::Final { has_backlog: true });
             is_complete &= is_resolved;
         }
         is_complete
@@ -126,7 +126,7 @@ impl Stopping {
         }
         for destination in self.destinations.iter_mut().filter(|it| it.is_resolved) {
             if awaits_recovery && destination.runs() && !rest().is_zero() {
-                Recovery::wait_for(&destination.account.shared, rest());
+                Recovery::wait_for(&destination.telemetry.shared, rest());
                 // Losses during recovery are reported in new records, which need another flush.
                 destination.is_resolved =
                     destination.request_flush().is_some_and(|it| it.wait(rest()));
@@ -137,41 +137,41 @@ impl Stopping {
 
 impl StoppingDestination {
     fn runs(&self) -> bool {
-        matches!(self.batcher, Ended::Running(_))
+        matches!(self.batcher, StoppingThread::Running(_))
     }
 
     fn request_flush(&self) -> Option<FlushRequest> {
-        let mut request = self.runs().then(|| FlushRequest::new(self.account.shared.clock))?;
-        request.add(&self.account.shared.gate);
+        let mut request = self.runs().then(|| FlushRequest::new(self.telemetry.shared.clock))?;
+        request.add(&self.telemetry.shared.flush_tracker);
         self.batcher.wake();
         Some(request)
     }
 
     /// Joins the threads and returns the slot, or `None` if one of them hangs.
-    fn join(self, rest: &dyn Fn() -> Duration) -> Option<Source> {
-        let (runs, shared) = (self.runs(), &self.account.shared);
+    fn join(self, rest: &dyn Fn() -> Duration) -> Option<SpoolHandle> {
+        let (runs, shared) = (self.runs(), &self.telemetry.shared);
         let ended = self.batcher.join_within(rest() + GRACE).and_then(|thread| thread.batcher);
-        let ended = ended.map(|(batcher, notice)| (last_writer(batcher), notice));
-        shared.handover.stop_sender();
+        let ended = ended.map(|(batcher, publisher)| (last_writer(batcher), publisher));
+        shared.mailbox.stop_sender();
         shared.sender.wake();
-        let (writer, mut notice) = ended?;
+        let (writer, mut publisher) = ended?;
         let sender = self.sender.join_within(rest() + GRACE);
         // This unlocks orphans that the sender has not taken, even if a logger keeps this state
         // alive.
-        drop(shared.handover.take());
+        drop(shared.mailbox.take());
         let sender = sender?;
         if runs {
-            notice.write(None);
+            publisher.write(None);
         }
         let mut own = sender.into_own()?;
         if self.is_resolved
-            && !shared.handover.losses().is_news()
+            && !shared.mailbox.losses().has_unreported()
             && own.reader.is_drained()
             && let Some(writer) = &writer
         {
             // If the ledger cannot be written, only the arena tells recovery that nothing is
             // missing.
-            let progress = self.account.arena.current().progress(shared.destination);
+            let progress = self.telemetry.arena.current().progress(shared.destination);
             progress.store_ended(writer.next_record(), own.reader.ended_records().doubtful);
         }
         own.writer = writer;
@@ -190,7 +190,7 @@ fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
 }
 
 /// Removes a slot if it is drained. Returns false if undelivered records keep it.
-fn remove_drained(own: Source) -> bool {
+fn remove_drained(own: SpoolHandle) -> bool {
     // Unreadable records are counted as damaged and left for the next process, since waiting would
     // not help.
     let is_doubtful = own.reader.is_doubtful();

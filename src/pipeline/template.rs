@@ -1,7 +1,7 @@
 //! The `template` attribute, which identifies the statement that produced a record.
 
-use crate::common::names::TEMPLATE_NAME;
 use crate::config::Template;
+use crate::primitives::names::TEMPLATE_NAME;
 use crate::record::RecordView;
 use crate::record::value::Value;
 

@@ -11,13 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::common::clock::Clock;
-use crate::links::notifier::Notifier;
-use crate::links::supervise;
-use crate::pipeline::account::Notice;
+use crate::coordination::notifier::Notifier;
+use crate::coordination::supervise;
 use crate::pipeline::adoption::Adoption;
-use crate::pipeline::assembly::Shared;
+use crate::pipeline::assembly::DestinationContext;
 use crate::pipeline::batcher::Batcher;
+use crate::pipeline::telemetry::StatsPublisher;
+use crate::primitives::clock::Clock;
 use crate::sender::Sender;
 use crate::stats::Counters;
 use crate::sys::fork;
@@ -35,7 +35,7 @@ const STOPPED: u8 = 3;
 /// The state of the batcher thread, which alternates between batching and adopting orphans.
 pub(crate) struct BatcherThread {
     /// `None` in a relay, where the thread only adopts orphans.
-    pub batcher: Option<(Batcher, Notice)>,
+    pub batcher: Option<(Batcher, StatsPublisher)>,
     adoption: Adoption,
 }
 
@@ -43,8 +43,8 @@ pub(crate) struct BatcherThread {
 pub(crate) struct Threads {
     state: AtomicU8,
     retry_at: AtomicU64,
-    sender: Parked<Sender>,
-    batcher: Parked<BatcherThread>,
+    sender: LazyThread<Sender>,
+    batcher: LazyThread<BatcherThread>,
     batcher_name: &'static str,
     notifier: Notifier,
     counters: Arc<Counters>,
@@ -53,23 +53,23 @@ pub(crate) struct Threads {
 }
 
 /// A thread's state before it starts, and its handle afterwards.
-struct Parked<T> {
+struct LazyThread<T> {
     parts: Arc<Mutex<Option<T>>>,
     handle: Mutex<Option<Thread<T>>>,
 }
 
 /// A thread that is being stopped, from which its state can be recovered.
-pub(crate) enum Ended<T> {
+pub(crate) enum StoppingThread<T> {
     /// The thread was never started.
-    Never(T),
+    NotStarted(T),
     /// The thread is running and must be told to stop.
     Running(Thread<T>),
 }
 
-impl<T> Ended<T> {
+impl<T> StoppingThread<T> {
     /// Wakes the thread if it is sleeping.
     pub(crate) fn wake(&self) {
-        if let Ended::Running(thread) = self {
+        if let StoppingThread::Running(thread) = self {
             thread.unpark();
         }
     }
@@ -77,17 +77,17 @@ impl<T> Ended<T> {
     /// Waits for the thread to exit, without a timeout.
     pub(crate) fn join(self) -> Option<T> {
         match self {
-            Ended::Never(parts) => Some(parts),
-            Ended::Running(thread) => thread.join(),
+            StoppingThread::NotStarted(parts) => Some(parts),
+            StoppingThread::Running(thread) => thread.join(),
         }
     }
 
-    /// Waits for the thread to exit. Returns `None` if it is still running after `patience`.
-    pub(crate) fn join_within(self, patience: Duration) -> Option<T> {
+    /// Waits for the thread to exit. Returns `None` if it is still running after `timeout`.
+    pub(crate) fn join_within(self, timeout: Duration) -> Option<T> {
         match self {
-            Ended::Never(parts) => Some(parts),
+            StoppingThread::NotStarted(parts) => Some(parts),
             // Panics are caught inside the thread, so `None` always means a timeout.
-            Ended::Running(thread) => thread.join_within(patience),
+            StoppingThread::Running(thread) => thread.join_within(timeout),
         }
     }
 }
@@ -95,8 +95,8 @@ impl<T> Ended<T> {
 impl Threads {
     /// No thread runs until [`Threads::start`] is called.
     pub(crate) fn new(
-        shared: &Shared,
-        batcher: Option<(Batcher, Notice)>,
+        shared: &DestinationContext,
+        batcher: Option<(Batcher, StatsPublisher)>,
         adoption: Adoption,
         sender: Sender,
     ) -> Self {
@@ -104,8 +104,8 @@ impl Threads {
             batcher_name: if batcher.is_some() { "logdrive-batch" } else { "logdrive-adopt" },
             state: AtomicU8::new(PARKED),
             retry_at: AtomicU64::new(0),
-            sender: Parked::new(sender),
-            batcher: Parked::new(BatcherThread { batcher, adoption }),
+            sender: LazyThread::new(sender),
+            batcher: LazyThread::new(BatcherThread { batcher, adoption }),
             notifier: shared.notifier.clone(),
             counters: shared.counters.clone(),
             clock: shared.clock,
@@ -158,7 +158,7 @@ impl Threads {
 
     /// Takes the batcher and sender threads, which the caller must then tell to stop. It waits if
     /// another caller is starting them. Returns `None` if it was called before.
-    pub(crate) fn stop(&self) -> Option<(Ended<BatcherThread>, Ended<Sender>)> {
+    pub(crate) fn stop(&self) -> Option<(StoppingThread<BatcherThread>, StoppingThread<Sender>)> {
         loop {
             // Acquire: as in `start`.
             let state = self.state.load(Ordering::Acquire);
@@ -200,15 +200,15 @@ impl Drop for Threads {
 
 impl BatcherThread {
     fn run(&mut self) {
-        let Some((batcher, notice)) = &mut self.batcher else { return self.adoption.run() };
+        let Some((batcher, publisher)) = &mut self.batcher else { return self.adoption.run() };
         batcher.begin();
         loop {
             if let Some(moved) = batcher.take_moved() {
-                self.adoption.move_to(moved.roots.clone());
-                notice.move_to(&moved.roots);
+                self.adoption.move_to(moved.slot_dirs.clone());
+                publisher.move_to(&moved.slot_dirs);
                 batcher.move_to(moved);
             }
-            notice.tend(|| batcher.unread());
+            publisher.maintain(|| batcher.unread());
             let is_busy = self.adoption.step();
             if batcher.step(is_busy) {
                 return;
@@ -217,7 +217,7 @@ impl BatcherThread {
     }
 }
 
-impl<T: Send + 'static> Parked<T> {
+impl<T: Send + 'static> LazyThread<T> {
     fn new(parts: T) -> Self {
         Self { parts: Arc::new(Mutex::new(Some(parts))), handle: Mutex::new(None) }
     }
@@ -235,10 +235,10 @@ impl<T: Send + 'static> Parked<T> {
         Ok(())
     }
 
-    fn end(&self) -> Option<Ended<T>> {
+    fn end(&self) -> Option<StoppingThread<T>> {
         if let Some(thread) = self.handle.lock().take() {
-            return Some(Ended::Running(thread));
+            return Some(StoppingThread::Running(thread));
         }
-        self.parts.lock().take().map(Ended::Never)
+        self.parts.lock().take().map(StoppingThread::NotStarted)
     }
 }

@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::Duration;
 
-use crate::common::ids::DESTINATIONS_MAX;
-use crate::common::warning::{Warning, WarningKind, WarningSink};
 use crate::config::ClientSettings;
-use crate::pipeline::assembly::Shared;
+use crate::pipeline::assembly::DestinationContext;
+use crate::primitives::ids::DESTINATIONS_MAX;
+use crate::primitives::warning::{Warning, WarningKind, WarningSink};
 use crate::stats::monitor::{Check, Monitor};
 use crate::stats::{Counters, Health};
 use crate::sys::mutex::Mutex;
@@ -65,7 +65,7 @@ impl Warnings {
     }
 
     /// Issues a destination's warnings that are due. A final check waits until they are written.
-    pub(super) fn check(self: &Arc<Self>, of: &Shared, health: &Health, check: Check) {
+    pub(super) fn check(self: &Arc<Self>, of: &DestinationContext, health: &Health, check: Check) {
         let mut state = self.state.lock();
         if self.is_enabled && (state.pending.len() < PENDING_MAX || check != Check::Periodic) {
             for mut warning in

@@ -16,7 +16,7 @@ use crossbeam_queue::ArrayQueue;
 
 use crate::batch::Codec;
 use crate::config::{BatchSettings, Format};
-use crate::links::supervise;
+use crate::coordination::supervise;
 use crate::pipeline::encode::{Encoder, SealedGroup, Ticket};
 use crate::record::volume::SiteCounts;
 use crate::ring::Slice;
@@ -51,7 +51,7 @@ pub(crate) struct Done {
     pub group: SealedGroup,
 }
 
-struct Shared {
+struct WorkQueue {
     jobs: ArrayQueue<Job>,
     done: Mutex<BTreeMap<u64, Done>>,
     spare_groups: ArrayQueue<SealedGroup>,
@@ -62,7 +62,7 @@ struct Shared {
 
 /// The batcher's handle to its encoders.
 pub(crate) struct Workers {
-    shared: Arc<Shared>,
+    shared: Arc<WorkQueue>,
     threads: Vec<Thread<Encoder>>,
     /// The encoders of threads that have not been started yet.
     parked: Vec<Encoder>,
@@ -79,7 +79,7 @@ impl Workers {
     pub(crate) fn new(mut encoders: Vec<Encoder>, counters: Arc<Counters>) -> Self {
         let slots = encoders.len().max(1) * SLICES_PER_WORKER;
         let slice_bytes = encoders.first().map_or(0, Encoder::slice_bytes);
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(WorkQueue {
             jobs: ArrayQueue::new(slots),
             done: Mutex::default(),
             spare_groups: ArrayQueue::new(slots),
@@ -183,13 +183,13 @@ impl Drop for Workers {
     }
 }
 
-impl Shared {
+impl WorkQueue {
     fn finish(&self, done: Done) {
         self.done.lock().insert(done.group.ticket.number, done);
     }
 }
 
-fn work(shared: &Shared, encoder: &mut Encoder) {
+fn work(shared: &WorkQueue, encoder: &mut Encoder) {
     // Acquire: pairs with the store in `drop`.
     while !shared.is_stopping.load(Ordering::Acquire) {
         while let Some(group) = shared.spare_groups.pop() {
@@ -211,7 +211,7 @@ fn work(shared: &Shared, encoder: &mut Encoder) {
 /// Encodes a slice. If that fails because of a bug or lack of memory, the records become
 /// placeholders, since their numbers are already assigned. That fallback is retried until it
 /// succeeds.
-fn run(shared: &Shared, encoder: &mut Encoder, job: Job) -> Done {
+fn run(shared: &WorkQueue, encoder: &mut Encoder, job: Job) -> Done {
     let Job { slice, ticket } = job;
     // Unwind safety: the encoder clears its builders at the start of each slice.
     let encoded = catch_unwind(AssertUnwindSafe(|| encoder.encode(&slice, ticket)));

@@ -13,9 +13,9 @@ use std::time::Duration;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use crate::common::ids::Moment;
 use crate::outputs::kafka::broker::Broker;
 use crate::outputs::sasl::{Users, UsersError};
+use crate::primitives::ids::Moment;
 use crate::receiver::options::Options;
 use crate::transport::private_file::Unreadable;
 use crate::transport::tls::{Acceptor, Files, Material, TlsError};

@@ -7,10 +7,10 @@ use std::io::IoSlice;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
 use crate::outputs::kafka::broker::Broker;
 use crate::outputs::kafka::wire::frame;
 use crate::outputs::kafka::wire::frame::FrameError;
+use crate::primitives::ids::Moment;
 use crate::receiver::options::Options;
 use crate::receiver::receive_buffer::ReceiveBuffer;
 use crate::receiver::replies::Replies;

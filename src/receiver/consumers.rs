@@ -7,11 +7,11 @@ use std::path::Path;
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted, Request};
 use crate::outputs::kafka::wire::list_offsets;
 use crate::outputs::kafka::wire::list_offsets::EARLIEST;
+use crate::primitives::ids::Moment;
 use crate::receiver::fetch;
 use crate::receiver::fetch::PositionIndex;
 use crate::receiver::sink::Sink;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use mio::Waker;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sys::mutex::Mutex;
 
 /// Pending requests, and the waker that makes the event loop check them.

@@ -21,11 +21,11 @@ use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token};
 use slab::Slab;
 
-use crate::common::clock::Clock;
-use crate::common::ids::Moment;
-use crate::common::names;
 use crate::outputs::kafka::broker::{Broker, BrokerError};
 use crate::outputs::kafka::wire::frame::FrameError;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
+use crate::primitives::names;
 use crate::receiver::auth::{Authenticator, GuardError};
 use crate::receiver::connection::{Connection, Received, Request};
 use crate::receiver::control::Control;

@@ -120,7 +120,7 @@ pub(super) fn segments(dir: &Path) -> io::Result<Vec<SegmentFile>> {
 mod tests {
     use super::*;
     use crate::batch::Codec;
-    use crate::common::ids::Moment;
+    use crate::primitives::ids::Moment;
     use crate::receiver::partition::{Partition, RollPolicy};
     use crate::receiver::tests::batch_of;
 

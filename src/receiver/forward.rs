@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::HEADER_BYTES;
-use crate::common::ids::Moment;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::pipeline::relay;
-use crate::pipeline::relay::{GivenUp, IngestError, Relay};
+use crate::pipeline::relay::{DropCause, IngestError, Relay};
+use crate::primitives::ids::Moment;
 use crate::receiver::dedupe::DedupeWindow;
 use crate::receiver::options::{Acknowledge, Options};
 use crate::receiver::store::{AppendError, Appended, Incoming};
@@ -114,9 +114,11 @@ impl Forwarder {
     pub(crate) fn answer_for(&self, placed: &Appended) -> Option<Result<(), ErrorCode>> {
         let outcome = self.relay.progress().of(placed.base_offset)?;
         Some(outcome.map_err(|reason| match reason {
-            GivenUp::TooLarge => ErrorCode::MessageTooLarge,
-            GivenUp::Rejected => ErrorCode::InvalidRecord,
-            GivenUp::NoRoom | GivenUp::Damaged | GivenUp::Forgotten => ErrorCode::KafkaStorageError,
+            DropCause::TooLarge => ErrorCode::MessageTooLarge,
+            DropCause::Rejected => ErrorCode::InvalidRecord,
+            DropCause::NoRoom | DropCause::Damaged | DropCause::Forgotten => {
+                ErrorCode::KafkaStorageError
+            }
         }))
     }
 
@@ -131,7 +133,7 @@ impl Forwarder {
     /// sequences of one that was rejected.
     fn was_dropped(&self, number: u64) -> bool {
         match self.relay.progress().of(number) {
-            Some(Err(GivenUp::Damaged)) => true,
+            Some(Err(DropCause::Damaged)) => true,
             // Unless the producer saw the rejection, the same sequences mean a duplicate.
             Some(Err(_)) => self.holds(),
             Some(Ok(())) | None => false,

@@ -54,8 +54,8 @@ use std::time::Duration;
 
 use mio::{Poll, Waker};
 
-use crate::common::clock::Clock;
 use crate::pipeline::relay::{RejectionMode, Relay};
+use crate::primitives::clock::Clock;
 use crate::receiver::auth::Authenticator;
 use crate::receiver::control::Control;
 use crate::receiver::event_loop::EventLoop;

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use crate::batch;
 use crate::batch::HEADER_BYTES;
-use crate::common::ids::Moment;
 use crate::log_files::{Segment, layout};
+use crate::primitives::ids::Moment;
 
 /// When to start a new segment.
 #[derive(Clone, Copy, Debug)]

@@ -9,10 +9,10 @@ use std::io;
 use std::io::{Seek, SeekFrom};
 use std::path::Path;
 
-use crate::common::ids::Moment;
 use crate::log_files;
 use crate::log_files::layout::SegmentFile;
 use crate::log_files::{End, Segment, layout};
+use crate::primitives::ids::Moment;
 use crate::receiver::dedupe::ProducerBatch;
 use crate::receiver::error::StoreError;
 use crate::receiver::partition;

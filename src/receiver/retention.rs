@@ -12,12 +12,12 @@ use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use crate::common::clock::Clock;
-use crate::common::ids::InstanceId;
 use crate::inspect::snapshot::{self, ListedFile};
 use crate::inspect::survey;
 use crate::inspect::survey::Owner;
 use crate::log_files::{Deleted, Found, SegmentReader, layout};
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::InstanceId;
 use crate::receiver::control::Control;
 use crate::receiver::options::Options;
 use crate::receiver::stats;

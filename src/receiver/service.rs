@@ -10,14 +10,14 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
-use crate::common::names;
 use crate::outputs::kafka::broker;
 use crate::outputs::kafka::broker::{Append, Broker, BrokerError, Handled, PartitionReply};
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::EncodeError;
 use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted};
 use crate::outputs::kafka::wire::produce::TopicData;
+use crate::primitives::ids::Moment;
+use crate::primitives::names;
 use crate::receiver::consumers::Consumers;
 use crate::receiver::error::StoreError;
 use crate::receiver::forward::Forwarder;

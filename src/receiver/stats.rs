@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::receiver::warnings::Warnings;
 use crate::stats::SenderStats;
 use crate::stats::health::RecentCounts;

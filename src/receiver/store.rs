@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::batch::Header;
-use crate::common::ids::Moment;
 use crate::log_files;
 use crate::log_files::layout;
 use crate::log_files::layout::TopicPartition;
+use crate::primitives::ids::Moment;
 use crate::receiver::dedupe::{DedupeWindow, ProducerBatch};
 use crate::receiver::error::StoreError;
 use crate::receiver::options::{Options, Sync};

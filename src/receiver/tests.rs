@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use crate::batch;
 use crate::batch::{Builder, Codec, Compressor, Record};
-use crate::common::ids::{BatchIdentity, InstanceId, Moment};
 use crate::inspect::account::Account;
 use crate::log_files::{Found, Segment, SegmentReader, layout};
+use crate::primitives::ids::{BatchIdentity, InstanceId, Moment};
 use crate::receiver::stats::Refusal;
 use crate::receiver::store::{AppendError, Appended, InDoubt, Store};
 use crate::receiver::validate::Validator;
@@ -445,7 +445,7 @@ fn a_decompression_bomb_is_refused() {
 /// Modifies a batch and recomputes its CRC, so that only the modification is invalid.
 fn fix_crc(bytes: &mut [u8], change: impl Fn(&mut [u8])) {
     change(bytes);
-    let crc = crate::common::checksum::crc32c(&bytes[21..]);
+    let crc = crate::primitives::checksum::crc32c(&bytes[21..]);
     bytes[17..21].copy_from_slice(&crc.to_be_bytes());
 }
 

@@ -106,7 +106,7 @@ fn first_record_at(batch: &StoredBatch<'_>, time_ms: i64) -> Option<usize> {
 mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, Record, bind};
-    use crate::common::ids::{BatchIdentity, InstanceId, Moment};
+    use crate::primitives::ids::{BatchIdentity, InstanceId, Moment};
     use crate::receiver::partition::{Partition, RollPolicy};
 
     #[test]

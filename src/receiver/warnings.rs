@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sys::mutex::Mutex;
 
 /// The minimum interval between two warnings of one kind.

@@ -5,8 +5,8 @@
 
 use std::fmt::Write as _;
 
-use crate::common::clock::UtcMillis;
-use crate::common::names::is_reserved;
+use crate::primitives::clock::UtcMillis;
+use crate::primitives::names::is_reserved;
 
 /// Appends the record to `out`, without a line ending. Records of other producers may have no
 /// severity, and attributes without a value.

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-use crate::common::ids::StreamId;
+use crate::primitives::ids::StreamId;
 use crate::record::context::Section;
 use crate::record::redact::Redactor;
 use crate::record::text::Text;

@@ -8,7 +8,7 @@
 //! a array, m map: binary, for contents that JSON cannot represent
 //! ```
 
-use crate::common::names::TYPED_NAME;
+use crate::primitives::names::TYPED_NAME;
 use crate::record::json;
 use crate::record::value::{Fields, FieldsBuf, Value};
 

@@ -1,6 +1,6 @@
 //! Counts records and bytes per call site.
 //!
-//! Each encoder keeps a [`Tally`] and adds it to the shared [`SiteCounts`] after each slice.
+//! Each encoder keeps a [`SiteCounter`] and adds it to the shared [`SiteCounts`] after each slice.
 //! Records with a descriptor are counted exactly. Identifying any other record takes a pass over
 //! its attributes, so a large slice counts only a random sample of those.
 
@@ -112,7 +112,7 @@ impl SiteCounts {
 
 /// One encoder's counts for the current slice.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
+pub(crate) struct SiteCounter {
     shared: Arc<SiteCounts>,
     /// By descriptor index.
     registered: Vec<Volume>,
@@ -127,7 +127,7 @@ pub(crate) struct Tally {
     next_sample: u32,
 }
 
-impl Tally {
+impl SiteCounter {
     pub(crate) fn new(shared: Arc<SiteCounts>) -> Self {
         Self { shared, ..Self::default() }
     }
@@ -209,14 +209,19 @@ fn grow(volumes: &mut Vec<Volume>, index: u16) -> &mut Volume {
 #[cfg(not(miri))]
 mod tests {
     use super::*;
-    use crate::common::ids::StreamId;
+    use crate::primitives::ids::StreamId;
     use crate::record::site::{Descriptor, Dialect, Location};
     use crate::record::{Record, Severity};
 
-    fn count(tally: &mut Tally, ticks: u64, attributes: &[(&str, &[u8])], bytes: usize) {
+    fn count(
+        site_counter: &mut SiteCounter,
+        ticks: u64,
+        attributes: &[(&str, &[u8])],
+        bytes: usize,
+    ) {
         let (severity, stream) = (Severity::Info, StreamId(0));
         let encoded = Record { severity, stream, ticks, key: None, attributes, body: "" }.encoded();
-        tally.count(&encoded, &RecordView::parse(&encoded).unwrap(), bytes);
+        site_counter.count(&encoded, &RecordView::parse(&encoded).unwrap(), bytes);
     }
 
     #[test]
@@ -226,13 +231,13 @@ mod tests {
         let site = Descriptor { dialect, format, arguments: 0, names: &[], location, flags: 0 };
         let index = site.register_in_module(&[], b"shop::db").unwrap().to_bits() as u16;
         let counts = Arc::new(SiteCounts::default());
-        for mut tally in [(); 2].map(|()| Tally::new(counts.clone())) {
+        for mut site_counter in [(); 2].map(|()| SiteCounter::new(counts.clone())) {
             for _slice in 0..2 {
-                (0..3).for_each(|_| tally.count_call(index, 10));
-                count(&mut tally, 0, &[("logger", b"web"), ("template", b"took {}")], 50);
-                count(&mut tally, 0, &[("other", b"")], 1);
-                count(&mut tally, 0, &[], 1);
-                tally.end_slice();
+                (0..3).for_each(|_| site_counter.count_call(index, 10));
+                count(&mut site_counter, 0, &[("logger", b"web"), ("template", b"took {}")], 50);
+                count(&mut site_counter, 0, &[("other", b"")], 1);
+                count(&mut site_counter, 0, &[], 1);
+                site_counter.end_slice();
             }
         }
         let describe = |SiteCount { logger, file, line, template, records, bytes }| {
@@ -248,12 +253,12 @@ mod tests {
     #[test]
     fn sampling_is_fair_to_alternating_sites_and_keeps_the_total() {
         let counts = Arc::new(SiteCounts::default());
-        let mut tally = Tally::new(counts.clone());
+        let mut site_counter = SiteCounter::new(counts.clone());
         for n in 0..64_001 {
             if n % 8_000 == 0 {
-                tally.end_slice();
+                site_counter.end_slice();
             }
-            count(&mut tally, 90 * n, &[("template", [b"a", b"b"][n as usize % 2])], 1);
+            count(&mut site_counter, 90 * n, &[("template", [b"a", b"b"][n as usize % 2])], 1);
         }
         let records = Vec::from_iter(counts.busiest(9).iter().map(|site| site.records));
         assert_eq!(records[0] + records[1], 64_001);
@@ -263,10 +268,10 @@ mod tests {
     #[test]
     fn sites_beyond_the_limit_count_as_unidentified() {
         let counts = Arc::new(SiteCounts::default());
-        let mut tally = Tally::new(counts.clone());
+        let mut site_counter = SiteCounter::new(counts.clone());
         for n in 0..LABELLED_SITES_MAX + 10 {
-            count(&mut tally, 0, &[("template", n.to_string().as_bytes())], 1);
-            tally.end_slice();
+            count(&mut site_counter, 0, &[("template", n.to_string().as_bytes())], 1);
+            site_counter.end_slice();
         }
         assert_eq!(counts.busiest(1), [SiteCount { records: 10, bytes: 10, ..Default::default() }]);
     }

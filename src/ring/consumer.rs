@@ -11,11 +11,11 @@
 use std::mem;
 use std::sync::Arc;
 
-use crate::common::ids::{RingId, SourceId, SourcePosition};
-use crate::ring::arena::{Arena, Route};
+use crate::primitives::ids::{RingId, SourceId, SourcePosition};
+use crate::ring::arena::{Arena, DestinationInfo};
 use crate::ring::layout;
 use crate::ring::layout::{kind, state};
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 use crate::ring::recorder::Dumps;
 pub use crate::ring::slice::Limits;
 use crate::ring::slice::{Damaged, Slice};
@@ -24,7 +24,7 @@ const PAYLOAD: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
 /// Bytes taken from one ring before the next one has its turn.
 const TURN_BYTES: usize = 256 * 1024;
 /// A replaced arena's memory is returned after this many empty polls, which outlast any log call.
-const QUIET_LOOKS: u32 = 1_000;
+const IDLE_POLLS: u32 = 1_000;
 
 /// How far one ring was read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,7 +41,7 @@ struct ReadState {
 /// These records are accepted, so the statistics must include them while a full spool keeps them in
 /// the ring (I2). Counting resumes where it stopped, so each frame is visited once.
 #[derive(Clone, Copy, Debug, Default)]
-struct Ahead {
+struct BacklogCount {
     /// The read position from which `records` were counted.
     from: u64,
     /// The position and chunk at which counting resumes.
@@ -50,9 +50,9 @@ struct Ahead {
 }
 
 /// A replaced arena. New log calls do not use it, but calls in progress may.
-struct Former {
+struct ReplacedArena {
     consumer: Consumer,
-    quiet_looks: u32,
+    idle_polls: u32,
 }
 
 /// The read state of one destination.
@@ -60,7 +60,7 @@ struct Former {
 struct Reader {
     reads: Vec<ReadState>,
     /// The count of undrained records in each ring.
-    ahead: Vec<Ahead>,
+    ahead: Vec<BacklogCount>,
     /// The ring that is drained first next time.
     turn: u32,
     /// The tail of each ring at the last [`Consumer::mark`].
@@ -80,7 +80,7 @@ pub struct Consumer {
     /// positions, so an interrupted recovery gives each record the same number again.
     is_live: bool,
     /// Replaced arenas that calls in progress may still write to.
-    former: Vec<Former>,
+    replaced: Vec<ReplacedArena>,
     /// The highest position that a spool may have stored for the recorders of those.
     recorder_start: u64,
 }
@@ -88,14 +88,15 @@ pub struct Consumer {
 impl Consumer {
     /// Creates the consumer of this process's own arena. There must be only one.
     pub fn new(arena: Arc<Arena>) -> Self {
-        let (reader, others) = (Reader::default(), vec![Reader::default(); arena.routes().len()]);
+        let (reader, others) =
+            (Reader::default(), vec![Reader::default(); arena.destination_infos().len()]);
         Self {
             arena,
             destination: 0,
             reader,
             others,
             is_live: true,
-            former: Vec::new(),
+            replaced: Vec::new(),
             recorder_start: 0,
         }
     }
@@ -137,7 +138,7 @@ impl Consumer {
         mem::swap(&mut self.reader, &mut self.others[self.destination]);
         mem::swap(&mut self.reader, &mut self.others[destination]);
         self.destination = destination;
-        self.former.iter_mut().for_each(|former| former.consumer.select(destination));
+        self.replaced.iter_mut().for_each(|replaced| replaced.consumer.select(destination));
     }
 
     fn readers(&mut self) -> impl Iterator<Item = &mut Reader> {
@@ -145,8 +146,8 @@ impl Consumer {
     }
 
     /// The destination's filter, if it may get only some of the records.
-    fn filter(&self) -> Option<&Route> {
-        self.arena.routes().get(self.destination).filter(|_| self.arena.is_shared())
+    fn filter(&self) -> Option<&DestinationInfo> {
+        self.arena.destination_infos().get(self.destination).filter(|_| self.arena.is_shared())
     }
 
     /// Returns the arena that is being read.
@@ -158,9 +159,9 @@ impl Consumer {
     pub fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
         // Replaced arenas are drained first, and this one only up to its current tails, so that
         // each thread's records stay in order.
-        let tails = (!self.former.is_empty()).then(|| self.tails());
+        let tails = (!self.replaced.is_empty()).then(|| self.tails());
         // Dumps come before the rings, so that a backlog does not keep their buffers from threads.
-        self.former.iter_mut().any(|former| former.drain(slice, limits))
+        self.replaced.iter_mut().any(|replaced| replaced.drain(slice, limits))
             || self.reader.dumps.drain(self.arena.recorder(), self.destination, slice, limits)
             || self.drain_below(slice, limits, tails.as_deref())
     }
@@ -200,9 +201,9 @@ impl Consumer {
                     slice.truncate(known);
                     drained = Err(Damaged);
                 }
-                if let Some(route) = self.filter() {
+                if let Some(destination_info) = self.filter() {
                     let copied_bytes = slice.bytes();
-                    slice.select(known, route);
+                    slice.select(known, destination_info);
                     skipped_bytes += copied_bytes - slice.bytes();
                 }
                 if drained.is_err() {
@@ -290,7 +291,7 @@ impl Consumer {
     pub fn mark(&mut self) {
         self.reader.mark = self.tails();
         self.reader.dumps.mark(self.arena.recorder());
-        self.former.iter_mut().for_each(Former::mark);
+        self.replaced.iter_mut().for_each(ReplacedArena::mark);
     }
 
     /// Whether everything that was published at the last mark was drained, or is lost.
@@ -298,7 +299,7 @@ impl Consumer {
         let mut marked = self.reader.reads.iter().zip(&self.reader.mark);
         (self.arena.is_lost() || marked.all(|(read, tail)| read.position >= *tail))
             && self.reader.dumps.has_reached_mark()
-            && self.former.iter().all(Former::has_reached_mark)
+            && self.replaced.iter().all(ReplacedArena::has_reached_mark)
     }
 
     /// Whether every published record was drained.
@@ -311,14 +312,14 @@ impl Consumer {
     /// damage.
     pub fn waiting_records(&mut self) -> u64 {
         self.grow();
-        self.reader.ahead.resize(self.reader.reads.len(), Ahead::default());
+        self.reader.ahead.resize(self.reader.reads.len(), BacklogCount::default());
         let mut waiting = 0;
         for index in 0..self.reader.reads.len() {
             let (read, mut ahead) = (self.reader.reads[index], self.reader.ahead[index]);
             // With no records counted, the ring may have been freed and reused, so the count
             // restarts.
             if ahead.from != read.position || ahead.records == 0 {
-                ahead = Ahead { from: read.position, next: read, records: 0 };
+                ahead = BacklogCount { from: read.position, next: read, records: 0 };
             }
             // Damage only ends the count here. It is reported when the ring is drained.
             let _ends_there = self.count_on(RingId(index as u32), &mut ahead);
@@ -360,7 +361,7 @@ impl Consumer {
         self.arena.all_progress().for_each(|progress| progress.store_numbered(0));
         next.count_refused_as(&self.arena);
         self.replace_lost_arena(next);
-        self.former.push(Former { consumer, quiet_looks: 0 });
+        self.replaced.push(ReplacedArena { consumer, idle_polls: 0 });
     }
 
     fn tails(&mut self) -> Vec<u64> {
@@ -421,7 +422,7 @@ impl Consumer {
         slice.bytes[start..start + layout::FRAME_HEAD_BYTES].copy_from_slice(&head);
         let padded = start + layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
         slice.bytes.resize(padded, 0);
-        slice.note_record(start);
+        slice.count_record(start);
         Ok(())
     }
 
@@ -527,7 +528,7 @@ impl Consumer {
         if owner == u64::from(ring.0) { Ok((index, ordinal)) } else { Err(Damaged) }
     }
 
-    fn count_on(&self, ring: RingId, ahead: &mut Ahead) -> Result<(), Damaged> {
+    fn count_on(&self, ring: RingId, ahead: &mut BacklogCount) -> Result<(), Damaged> {
         let tail = self.arena.ring_word(ring, layout::RING_TAIL_AT).load_acquire();
         while ahead.next.position < tail {
             let position = ahead.next.position;
@@ -543,7 +544,9 @@ impl Consumer {
             match part {
                 kind::WHOLE | kind::FIRST => {
                     let head = self.arena.memory().word(at + layout::FRAME_HEAD_BYTES);
-                    let is_selected = |route: &Route| route.selects(head.load_own().to_le());
+                    let is_selected = |destination_info: &DestinationInfo| {
+                        destination_info.selects(head.load_own().to_le())
+                    };
                     ahead.records += u64::from(bytes == 0 || self.filter().is_none_or(is_selected));
                 }
                 kind::MIDDLE | kind::LAST | kind::PAD => {}
@@ -593,14 +596,14 @@ impl Consumer {
         word(layout::RING_TAIL_AT).store_release(position);
         // This comes last, because a thread may claim the entry immediately.
         word(layout::RING_STATE_AT).store_release(state::FREE);
-        self.arena.note_freed_ring();
+        self.arena.on_ring_freed();
         for read in self.readers().filter_map(|it| it.reads.get_mut(ring.0 as usize)) {
             *read = ReadState { position, chunk: None, sealed: position };
         }
     }
 }
 
-impl Former {
+impl ReplacedArena {
     /// Appends published records to `slice` up to `limits`. Returns true if more are waiting.
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
         let before = slice.records();
@@ -609,9 +612,9 @@ impl Former {
         // commit.
         self.consumer.release_read();
         self.consumer.reclaim_closed();
-        self.quiet_looks =
-            if slice.records() > before { 0 } else { QUIET_LOOKS.min(self.quiet_looks + 1) };
-        if self.quiet_looks == QUIET_LOOKS {
+        self.idle_polls =
+            if slice.records() > before { 0 } else { IDLE_POLLS.min(self.idle_polls + 1) };
+        if self.idle_polls == IDLE_POLLS {
             self.consumer.arena.cool_down(0);
         }
         more
@@ -636,7 +639,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::common::ids::{InstanceId, StreamId};
+    use crate::primitives::ids::{InstanceId, StreamId};
     use crate::record::{Record, Severity};
     use crate::ring::{Options, Producer, Refusal};
     use crate::sys::mapping::Mapping;
@@ -674,7 +677,7 @@ mod tests {
         assert!(!consumer.drain(&mut slice, ALL));
         assert!(consumer.has_reached_mark());
         assert_eq!(slice.records(), 3);
-        for _ in 0..QUIET_LOOKS {
+        for _ in 0..IDLE_POLLS {
             consumer.drain(&mut slice, ALL);
         }
         log(&mut slow, b"one that took very long");

@@ -7,9 +7,9 @@
 //! | the flight recorder's buffers, if it is on
 //! ```
 
-pub(crate) use crate::common::ids::STREAMS_MAX;
-use crate::common::ids::{DESTINATIONS_MAX, InstanceId, RingId};
-use crate::common::names::TOPIC_BYTES_MAX;
+pub(crate) use crate::primitives::ids::STREAMS_MAX;
+use crate::primitives::ids::{DESTINATIONS_MAX, InstanceId, RingId};
+use crate::primitives::names::TOPIC_BYTES_MAX;
 use crate::record::site::TABLE_BYTES_MAX;
 use crate::sys::file_id::FileId;
 

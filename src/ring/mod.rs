@@ -31,7 +31,7 @@ pub(crate) mod registry;
 pub(crate) mod slice;
 
 pub use arena::{Arena, Options};
-pub(crate) use arena::{Route, StreamSet, Streams};
+pub(crate) use arena::{DestinationInfo, StreamSet, Streams};
 pub use consumer::Consumer;
 pub use producer::Producer;
 pub(crate) use producer::Refusal;

@@ -5,7 +5,7 @@
 //!
 //! The pool is in private memory, because recovery only reads an arena.
 
-use crate::common::sync::{AtomicU32, AtomicU64, Ordering};
+use crate::primitives::sync::{AtomicU32, AtomicU64, Ordering};
 use crate::ring::layout;
 use crate::sys::prefetch;
 

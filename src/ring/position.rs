@@ -5,10 +5,10 @@
 use std::sync::atomic;
 
 #[cfg(all(test, loom))]
-use crate::common::sync;
+use crate::primitives::sync;
 
 /// An atomic `u64`, from std in a mapping or from loom in tests.
-pub(crate) trait Word {
+pub(crate) trait SingleWriterAtomic {
     /// Loads with acquire ordering.
     fn load_acquire(&self) -> u64;
     /// Loads without ordering: for the word's only writer, which reads its own stores.
@@ -19,7 +19,7 @@ pub(crate) trait Word {
 
 macro_rules! word {
     ($atomic:ty, $ordering:ty) => {
-        impl Word for $atomic {
+        impl SingleWriterAtomic for $atomic {
             #[inline(always)]
             fn load_acquire(&self) -> u64 {
                 // Pairs with `store_release` by the word's only writer.

@@ -8,11 +8,11 @@ use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use crate::common::ids::{RingId, SourcePosition, StreamId};
+use crate::primitives::ids::{RingId, SourcePosition, StreamId};
 use crate::record;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Record, context};
-use crate::ring::arena::Route;
+use crate::ring::arena::DestinationInfo;
 use crate::ring::layout;
 use crate::ring::layout::kind;
 
@@ -84,9 +84,9 @@ impl Slice {
         }
     }
 
-    /// Of the records that were appended since `known`, keeps those that `route` selects, and
-    /// clears their [`StreamId::BELOW_LEVEL`].
-    pub(super) fn select(&mut self, known: (usize, u32), route: &Route) {
+    /// Of the records that were appended since `known`, keeps those that `destination_info`
+    /// selects, and clears their [`StreamId::BELOW_LEVEL`].
+    pub(super) fn select(&mut self, known: (usize, u32), destination_info: &DestinationInfo) {
         let (mut at, mut end, mut records) = (known.0, known.0, known.1);
         while let Some(head) = self.bytes[at..].first_chunk() {
             let (_, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
@@ -95,7 +95,7 @@ impl Slice {
             let is_selected = self.bytes[record..next].first_chunk_mut().is_none_or(|head| {
                 let word = u64::from_le_bytes(*head);
                 *head = (word & !(u64::from(StreamId::BELOW_LEVEL) << 16)).to_le_bytes();
-                route.selects(word)
+                destination_info.selects(word)
             });
             if is_selected {
                 if end < at {
@@ -131,7 +131,7 @@ impl Slice {
             let frame = layout::FRAME_HEAD_BYTES.saturating_add(layout::aligned(bytes));
             match kind {
                 kind::WHOLE if frame <= rest.len() => {
-                    self.note_record(at);
+                    self.count_record(at);
                     at += frame;
                 }
                 kind::PAD if frame <= rest.len() => {
@@ -181,13 +181,13 @@ impl Slice {
             let head = layout::frame_head(kind::WHOLE, bytes).to_le_bytes();
             self.bytes[start..start + head.len()].copy_from_slice(&head);
             self.bytes.resize(start + head.len() + layout::aligned(bytes), 0);
-            self.note_record(start);
+            self.count_record(start);
         }
         Ok(frames.len() - rest.len())
     }
 
     /// Counts the record of the whole frame at `at`, and remembers the first one's time.
-    pub(super) fn note_record(&mut self, at: usize) {
+    pub(super) fn count_record(&mut self, at: usize) {
         self.records += 1;
         if self.oldest_ticks.is_none() {
             self.oldest_ticks = ticks_of(&self.bytes[at + layout::FRAME_HEAD_BYTES..]);

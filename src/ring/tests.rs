@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use crate::common::ids::{InstanceId, SourcePosition, StreamId};
+use crate::primitives::ids::{InstanceId, SourcePosition, StreamId};
 use crate::record::{Record, RecordView, Severity};
 use crate::ring::consumer::Limits;
 use crate::ring::{Arena, Consumer, Options, Producer, Refusal, Registry, Slice};
@@ -215,7 +215,7 @@ fn a_chunk_that_is_full_to_its_last_byte_is_not_freed_before_its_producer_has_le
 #[test]
 fn a_link_ahead_does_not_free_the_chunk_that_is_still_written() {
     use crate::ring::layout;
-    use crate::ring::position::Word;
+    use crate::ring::position::SingleWriterAtomic;
     let arena = arena(512 << 10, 4, 0);
     let mut producer = Producer::claim(arena.clone()).unwrap();
     let mut consumer = Consumer::new(arena.clone());
@@ -380,7 +380,7 @@ fn an_interrupted_adoption_takes_the_records_in_the_order_of_one_that_was_not() 
 #[test]
 fn damage_in_one_ring_is_counted_and_the_others_are_read() {
     use crate::ring::layout;
-    use crate::ring::position::Word;
+    use crate::ring::position::SingleWriterAtomic;
     let arena = arena(1 << 20, 2, 0);
     let mut damaged = Producer::claim(arena.clone()).unwrap();
     let mut sound = Producer::claim(arena.clone()).unwrap();
@@ -437,7 +437,7 @@ fn with_a_large_reserve_every_thread_moves_on_too() {
 #[test]
 fn a_chain_that_leads_back_is_not_followed_for_ever() {
     use crate::ring::layout;
-    use crate::ring::position::Word;
+    use crate::ring::position::SingleWriterAtomic;
     let arena = arena(1 << 20, 2, 0);
     let mut producer = Producer::claim(arena.clone()).unwrap();
     (0..10).for_each(|_| producer.push(&info(&[b'x'; 9_000])).unwrap());
@@ -581,21 +581,24 @@ proptest! {
 /// Three destinations read, commit and crash at their own pace, while threads come and go.
 #[test]
 fn each_destination_of_a_shared_arena_gets_its_records_once() {
-    use crate::ring::Route;
+    use crate::ring::DestinationInfo;
     let levels = [None, Some(Severity::Debug), Some(Severity::Error)];
-    let routes = Vec::from_iter((0..).zip(levels).map(|(index, level)| Route {
-        instance: InstanceId([index; 16]),
-        name: format!("name-{index}"),
-        topic: format!("topic-{index}"),
-        level,
-        redact: level.map(|level| level.to_string()),
-    }));
+    let destination_infos =
+        Vec::from_iter((0..).zip(levels).map(|(index, level)| DestinationInfo {
+            instance: InstanceId([index; 16]),
+            name: format!("name-{index}"),
+            topic: format!("topic-{index}"),
+            level,
+            redact: level.map(|level| level.to_string()),
+        }));
     let options =
         Options { bytes: 1 << 19, threads_max: 4, reserve_percent: 0, record_bytes_max: 1 << 16 };
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("arena");
-    let arena =
-        Arc::new(Arena::create_for(&routes, 0, &options, |it| Mapping::create(&path, it)).unwrap());
+    let arena = Arc::new(
+        Arena::create_for(&destination_infos, 0, &options, |it| Mapping::create(&path, it))
+            .unwrap(),
+    );
     let (mut consumer, mut producer) = (Consumer::new(arena.clone()), None);
     let (mut expected, mut found) = ([const { Vec::new() }; 3], [const { Vec::new() }; 3]);
     let take = |consumer: &mut Consumer, records, found: &mut Vec<u64>| {
@@ -628,7 +631,7 @@ fn each_destination_of_a_shared_arena_gets_its_records_once() {
     }
     for index in [1, 0, 2] {
         let orphan = Arc::new(Arena::open(Mapping::open(&path).unwrap(), &options).unwrap());
-        assert_eq!(orphan.routes(), routes);
+        assert_eq!(orphan.destination_infos(), destination_infos);
         take(&mut Consumer::adopt_for(orphan, index, &[]), u32::MAX, &mut found[index]);
         found[index].sort_unstable();
         assert!(expected[index].len() > 1_000, "space was reused");

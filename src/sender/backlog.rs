@@ -9,12 +9,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::{InstanceId, Moment};
-use crate::common::loss::{Cause, Loss};
-use crate::common::sort::{CollectTree, Sort};
 use crate::config::{Settings, SpoolOrder};
-use crate::links::handover::{Handover, Source};
+use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::outputs::session::Routing;
+use crate::primitives::ids::{InstanceId, Moment};
+use crate::primitives::loss::{Cause, Loss};
+use crate::primitives::sort::{CollectTree, Sort};
 use crate::sender::batch::Selection;
 use crate::spool::send_log::{EntryId, SavedBatch};
 use crate::spool::{
@@ -70,7 +70,7 @@ struct Cursor {
 }
 
 enum State {
-    Open(Box<Source>),
+    Open(Box<SpoolHandle>),
     /// Closed to stay within `adoption.slots_max`. Its queues keep their place in the order, and it
     /// is *recalled* (adopted again) when a router needs them.
     Parked {
@@ -96,7 +96,7 @@ struct Spool {
 }
 
 impl Spool {
-    fn new(source: Source, now: Moment) -> Self {
+    fn new(source: SpoolHandle, now: Moment) -> Self {
         Self {
             instance: source.slot.instance(),
             state: State::Open(Box::new(source)),
@@ -109,11 +109,11 @@ impl Spool {
         }
     }
 
-    fn source(&mut self) -> Option<&mut Source> {
+    fn source(&mut self) -> Option<&mut SpoolHandle> {
         if let State::Open(source) = &mut self.state { Some(source) } else { None }
     }
 
-    fn into_source(self) -> Option<Source> {
+    fn into_source(self) -> Option<SpoolHandle> {
         if let State::Open(source) = self.state { Some(*source) } else { None }
     }
 
@@ -179,7 +179,7 @@ struct FreshFirst {
 
 pub(super) struct Backlog {
     spools: BTreeMap<SpoolId, Spool>,
-    handover: Arc<Handover>,
+    mailbox: Arc<Mailbox>,
     counters: Arc<Counters>,
     queueing: Queueing,
     slots_max: usize,
@@ -198,9 +198,9 @@ pub(super) struct Backlog {
 /// The set of spools.
 impl Backlog {
     pub(super) fn new(
-        mut own: Source,
+        mut own: SpoolHandle,
         settings: &Settings,
-        (handover, counters): (Arc<Handover>, Arc<Counters>),
+        (mailbox, counters): (Arc<Mailbox>, Arc<Counters>),
         tracks_batches: bool,
     ) -> Self {
         let queueing = match settings.target.scheme {
@@ -213,7 +213,7 @@ impl Backlog {
         let fresh_first = FreshFirst { share, owed: 0, marks: [0; 2], marked_at: now };
         Self {
             spools: [(OWN, Spool { is_restored: true, ..Spool::new(own, now) })].into(),
-            handover,
+            mailbox,
             counters,
             queueing,
             slots_max: settings.spool.adoption_slots_max as usize,
@@ -230,8 +230,8 @@ impl Backlog {
     /// Takes over adopted spools and indexes new frames. Returns true if there is more to index.
     pub(super) fn refresh(&mut self, now: Moment) -> bool {
         (self.now, self.is_unavailable) = (now, false);
-        self.handover.take().into_iter().for_each(|source| self.adopt(source));
-        let gone = std::mem::take(&mut self.handover.parking().gone);
+        self.mailbox.take().into_iter().for_each(|source| self.adopt(source));
+        let gone = std::mem::take(&mut self.mailbox.parking().gone);
         self.spools.retain(|_, it| it.source().is_some() || !gone.contains(&it.instance));
         let mut has_more = false;
         for id in self.open_spools() {
@@ -265,7 +265,7 @@ impl Backlog {
         has_more
     }
 
-    fn adopt(&mut self, mut source: Source) {
+    fn adopt(&mut self, mut source: SpoolHandle) {
         source.reader.configure(self.queueing, false);
         let instance = source.slot.instance();
         if let Some(parked) = self.spools.values_mut().find(|it| it.instance == instance) {
@@ -303,14 +303,14 @@ impl Backlog {
     /// there is room. Returns false if an orphan is waiting and no spool can be parked now or
     /// later.
     pub(super) fn rotate(&mut self, mut compact: impl FnMut(&mut Reader)) -> bool {
-        if !self.handover.parking().wants_slot {
-            if self.handover.adoption_done() {
-                let room = self.slots_max.saturating_sub(self.handover.adopted_slots());
+        if !self.mailbox.parking().wants_slot {
+            if self.mailbox.adoption_done() {
+                let room = self.slots_max.saturating_sub(self.mailbox.adopted_slots());
                 self.recall(room, |_, _| true);
             }
             return true;
         }
-        if self.handover.adopted_slots() < self.slots_max {
+        if self.mailbox.adopted_slots() < self.slots_max {
             return true;
         }
         let now = self.now;
@@ -318,7 +318,7 @@ impl Backlog {
             .map(|(_, spool)| spool)
             .filter(|it| it.claims.is_empty() && matches!(it.state, State::Open(_)))
             .collect();
-        let has_candidates = !unclaimed.is_empty() || self.handover.has_adopted();
+        let has_candidates = !unclaimed.is_empty() || self.mailbox.has_adopted();
         let is_idle = |it: &Spool| {
             it.used_at.is_none_or(|at| now.since(at) >= PARK_AFTER) || it.queues().is_empty()
         };
@@ -331,9 +331,9 @@ impl Backlog {
             compact(&mut source.reader);
             let queues = source.reader.queues().map(|(key, it)| (key.clone(), it)).collect_tree();
             let totals = Box::new(source.reader.totals());
-            self.handover.parking().parked.insert(spool.instance);
+            self.mailbox.parking().parked.insert(spool.instance);
             spool.state = State::Parked { queues, totals, is_recalled: false };
-            self.handover.note_adopted_removed();
+            self.mailbox.on_adopted_closed();
         }
         true
     }
@@ -361,15 +361,15 @@ impl Backlog {
             if let State::Parked { is_recalled, .. } = &mut spool.state
                 && !std::mem::replace(is_recalled, true)
             {
-                self.handover.parking().recalled.push(spool.instance);
-                self.handover.wake_adopter();
+                self.mailbox.parking().recalled.push(spool.instance);
+                self.mailbox.wake_adopter();
             }
         }
     }
 
     /// Removes and returns the fully resolved adopted spools. With `keeps_losses`, those with lost
     /// records stay.
-    pub(super) fn take_drained(&mut self, keeps_losses: bool) -> Vec<Source> {
+    pub(super) fn take_drained(&mut self, keeps_losses: bool) -> Vec<SpoolHandle> {
         let is_drained = |_: &SpoolId, spool: &mut Spool| {
             let is_needed = !spool.claims.is_empty() || keeps_losses && spool.has_losses;
             !is_needed && spool.source().is_some_and(|it| it.reader.is_drained())
@@ -393,7 +393,7 @@ impl Backlog {
         open.map(|(id, _)| *id).collect()
     }
 
-    pub(super) fn source(&mut self, spool: SpoolId) -> Option<&mut Source> {
+    pub(super) fn source(&mut self, spool: SpoolId) -> Option<&mut SpoolHandle> {
         self.spools.get_mut(&spool)?.source()
     }
 
@@ -409,11 +409,11 @@ impl Backlog {
         }
     }
 
-    pub(super) fn own(&mut self) -> &mut Source {
+    pub(super) fn own(&mut self) -> &mut SpoolHandle {
         self.source(OWN).expect("our own spool is never parked or removed")
     }
 
-    pub(super) fn into_own(mut self) -> Option<Source> {
+    pub(super) fn into_own(mut self) -> Option<SpoolHandle> {
         self.spools.remove(&OWN)?.into_source()
     }
 

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use crate::batch::HEADER_BYTES;
-use crate::common::ids::{LaneId, Moment};
 use crate::config::{Settings, SpoolOrder};
 use crate::outputs::session::{Answer, Offer, RetryHint, Room, Scope, SequenceError};
+use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::backlog::{self, Position};
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Batch, Encoding, Selection};
@@ -434,7 +434,7 @@ impl BalancedRouter {
         pending: &mut PendingBatch,
         is_sample: bool,
     ) -> Option<(Payload, bool)> {
-        let limit = cx.placement.batch_bytes_max(&pending.batch.selection.queue.topic);
+        let limit = cx.topic_metadata.batch_bytes_max(&pending.batch.selection.queue.topic);
         let parts = (HEADER_BYTES + pending.entry.body_bytes as usize).div_ceil(limit.max(1));
         let is_first = pending.batch.attempts == 0;
         if !cx.settings.target.scheme.is_numbered

@@ -10,10 +10,10 @@ use std::io::IoSlice;
 
 use thiserror::Error;
 
-use crate::common::ids::Moment;
 use crate::outputs::session;
 use crate::outputs::session::{Broken, Event, Offer, Room, Session};
 use crate::outputs::transmit::Transmit;
+use crate::primitives::ids::Moment;
 use crate::sender::encoders::{Encoders, JobHandle};
 use crate::sender::load_balancer::Target;
 use crate::sender::payload::Payload;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::{self, Header};
-use crate::common::ids::{LaneId, Moment};
 use crate::config::Settings;
-use crate::links::placement::Placement;
+use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::session::{Answer, Offer, Outgoing, Retriable, RetryHint};
+use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::backlog::{Backlog, OWN};
 use crate::sender::batch::{Batch, Selection, Sent};
 use crate::sender::events::ServerError;
@@ -58,7 +58,7 @@ pub(super) struct Context {
     pub(super) pool: ConnectionPool,
     pub(super) backlog: Backlog,
     pub(super) payloads: PayloadBuilder,
-    pub(super) placement: Arc<Placement>,
+    pub(super) topic_metadata: Arc<TopicMetadata>,
     pub(super) rejection_mode: RejectionMode,
     /// Outcomes and the latest error of each topic, until the event loop takes them.
     pub(super) settlements: Vec<Settlement>,
@@ -105,12 +105,12 @@ impl Context {
 
     /// The largest batch that a topic is expected to accept.
     pub(super) fn bytes_max(&self, topic: &str) -> usize {
-        self.placement.batch_bytes_max(topic).min(self.settings.batch.bytes_max as usize)
+        self.topic_metadata.batch_bytes_max(topic).min(self.settings.batch.bytes_max as usize)
     }
 
     /// Lowers a topic's size limit after it has rejected a batch of `bytes` as too large.
     pub(super) fn learn_limit(&mut self, topic: &str, bytes: usize) {
-        self.placement.learn_refused_bytes(topic, bytes);
+        self.topic_metadata.learn_refused_bytes(topic, bytes);
         self.limited_at.get_or_insert(self.now);
     }
 

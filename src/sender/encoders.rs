@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Weak};
 
-use crate::common::own_thread;
 use crate::outputs::transmit::{Encoded, Job};
+use crate::primitives::own_thread;
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::signals;
 use crate::sys::thread::Thread;

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::common::event::Event;
-use crate::common::ids::Moment;
-use crate::common::loss::Loss;
-use crate::links::notifier::Notifier;
+use crate::coordination::notifier::Notifier;
+use crate::primitives::event::Event;
+use crate::primitives::ids::Moment;
+use crate::primitives::loss::Loss;
 use crate::stats::ReceiverStats;
 
 /// Within this interval, a topic emits at most [`ERRORS_MAX`] distinct errors, each once.
@@ -93,7 +93,7 @@ impl EventEmitter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::event::EventCallback;
+    use crate::primitives::event::EventCallback;
     use std::sync::{Arc, mpsc};
 
     #[test]

@@ -5,8 +5,8 @@
 
 use std::io;
 
-use crate::common::ids::EndpointId;
 use crate::config::{Discovery, Settings};
+use crate::primitives::ids::EndpointId;
 use crate::sender::load_balancer;
 #[cfg(feature = "srv")]
 use crate::transport::discovery::SrvSource;
@@ -182,8 +182,8 @@ fn source(settings: &Settings) -> io::Result<Option<Box<dyn Source>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::ids::Moment;
     use crate::config::Config;
+    use crate::primitives::ids::Moment;
     use crate::sender::load_balancer::LoadBalancer;
     use crate::transport::Poller;
     use std::time::Duration;

@@ -68,16 +68,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::{RecordView, Unpacked};
-use crate::common::ids::{LaneId, Moment};
-use crate::common::loss;
 use crate::config::Settings;
-use crate::links::gate::Gate;
-use crate::links::handover::{Handover, Moved, Source};
-use crate::links::notifier::Notifier;
-use crate::links::placement::Placement;
-use crate::links::topic_loads::TopicLoads;
+use crate::coordination::flush_tracker::FlushTracker;
+use crate::coordination::mailbox::{Mailbox, SlotLocation, SpoolHandle};
+use crate::coordination::notifier::Notifier;
+use crate::coordination::topic_loads::TopicLoads;
+use crate::coordination::topic_metadata::TopicMetadata;
+use crate::primitives::ids::{LaneId, Moment};
+use crate::primitives::loss;
 use crate::ring::Arena;
-use crate::slots::Roots;
+use crate::slots::SlotDirs;
 use crate::spool::{DropReason, Resolution, ResolvedWatermark};
 use crate::stats::blocked::SenderSnapshot;
 use crate::stats::refusal_reports::Fate;
@@ -115,10 +115,10 @@ const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 /// The arguments of [`Sender::new`].
 pub(crate) struct Parts {
     /// The spool of this process.
-    pub own: Source,
+    pub own: SpoolHandle,
     /// The rings of this process, and this destination's index in them. A relay has none.
     pub arena: Option<(Arc<Arena>, usize)>,
-    pub placement: Arc<Placement>,
+    pub topic_metadata: Arc<TopicMetadata>,
     pub settings: Arc<Settings>,
     pub runtime: Box<dyn Runtime>,
     /// Wakes the sender.
@@ -128,9 +128,9 @@ pub(crate) struct Parts {
     /// TLS roots and client credentials.
     pub credentials: CredentialReloader,
     /// Tracks pending flush requests.
-    pub gate: Arc<Gate>,
+    pub flush_tracker: Arc<FlushTracker>,
     /// Carries flags and adopted spools from the other pipeline threads.
-    pub handover: Arc<Handover>,
+    pub mailbox: Arc<Mailbox>,
     pub counters: Arc<Counters>,
     pub notifier: Notifier,
     pub rejection_mode: RejectionMode,
@@ -146,8 +146,8 @@ pub(crate) struct Sender {
     compactor: Compactor,
     dead_letters: DeadLetters,
     arena: Option<(Arc<Arena>, usize)>,
-    gate: Arc<Gate>,
-    handover: Arc<Handover>,
+    flush_tracker: Arc<FlushTracker>,
+    mailbox: Arc<Mailbox>,
     counters: Arc<Counters>,
     events: EventEmitter,
     /// Whether all orphaned spools that existed at startup have been handed to the sender.
@@ -165,15 +165,17 @@ pub(crate) struct Sender {
 
 impl Sender {
     pub(crate) fn new(parts: Parts) -> Self {
-        let Parts { mut own, arena, placement, settings, runtime, credentials, .. } = parts;
-        let Parts { gate, handover, counters, notifier, rejection_mode, waker, seed, .. } = parts;
+        let Parts { mut own, arena, topic_metadata, settings, runtime, credentials, .. } = parts;
+        let Parts {
+            flush_tracker, mailbox, counters, notifier, rejection_mode, waker, seed, ..
+        } = parts;
         own.reader.set_created_ms(runtime.wall_ms());
         let dead_letters =
             DeadLetters::new(own.slot.application_dir(), settings.spool.dead_letters_bytes_max);
-        let links = (Arc::clone(&handover), Arc::clone(&counters));
+        let links = (Arc::clone(&mailbox), Arc::clone(&counters));
         let cx = Context {
             now: runtime.now(),
-            backlog: Backlog::new(own, &settings, links, gate.is_watched()),
+            backlog: Backlog::new(own, &settings, links, flush_tracker.is_watched()),
             pool: ConnectionPool::new(
                 settings.clone(),
                 runtime,
@@ -184,7 +186,7 @@ impl Sender {
             ),
             settings: Arc::clone(&settings),
             payloads: PayloadBuilder::default(),
-            placement,
+            topic_metadata,
             rejection_mode,
             settlements: Vec::new(),
             errors: BTreeMap::new(),
@@ -201,8 +203,8 @@ impl Sender {
             compactor: Compactor::default(),
             dead_letters,
             arena,
-            gate,
-            handover,
+            flush_tracker,
+            mailbox,
             counters,
             events: EventEmitter::new(notifier),
             is_adoption_done: false,
@@ -228,7 +230,7 @@ impl Sender {
             self.cx.backlog.restart();
         }
         self.cx.pool.start(self.cx.now);
-        while !self.handover.sender_stops() {
+        while !self.mailbox.sender_stops() {
             if self.step().is_err() {
                 // The poller has failed for lack of memory.
                 std::thread::sleep(FAILURE_PAUSE);
@@ -242,7 +244,7 @@ impl Sender {
     }
 
     /// Returns the spool of this process, after the thread has ended.
-    pub(crate) fn into_own(self) -> Option<Source> {
+    pub(crate) fn into_own(self) -> Option<SpoolHandle> {
         self.cx.backlog.into_own()
     }
 
@@ -251,14 +253,14 @@ impl Sender {
         let now = self.cx.pool.now();
         (self.cx.now, self.cx.wake_at) = (now, None);
         // Read before the spools are taken, so that this round's statistics include them all.
-        self.is_adoption_done |= self.handover.adoption_done();
+        self.is_adoption_done |= self.mailbox.adoption_done();
         self.awaits_adoption &= !self.is_adoption_done;
         let has_more = self.cx.backlog.refresh(now);
-        if self.handover.take_space_wanted() {
+        if self.mailbox.take_eviction_request() {
             self.router.release_unsent(&mut self.cx);
             quota::make_space(&mut self.cx.backlog);
             // The batcher asks again if it still has no room.
-            self.handover.take_space_wanted();
+            self.mailbox.take_eviction_request();
         }
         self.cx.pool.maintain(now);
         self.take_lost();
@@ -391,14 +393,14 @@ impl Sender {
             self.events.emit_error(self.cx.now, topic, error);
         }
         if let Some(change) = self.cx.cluster_change.take() {
-            self.counters.note_cluster_change(change);
+            self.counters.record_cluster_change(change);
         }
         for loss in self.cx.backlog.take_losses() {
             if loss.instance == self.cx.backlog.own().slot.instance() {
                 self.counters.resolve_refusal_reports(loss.records.clone(), Fate::Lost);
             }
             // A parked spool lists its losses again when it is reopened.
-            if self.handover.add_loss(loss.clone()) {
+            if self.mailbox.add_loss(loss.clone()) {
                 self.events.emit_loss(loss);
             }
         }
@@ -423,15 +425,15 @@ impl Sender {
         };
         let flowing = self.cx.backlog.queues().filter(|(key, _)| !is_blocked(&key.topic));
         let oldest_ms = flowing.map(|(_, queue)| queue.oldest.first_ms).min();
-        self.handover.set_oldest_flowing_ms(oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)));
+        self.mailbox.set_oldest_flowing_ms(oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)));
         let queues = self.cx.backlog.queues().map(|(key, queue)| (&key.topic, queue.bytes));
         let is_failing = |topic: &str| blocked.iter().any(|it| it.topic == topic);
-        *self.handover.topic_loads() = TopicLoads::new(queues, is_failing, !is_outage);
+        *self.mailbox.topic_loads() = TopicLoads::new(queues, is_failing, !is_outage);
         self.events.emit_receiver_changes(&stats.receivers);
         self.counters.publish(SenderSnapshot { stats, blocked, taken_at: self.cx.now });
         let own = &mut self.cx.backlog.own().reader;
         let (resolved, indexed) = own.batch_watermarks();
-        self.gate.resolve(resolved, indexed, own.take_batch_changes().into_iter());
+        self.flush_tracker.resolve(resolved, indexed, own.take_batch_changes().into_iter());
     }
 
     /// Derives record counts from the spools, and adds the counters that no spool stores.
@@ -486,16 +488,16 @@ impl Sender {
         self.awaits_adoption &= may_open_more;
         let delivered = self.cx.pool.balancer.candidates().map(|it| it.acknowledged.bytes).sum();
         let delivered = self.router.local_stats().map_or(delivered, |local| local.bytes);
-        let is_urgent = self.handover.is_compaction_wanted();
+        let is_urgent = self.mailbox.is_compaction_wanted();
         let next = self.compactor.run(now, &mut self.cx.backlog, delivered, is_urgent);
         next.into_iter().for_each(|at| self.cx.wake_by(at));
-        if self.handover.take_place_wanted() {
+        if self.mailbox.take_slot_repair_request() {
             self.recreate_slot();
         }
         if !self.cx.backlog.own().reader.is_settled() && self.cx.is_due(self.repair_at) {
             self.repair_at = now.after(FAILURE_PAUSE);
             self.cx.wake_by(self.repair_at);
-            self.cx.backlog.own().slot.tend();
+            self.cx.backlog.own().slot.maintain();
         }
         if now >= self.expire_at {
             self.expire_at = now.after(EXPIRY_INTERVAL);
@@ -504,7 +506,7 @@ impl Sender {
             let age_max = self.cx.settings.session.metadata_age_max;
             self.router.forget_rules(Moment(now.0.saturating_sub(age_max.as_nanos() as u64)));
             if self.cx.limited_at.take_if(|at| now.since(*at) >= age_max).is_some() {
-                self.cx.placement.forget_limits();
+                self.cx.topic_metadata.forget_limits();
             }
         }
     }
@@ -512,11 +514,11 @@ impl Sender {
     /// Evicts from adopted spools the bytes by which our spool exceeds the shared quota, unless
     /// delivery is about to free them.
     fn repay_overdraft(&mut self) {
-        let bytes = self.handover.take_overdraft_bytes();
+        let bytes = self.mailbox.take_overdraft_bytes();
         let is_stuck = |loads: &TopicLoads| !loads.is_online || loads.has_blocked();
         if bytes > 0
             && self.cx.backlog.adopted_delivered == 0
-            && is_stuck(&self.handover.topic_loads())
+            && is_stuck(&self.mailbox.topic_loads())
         {
             self.router.release_unsent(&mut self.cx);
             quota::shrink_adopted(&mut self.cx.backlog, bytes);
@@ -529,11 +531,11 @@ impl Sender {
         let (resolved, _) = self.cx.backlog.own().reader.batch_watermarks();
         // A relay has no records of its own, and so reports nothing.
         let keeps_losses =
-            self.arena.is_some() && self.handover.losses().has_pending_orphans(resolved);
+            self.arena.is_some() && self.mailbox.losses().has_pending_orphans(resolved);
         let drained = self.cx.backlog.take_drained(keeps_losses);
         for source in drained {
             self.counters.batch.spool_errors.add(source.remove_drained().is_err().into());
-            self.handover.note_adopted_removed();
+            self.mailbox.on_adopted_closed();
         }
     }
 
@@ -543,16 +545,16 @@ impl Sender {
         self.repair_at = Moment(0);
         let (own, user) = (self.cx.backlog.own(), file::effective_user());
         if user == self.user {
-            own.slot.tend();
+            own.slot.maintain();
             return own.reader.find_lost_names();
         }
         self.user = user;
-        let roots = Roots::of(&self.cx.settings);
-        own.slot.move_to(&roots);
+        let slot_dirs = SlotDirs::of(&self.cx.settings);
+        own.slot.move_to(&slot_dirs);
         own.reader.move_to(own.slot.spool_dir(), &format!("the process became user {user}"));
         let bytes_max = self.cx.settings.spool.dead_letters_bytes_max;
         self.dead_letters = DeadLetters::new(own.slot.application_dir(), bytes_max);
-        self.handover.set_moved(Moved { roots, arena_path: own.slot.arena_path() });
+        self.mailbox.set_moved(SlotLocation { slot_dirs, arena_path: own.slot.arena_path() });
     }
 }
 

@@ -9,12 +9,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::{EndpointId, LaneId, Moment};
-use crate::common::sort::CollectTree;
 use crate::config::{SaslMechanism, Settings};
 use crate::outputs::session::{
     ClusterSession, Connect, Event, Offer, Outgoing, Room, Routing, Session,
 };
+use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::sort::CollectTree;
 use crate::sender::connection::{Connection, ConnectionError};
 use crate::sender::credentials::CredentialReloader;
 use crate::sender::encoders::Encoders;

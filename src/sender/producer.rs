@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::common::ids::Moment;
 use crate::config::Settings;
 use crate::outputs::session::{Acks, Producer};
+use crate::primitives::ids::Moment;
 use crate::sender::connection::Connection;
 use crate::sender::pool::ConnectionPool;
 

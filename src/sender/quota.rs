@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::batch::Unpacked;
 use crate::batch::merge::Merger;
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sender::backlog::{Backlog, OWN, SpoolId};
 use crate::sender::batch::Selection;
 use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame};

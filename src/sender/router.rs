@@ -1,8 +1,8 @@
 //! The routers, which assign batches to connections or to a local output.
 
-use crate::common::ids::{LaneId, Moment};
 use crate::config::{Settings, SpoolOrder};
 use crate::outputs::session::{Event, Routing};
+use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::balanced::BalancedRouter;
 use crate::sender::context::Context;
 use crate::sender::local::LocalRouter;

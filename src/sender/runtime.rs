@@ -7,8 +7,8 @@ use std::io::IoSlice;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::common::clock::Clock;
-use crate::common::ids::{LaneId, Moment};
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::{LaneId, Moment};
 use crate::sys::lock;
 use crate::transport::{Poller, Socket, SocketOptions, tls};
 

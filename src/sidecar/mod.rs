@@ -1,6 +1,6 @@
 //! The sources of `logdrive sidecar`: log files, the systemd journal and network listeners.
 //!
-//! Each source has a directory and feeds the batcher through `pipeline::intake::Intake`.
+//! Each source has a directory and feeds the batcher through `pipeline::source::RecordSource`.
 //! `cli::commands::sidecar` configures and starts them. A source advances its checkpoint, or
 //! acknowledges a request, only after the records are committed to the spool.
 

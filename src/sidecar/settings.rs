@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 
-use crate::common::ids::StreamId;
-use crate::common::names;
+use crate::primitives::ids::StreamId;
+use crate::primitives::names;
 use crate::sidecar::filter::Filter;
 use crate::{Client, Severity};
 

@@ -16,7 +16,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::common::checksum::crc32c;
+use crate::primitives::checksum::crc32c;
 use crate::sys::{file, uptime};
 
 /// Located in the application directory. It outlives the slots, so later processes see it too.

@@ -9,10 +9,10 @@ use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::common::ids::{InstanceId, RingId, SourceId, SourcePosition};
 use crate::config::Destination;
-use crate::slots::figures;
+use crate::primitives::ids::{InstanceId, RingId, SourceId, SourcePosition};
 use crate::slots::inherited::LOSSES_FILE;
+use crate::slots::stats_file;
 use crate::spool;
 use crate::sys::file;
 use crate::sys::file::remove_if_exists;
@@ -23,7 +23,7 @@ use crate::sys::lock::LOCK_FILE;
 /// The name is valid neither as an application name nor as an instance ID.
 pub(crate) const SLOTS_DIR: &str = "@slots";
 /// The prefix of marker files whose modification time records the last scan for orphans.
-pub(crate) const LOOKED_PREFIX: &str = "looked-";
+pub(crate) const SCAN_MARK_PREFIX: &str = "looked-";
 /// The prefix of an empty marker file, followed by a client's `name`. A client with several
 /// destinations creates one next to the slots of each.
 const CLIENT_PREFIX: &str = "client-";
@@ -54,7 +54,7 @@ pub(crate) const SLOT_FILE: &str = "slot";
 /// The temporary name of [`SLOT_FILE`] while it is written.
 const NEW_SLOT_FILE: &str = "slot.new";
 /// Replaces the owner's token when a running process releases a slot.
-pub(crate) const NOBODY: &str = "-";
+pub(crate) const NO_OWNER: &str = "-";
 /// The read limit for [`SLOT_FILE`] and [`SPOOL_DIR_FILE`].
 const NAMES_BYTES_MAX: u64 = 2 * libc::PATH_MAX as u64;
 
@@ -79,7 +79,7 @@ pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
 fn remove_unused_above(slot_dir: &Path) {
     let application_dir = application_dir(slot_dir);
     if let Some(instance) = instance_of(slot_dir) {
-        figures::remove(application_dir, instance);
+        stats_file::remove(application_dir, instance);
     }
     for dir in slot_dir.ancestors().skip(1).take_while(|dir| dir.starts_with(application_dir)) {
         remove_last_marks(dir);
@@ -105,7 +105,7 @@ fn remove_last_marks(dir: &Path) {
     let is_mark = |entry: fs::DirEntry| {
         let has_prefix =
             |it: &&str| entry.file_name().as_encoded_bytes().starts_with(it.as_bytes());
-        [LOOKED_PREFIX, CLIENT_PREFIX].iter().any(has_prefix)
+        [SCAN_MARK_PREFIX, CLIENT_PREFIX].iter().any(has_prefix)
     };
     if entries().all(is_mark) {
         // A marker that is created concurrently keeps the directory until the next cleanup.

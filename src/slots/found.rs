@@ -4,10 +4,10 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::common::ids::InstanceId;
-use crate::common::sort::Sort;
 use crate::config::Destination;
-use crate::slots::Roots;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::sort::Sort;
+use crate::slots::SlotDirs;
 use crate::slots::files::{
     ARENA_FILE, SLOT_FILE, SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir,
     instances_in, marked_client, read_names,
@@ -58,8 +58,10 @@ pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
     let mut found = Vec::new();
     // If `root` is really an application directory, `@slots` is not an application's name.
     for name in names.filter(|name| name != SLOTS_DIR) {
-        for roots in roots_of(root, root, name).searched() {
-            found.extend(roots.instances().into_iter().map(|instance| look_at(&roots, instance)));
+        for slot_dirs in slot_dirs_of(root, root, name).searched() {
+            found.extend(
+                slot_dirs.instances().into_iter().map(|instance| describe(&slot_dirs, instance)),
+            );
         }
     }
     found.order_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
@@ -73,7 +75,7 @@ pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
 pub(crate) fn find_by_rings(root: &Path, seen_as_root: &Path) -> io::Result<Vec<FoundSlot>> {
     let mut found = find(root)?;
     for name in fs::read_dir(root)?.flatten().filter_map(|e| e.file_name().into_string().ok()) {
-        let here = roots_of(root, root, name.clone());
+        let here = slot_dirs_of(root, root, name.clone());
         for instance in instances_in(&here.folder(root)) {
             let spool_dir = read_names(&here.ring_dir(instance).join(SPOOL_DIR_FILE));
             let Ok((spool_dir, _owner)) = spool_dir else { continue };
@@ -81,16 +83,16 @@ pub(crate) fn find_by_rings(root: &Path, seen_as_root: &Path) -> io::Result<Vec<
             let spool_dir = seen_as_root.join(inside);
             let Some(spool) = application_dir(&spool_dir).parent() else { continue };
             if found.iter().all(|slot| slot.instance != instance) {
-                found.push(look_at(&roots_of(root, spool, name.clone()), instance));
+                found.push(describe(&slot_dirs_of(root, spool, name.clone()), instance));
             }
         }
     }
     Ok(found)
 }
 
-fn roots_of(ring: &Path, spool: &Path, name: String) -> Roots {
+fn slot_dirs_of(ring: &Path, spool: &Path, name: String) -> SlotDirs {
     let (ring, spool) = (ring.to_owned(), spool.to_owned());
-    Roots { ring, spool, name, adopter: None, is_addressed: true, client: None }
+    SlotDirs { ring, spool, name, adopter: None, is_addressed: true, client: None }
 }
 
 /// Returns the spool root above `dir`, if `dir` is an application, `@slots` or slot directory.
@@ -105,9 +107,9 @@ pub(crate) fn root_above(dir: &Path) -> Option<&Path> {
     dir.ancestors().nth(levels + 1).filter(|_root| is_inside)
 }
 
-fn look_at(roots: &Roots, instance: InstanceId) -> FoundSlot {
-    let spool_dir = roots.spool_dir(instance);
-    let ring_dir = roots.recorded_ring_dir(instance);
+fn describe(slot_dirs: &SlotDirs, instance: InstanceId) -> FoundSlot {
+    let spool_dir = slot_dirs.spool_dir(instance);
+    let ring_dir = slot_dirs.recorded_ring_dir(instance);
     let bytes = |file: &str| fs::symlink_metadata(ring_dir.join(file)).ok().map(|m| m.len());
     let owner_name = read_names(&spool_dir.join(SLOT_FILE)).ok().map(|(_, owner)| owner);
     let owner_runs = || owner_name.as_deref().is_some_and(process::runs);
@@ -120,10 +122,10 @@ fn look_at(roots: &Roots, instance: InstanceId) -> FoundSlot {
         Err(error) => Owner::Unknown(error.to_string()),
     };
     FoundSlot {
-        name: roots.name.clone(),
-        client: spool_dir.parent().filter(|_| roots.is_addressed).and_then(marked_client),
+        name: slot_dirs.name.clone(),
+        client: spool_dir.parent().filter(|_| slot_dirs.is_addressed).and_then(marked_client),
         instance,
-        destination: roots.destination(instance),
+        destination: slot_dirs.destination(instance),
         arena_bytes: bytes(ARENA_FILE),
         unreadable_arena_bytes: bytes(UNREADABLE_ARENA_FILE),
         owner,

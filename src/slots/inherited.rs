@@ -7,9 +7,9 @@ use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::common::checksum::crc32c;
-use crate::common::ids::InstanceId;
-use crate::common::loss::{HEADER_BYTES, Loss};
+use crate::primitives::checksum::crc32c;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::loss::{HEADER_BYTES, Loss};
 use crate::sys::file;
 
 pub(super) const LOSSES_FILE: &str = "losses";
@@ -63,7 +63,7 @@ pub(super) fn append(dir: &Path, losses: &[Loss], is_durable: bool) -> io::Resul
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::loss::Cause;
+    use crate::primitives::loss::Cause;
 
     #[test]
     fn torn_and_corrupt_entries_cost_no_others() {

@@ -18,24 +18,24 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 pub(crate) mod control;
-mod figures;
 mod files;
 mod found;
 mod inherited;
-mod lookout;
-mod roots;
+mod scan_throttle;
 mod slot;
+mod slot_dirs;
 mod sources;
+mod stats_file;
 
-#[cfg(feature = "cli")]
-pub(crate) use figures::{ENDED_DIR, ENDED_MAX};
-pub(crate) use figures::{FiguresReader, FiguresWriter};
 pub(crate) use found::{FoundSlot, Owner, find, find_by_rings, root_above};
 pub(crate) use inherited::LOSSES_FULL;
-pub(crate) use lookout::Lookout;
-pub(crate) use roots::{Roots, check_chosen, count_beside, default_root};
+pub(crate) use scan_throttle::ScanThrottle;
 pub(crate) use slot::{Slot, is_made};
+pub(crate) use slot_dirs::{SlotDirs, check_chosen, count_beside, default_root};
 pub(crate) use sources::{SourcesDir, keep_positions};
+#[cfg(feature = "cli")]
+pub(crate) use stats_file::{ENDED_DIR, ENDED_MAX};
+pub(crate) use stats_file::{StatsFileReader, StatsFileWriter};
 
 /// The reason why a slot could not be created.
 #[derive(Debug, Error)]

@@ -6,18 +6,18 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::common::ids::{InstanceId, SourcePosition};
-use crate::common::loss::Loss;
 use crate::config::Destination;
-use crate::slots::Roots;
+use crate::primitives::ids::{InstanceId, SourcePosition};
+use crate::primitives::loss::Loss;
+use crate::slots::SlotDirs;
 use crate::slots::files::{
-    ARENA_FILE, DAMAGED_ARENA_FILE, NOBODY, POSITIONS_FILE, SLOT_FILE, SPOOL_DIR_FILE,
+    ARENA_FILE, DAMAGED_ARENA_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE, SPOOL_DIR_FILE,
     UNREADABLE_ARENA_FILE, application_dir, client_mark, names, overwrite, read_positions,
     remove_emptied, remove_empty, remove_unused, write_destination, write_positions,
     write_slot_file,
 };
 use crate::slots::inherited::{self, LOSSES_FILE};
-use crate::slots::roots::random_instance;
+use crate::slots::slot_dirs::random_instance;
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::file::remove_if_exists;
 use crate::sys::lock::SlotLock;
@@ -70,7 +70,7 @@ impl Slot {
 
     /// Creates the slot's directories if they are missing. Returns whether the spool directory
     /// exists.
-    pub(crate) fn tend(&mut self) -> bool {
+    pub(crate) fn maintain(&mut self) -> bool {
         if self.ring_dir != self.spool_dir && !is_made(&self.ring_dir) {
             // After a failure, the next call tries again.
             let _tried_again = self.make_ring_dir();
@@ -81,13 +81,14 @@ impl Slot {
         self.make_spool_dir().is_ok()
     }
 
-    /// Moves the slot to `roots` after the process has changed its user and lost access to the old
-    /// directories.
+    /// Moves the slot to `slot_dirs` after the process has changed its user and lost access to the
+    /// old directories.
     ///
     /// The old directories are left for a process that can open them. If one occupies the new path,
     /// it is renamed.
-    pub(crate) fn move_to(&mut self, roots: &Roots) {
-        let (ring_dir, spool_dir) = (roots.ring_dir(self.instance), roots.spool_dir(self.instance));
+    pub(crate) fn move_to(&mut self, slot_dirs: &SlotDirs) {
+        let (ring_dir, spool_dir) =
+            (slot_dirs.ring_dir(self.instance), slot_dirs.spool_dir(self.instance));
         for dir in [&ring_dir, &spool_dir] {
             let is_ours = |metadata: fs::Metadata| metadata.uid() == file::effective_user();
             if fs::symlink_metadata(dir).is_ok_and(|metadata| !is_ours(metadata))
@@ -98,7 +99,7 @@ impl Slot {
             }
         }
         (self.ring_dir, self.spool_dir) = (ring_dir, spool_dir);
-        self.tend();
+        self.maintain();
     }
 
     pub(super) fn make_ring_dir(&mut self) -> io::Result<()> {
@@ -229,9 +230,10 @@ impl Drop for Slot {
         }
         // If the owner cannot be cleared, the slot becomes an orphan when this process exits.
         if self.spool_dir.join(SLOT_FILE).exists() {
-            let _kept = write_slot_file(&self.spool_dir, &self.ring_dir, NOBODY);
+            let _kept = write_slot_file(&self.spool_dir, &self.ring_dir, NO_OWNER);
         }
-        let _kept = overwrite(&self.ring_dir.join(SPOOL_DIR_FILE), &names(&self.spool_dir, NOBODY));
+        let _kept =
+            overwrite(&self.ring_dir.join(SPOOL_DIR_FILE), &names(&self.spool_dir, NO_OWNER));
     }
 }
 

@@ -7,7 +7,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::{fs, io};
 
-use crate::common::ids::{InstanceId, PartId, SourceId, SourcePosition};
+use crate::primitives::ids::{InstanceId, PartId, SourceId, SourcePosition};
 use crate::slots::Slot;
 use crate::slots::files::{SLOTS_DIR, read_bounded};
 use crate::slots::slot::is_made;

@@ -8,66 +8,66 @@ use std::fs;
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 
-use crate::common::ids::InstanceId;
 use crate::config::{Adopter, Config};
-use crate::slots::files::{NOBODY, SLOT_FILE, read_names, write_slot_file};
+use crate::primitives::ids::InstanceId;
+use crate::slots::files::{NO_OWNER, SLOT_FILE, read_names, write_slot_file};
 use crate::slots::slot::{UNFINISHED_EXTENSION, unfinished_extension};
 use crate::spool;
 use crate::sys::lock::{LOCK_FILE, SlotLock};
 use crate::sys::{file, process};
 
-fn adopt_all(roots: &Roots) -> Vec<Slot> {
-    roots.make_slots_of_lost_rings();
-    let adopt = |roots: &Roots| -> Vec<Slot> {
-        roots.instances().into_iter().filter_map(|instance| roots.adopt(instance)).collect()
+fn adopt_all(slot_dirs: &SlotDirs) -> Vec<Slot> {
+    slot_dirs.make_slots_of_lost_rings();
+    let adopt = |slot_dirs: &SlotDirs| -> Vec<Slot> {
+        slot_dirs.instances().into_iter().filter_map(|instance| slot_dirs.adopt(instance)).collect()
     };
-    roots.searched().iter().flat_map(adopt).collect()
+    slot_dirs.searched().iter().flat_map(adopt).collect()
 }
 
-fn roots(dir: &Path) -> Roots {
-    Roots::new(Some(&dir.join("ring")), Some(&dir.join("spool")), "test")
+fn slot_dirs(dir: &Path) -> SlotDirs {
+    SlotDirs::new(Some(&dir.join("ring")), Some(&dir.join("spool")), "test")
 }
 
 #[test]
 fn a_slot_is_ours_until_dropped_then_adopted_and_removed() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let slot = roots.create().unwrap();
+    let slot_dirs = slot_dirs(dir.path());
+    let slot = slot_dirs.create().unwrap();
     let instance = slot.instance();
-    assert!(adopt_all(&roots).is_empty() && !roots.has_left_slots(), "its owner lives");
+    assert!(adopt_all(&slot_dirs).is_empty() && !slot_dirs.has_orphans(), "its owner lives");
     fs::write(slot.arena_path(), b"arena").unwrap();
     drop(slot);
-    assert!(roots.has_left_slots());
-    let adopted = adopt_all(&roots);
+    assert!(slot_dirs.has_orphans());
+    let adopted = adopt_all(&slot_dirs);
     assert_eq!(adopted.len(), 1);
     assert_eq!(adopted[0].instance(), instance);
-    assert!(adopt_all(&roots).is_empty(), "adopted once");
+    assert!(adopt_all(&slot_dirs).is_empty(), "adopted once");
     let spool_dir = adopted[0].spool_dir().to_owned();
     adopted.into_iter().for_each(|slot| slot.remove().unwrap());
     assert!(!spool_dir.exists());
-    assert!(adopt_all(&roots).is_empty());
+    assert!(adopt_all(&slot_dirs).is_empty());
 }
 
 /// As a client has them that sends to this URL.
-fn roots_to(dir: &Path, url: &str) -> Roots {
+fn roots_to(dir: &Path, url: &str) -> SlotDirs {
     let settings = Config::from_url(url).unwrap().settings().unwrap();
-    roots(dir).of_adopter(Adopter::new(&settings))
+    slot_dirs(dir).of_adopter(Adopter::new(&settings))
 }
 
 #[test]
 fn what_was_meant_for_another_destination_is_not_ours_and_takes_no_room_of_ours() {
     let dir = tempfile::tempdir().unwrap();
     let [audit, access] = ["receivers://audit/x", "receivers://access/x"].map(|url| {
-        let roots = roots_to(dir.path(), url);
-        let slot = roots.create().unwrap();
+        let slot_dirs = roots_to(dir.path(), url);
+        let slot = slot_dirs.create().unwrap();
         fs::write(slot.spool_dir().join("00000000000000000001.seg"), vec![1; 1 << 16]).unwrap();
-        (roots, slot)
+        (slot_dirs, slot)
     });
     assert_eq!(access.0.bytes_beside(access.1.instance()), 0);
     let later = roots_to(dir.path(), "receivers://audit,another/x");
     assert_eq!(later.bytes_beside(InstanceId([0; 16])), 1 << 16);
     drop(audit.1);
-    assert!(!access.0.has_left_slots() && later.has_left_slots());
+    assert!(!access.0.has_orphans() && later.has_orphans());
     let found = find(&dir.path().join("spool")).unwrap();
     let destinations: Vec<_> = found.iter().map(|slot| slot.destination.clone().unwrap()).collect();
     assert!(destinations.iter().any(|found| found.to_string() == "receivers://audit:9092"));
@@ -80,13 +80,18 @@ fn rings_that_need_a_slot_of_their_own_keep_their_destination() {
     let new = roots_to(dir.path(), "kafka://new/x?adoption.former_hosts=audit");
     assert_eq!(new.create_beside_rings_of(&left).unwrap().destination, left.destination);
     fs::remove_dir_all(left.spool_dir()).unwrap();
-    assert_eq!(roots(dir.path()).destination(left.instance()), left.destination, "by its rings");
+    assert_eq!(
+        slot_dirs(dir.path()).destination(left.instance()),
+        left.destination,
+        "by its rings"
+    );
 }
 
 #[test]
 fn slots_of_the_first_release_are_anybodys_and_it_does_not_find_ours() {
     let dir = tempfile::tempdir().unwrap();
-    let (ours, first) = (roots_to(dir.path(), "kafka://a/x"), roots(dir.path()).of_first_release());
+    let (ours, first) =
+        (roots_to(dir.path(), "kafka://a/x"), slot_dirs(dir.path()).of_first_release());
     let (left, _own) = (first.create().unwrap(), ours.create().unwrap());
     assert_eq!(first.instances(), [left.instance()]);
     assert!(left.spool_dir().parent().is_some_and(|dir| dir.ends_with("test")));
@@ -94,7 +99,7 @@ fn slots_of_the_first_release_are_anybodys_and_it_does_not_find_ours() {
     fs::write(left.spool_dir().join("00000000000000000001.seg"), bytes).unwrap();
     assert_eq!(ours.bytes_beside(InstanceId([0; 16])), 1 << 16);
     drop(left);
-    assert!(ours.has_left_slots());
+    assert!(ours.has_orphans());
     let adopted = adopt_all(&ours);
     assert_eq!(adopted.len(), 1);
     assert!(adopted[0].lies_beside(&ours.create().unwrap()), "one quota");
@@ -105,8 +110,8 @@ fn slots_of_the_first_release_are_anybodys_and_it_does_not_find_ours() {
 #[test]
 fn a_slot_whose_owner_runs_without_its_lock_is_left_alone() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let slot = roots.create().unwrap();
+    let slot_dirs = slot_dirs(dir.path());
+    let slot = slot_dirs.create().unwrap();
     let (instance, spool_dir) = (slot.instance(), slot.spool_dir().to_owned());
     drop(slot);
     let mut owner =
@@ -114,75 +119,75 @@ fn a_slot_whose_owner_runs_without_its_lock_is_left_alone() {
     // Its first answer shows that it has started: until then the kernel gives it another token.
     owner.stdin.as_mut().unwrap().write_all(b"?").unwrap();
     owner.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-    let ring_dir = roots.ring_dir(instance);
+    let ring_dir = slot_dirs.ring_dir(instance);
     write_slot_file(&spool_dir, &ring_dir, &process::token_of(owner.id()).unwrap()).unwrap();
-    assert!(!SlotLock::probe(&spool_dir).unwrap() && !roots.has_left_slots());
-    assert!(roots.adopt(instance).is_none());
-    assert_eq!(find(&roots.spool).unwrap()[0].owner, Owner::Alive);
+    assert!(!SlotLock::probe(&spool_dir).unwrap() && !slot_dirs.has_orphans());
+    assert!(slot_dirs.adopt(instance).is_none());
+    assert_eq!(find(&slot_dirs.spool).unwrap()[0].owner, Owner::Alive);
     owner.kill().unwrap();
     owner.wait().unwrap();
-    assert!(roots.adopt(instance).is_some());
+    assert!(slot_dirs.adopt(instance).is_some());
 }
 
 #[test]
 fn slots_are_found_with_their_owners_and_strangers_are_passed_over() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let slot = roots.create().unwrap();
+    let slot_dirs = slot_dirs(dir.path());
+    let slot = slot_dirs.create().unwrap();
     fs::write(slot.arena_path(), b"arena").unwrap();
-    fs::write(roots.spool.join("file"), b"").unwrap();
-    fs::create_dir_all(roots.spool.join("test/no-instance")).unwrap();
-    let found = find(&roots.spool).unwrap();
+    fs::write(slot_dirs.spool.join("file"), b"").unwrap();
+    fs::create_dir_all(slot_dirs.spool.join("test/no-instance")).unwrap();
+    let found = find(&slot_dirs.spool).unwrap();
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!((found[0].name.as_str(), found[0].instance), ("test", slot.instance()));
     assert_eq!((&found[0].owner, found[0].arena_bytes), (&Owner::Alive, Some(5)));
     drop(slot);
-    assert_eq!(find(&roots.spool).unwrap()[0].owner, Owner::Dead);
+    assert_eq!(find(&slot_dirs.spool).unwrap()[0].owner, Owner::Dead);
     assert!(find(&dir.path().join("absent")).is_err());
 }
 
 #[test]
 fn the_rings_of_a_slot_whose_spool_lies_elsewhere_are_no_slot() {
     let dir = tempfile::tempdir().unwrap();
-    let slot = roots(dir.path()).create().unwrap();
+    let slot = slot_dirs(dir.path()).create().unwrap();
     fs::write(slot.arena_path(), b"arena").unwrap();
     drop(slot);
-    let beside = Roots::new(Some(&dir.path().join("ring")), None, "test");
+    let beside = SlotDirs::new(Some(&dir.path().join("ring")), None, "test");
     assert!(adopt_all(&beside).is_empty(), "its spool would be thought empty");
     assert_eq!(find(&dir.path().join("ring")).unwrap(), []);
-    assert_eq!(adopt_all(&roots(dir.path())).len(), 1);
+    assert_eq!(adopt_all(&slot_dirs(dir.path())).len(), 1);
 }
 
 #[test]
 fn rings_whose_spool_was_deleted_are_a_slot_again_but_not_where_the_disk_is_gone() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let (gone, stays) = (roots.create().unwrap(), roots.create().unwrap());
+    let slot_dirs = slot_dirs(dir.path());
+    let (gone, stays) = (slot_dirs.create().unwrap(), slot_dirs.create().unwrap());
     let (instance, spool_dir) = (gone.instance(), gone.spool_dir().to_owned());
     fs::write(gone.arena_path(), b"arena").unwrap();
     fs::remove_dir_all(&spool_dir).unwrap();
-    assert!(adopt_all(&roots).is_empty(), "its owner lives");
+    assert!(adopt_all(&slot_dirs).is_empty(), "its owner lives");
     drop(gone);
-    let away = roots.spool.with_extension("unmounted");
-    fs::rename(&roots.spool, &away).unwrap();
-    assert_eq!(roots.instances(), [], "nobody knows what its spool holds");
-    fs::rename(&away, &roots.spool).unwrap();
-    let adopted = adopt_all(&roots);
+    let away = slot_dirs.spool.with_extension("unmounted");
+    fs::rename(&slot_dirs.spool, &away).unwrap();
+    assert_eq!(slot_dirs.instances(), [], "nobody knows what its spool holds");
+    fs::rename(&away, &slot_dirs.spool).unwrap();
+    let adopted = adopt_all(&slot_dirs);
     assert_eq!(adopted.iter().map(Slot::instance).collect::<Vec<_>>(), [instance]);
     adopted.into_iter().for_each(|slot| slot.remove().unwrap());
-    assert_eq!(roots.instances(), [stays.instance()]);
-    assert!(!roots.ring_dir(instance).exists());
+    assert_eq!(slot_dirs.instances(), [stays.instance()]);
+    assert!(!slot_dirs.ring_dir(instance).exists());
 }
 
 #[test]
 fn what_processes_without_a_spool_directory_left_is_found_by_those_with_one() {
     let dir = tempfile::tempdir().unwrap();
-    let with = roots(dir.path());
-    let left = Roots::new(Some(&with.ring), None, "test").create().unwrap();
+    let with = slot_dirs(dir.path());
+    let left = SlotDirs::new(Some(&with.ring), None, "test").create().unwrap();
     let instance = left.instance();
-    assert!(adopt_all(&with).is_empty() && !with.has_left_slots(), "its owner lives");
+    assert!(adopt_all(&with).is_empty() && !with.has_orphans(), "its owner lives");
     drop(left);
-    assert!(with.has_left_slots());
+    assert!(with.has_orphans());
     let adopted = adopt_all(&with);
     assert_eq!(adopted.iter().map(Slot::instance).collect::<Vec<_>>(), [instance]);
 }
@@ -206,35 +211,39 @@ fn a_disk_without_a_free_block_still_takes_the_name_of_an_adopter() {
 #[test]
 fn rings_of_another_copy_of_the_library_are_not_taken_though_their_spool_was_never_made() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let other = roots.create().unwrap();
+    let slot_dirs = slot_dirs(dir.path());
+    let other = slot_dirs.create().unwrap();
     fs::remove_dir_all(other.spool_dir()).unwrap();
-    let _own = roots.create().unwrap();
-    assert_eq!(roots.lost_rings(), [], "the kernel would give us the lock that this process has");
+    let _own = slot_dirs.create().unwrap();
+    assert_eq!(
+        slot_dirs.lost_rings(),
+        [],
+        "the kernel would give us the lock that this process has"
+    );
     let instance = other.instance();
     drop(other);
-    assert_eq!(roots.lost_rings(), [instance]);
+    assert_eq!(slot_dirs.lost_rings(), [instance]);
 }
 
 #[test]
 fn the_quota_sees_the_files_of_all_slots_but_the_own() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let (own, other) = (roots.create().unwrap(), roots.create().unwrap());
+    let slot_dirs = slot_dirs(dir.path());
+    let (own, other) = (slot_dirs.create().unwrap(), slot_dirs.create().unwrap());
     for slot in [&own, &other] {
         fs::write(slot.spool_dir().join("00000000000000000001.seg"), vec![1; 1 << 16]).unwrap();
         fs::write(slot.spool_dir().join("notes.txt"), vec![1; 1 << 16]).unwrap();
     }
-    assert_eq!(roots.bytes_beside(own.instance()), 1 << 16);
+    assert_eq!(slot_dirs.bytes_beside(own.instance()), 1 << 16);
     drop(other);
-    assert_eq!(roots.bytes_beside(own.instance()), 1 << 16, "living or left");
+    assert_eq!(slot_dirs.bytes_beside(own.instance()), 1 << 16, "living or left");
 }
 
 #[test]
 fn what_is_not_ours_keeps_the_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let slot = roots.create().unwrap();
+    let slot_dirs = slot_dirs(dir.path());
+    let slot = slot_dirs.create().unwrap();
     let foreign = slot.spool_dir().join("notes.txt");
     fs::write(&foreign, b"mine").unwrap();
     slot.remove().unwrap();
@@ -244,26 +253,26 @@ fn what_is_not_ours_keeps_the_directory() {
 #[test]
 fn what_is_kept_for_others_waits_for_nobody_but_is_found() {
     let dir = tempfile::tempdir().unwrap();
-    let separate = roots(dir.path());
-    let together = Roots::new(Some(&dir.path().join("one")), None, "test");
-    for roots in [&separate, &together] {
+    let separate = slot_dirs(dir.path());
+    let together = SlotDirs::new(Some(&dir.path().join("one")), None, "test");
+    for slot_dirs in [&separate, &together] {
         for kept in ["notes.txt", spool::QUARANTINE_DIR] {
-            let slot = roots.create().unwrap();
+            let slot = slot_dirs.create().unwrap();
             fs::write(slot.spool_dir().join(kept), b"kept").unwrap();
             let (instance, spool_dir) = (slot.instance(), slot.spool_dir().to_owned());
             slot.remove().unwrap();
-            assert!(!roots.has_left_slots() && adopt_all(roots).is_empty(), "{kept}");
-            let found = find(&roots.spool).unwrap();
+            assert!(!slot_dirs.has_orphans() && adopt_all(slot_dirs).is_empty(), "{kept}");
+            let found = find(&slot_dirs.spool).unwrap();
             assert!(found.iter().any(|slot| slot.instance == instance), "{kept}");
             for ours in ["00000000000000000001.seg", "ledger", "slot"] {
                 fs::write(spool_dir.join(ours), b"").unwrap();
-                assert!(roots.has_left_slots(), "{ours}");
+                assert!(slot_dirs.has_orphans(), "{ours}");
                 fs::remove_file(spool_dir.join(ours)).unwrap();
             }
-            file::create_private_directory(&roots.ring_dir(instance)).unwrap();
-            fs::write(roots.ring_dir(instance).join(ARENA_FILE), b"arena").unwrap();
-            assert!(roots.has_left_slots(), "its rings may hold records");
-            fs::remove_file(roots.ring_dir(instance).join(ARENA_FILE)).unwrap();
+            file::create_private_directory(&slot_dirs.ring_dir(instance)).unwrap();
+            fs::write(slot_dirs.ring_dir(instance).join(ARENA_FILE), b"arena").unwrap();
+            assert!(slot_dirs.has_orphans(), "its rings may hold records");
+            fs::remove_file(slot_dirs.ring_dir(instance).join(ARENA_FILE)).unwrap();
         }
     }
 }
@@ -271,16 +280,16 @@ fn what_is_kept_for_others_waits_for_nobody_but_is_found() {
 #[test]
 fn siblings_that_close_and_clean_up_cost_nobody_a_slot() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
+    let slot_dirs = slot_dirs(dir.path());
     let closing = || {
         for _ in 0..300 {
-            let slot = roots.create().unwrap();
+            let slot = slot_dirs.create().unwrap();
             assert!(slot.spool_dir().join(SLOT_FILE).exists() && slot.ring_lock.is_some());
             assert!(SlotLock::acquire(slot.spool_dir()).unwrap().is_none(), "it is locked");
             slot.remove().unwrap();
         }
     };
-    let cleaning = || (0..300).for_each(|_| roots.remove_unfinished());
+    let cleaning = || (0..300).for_each(|_| slot_dirs.remove_unfinished());
     std::thread::scope(|scope| {
         let closers = [scope.spawn(closing), scope.spawn(closing), scope.spawn(cleaning)];
         closers.into_iter().for_each(|thread| thread.join().unwrap());
@@ -291,38 +300,39 @@ fn siblings_that_close_and_clean_up_cost_nobody_a_slot() {
 #[test]
 fn what_was_left_unfinished_is_removed_and_what_is_being_made_is_not() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let made = roots.spool_dir(InstanceId([1; 16])).with_extension(UNFINISHED_EXTENSION);
-    let left = roots.spool_dir(InstanceId([2; 16])).with_extension(UNFINISHED_EXTENSION);
+    let slot_dirs = slot_dirs(dir.path());
+    let made = slot_dirs.spool_dir(InstanceId([1; 16])).with_extension(UNFINISHED_EXTENSION);
+    let left = slot_dirs.spool_dir(InstanceId([2; 16])).with_extension(UNFINISHED_EXTENSION);
     // Of another copy of this library in our process, whose lock is no hindrance to us.
     let beside = unfinished_extension(&process::token());
-    let beside = roots.spool_dir(InstanceId([3; 16])).with_extension(beside);
+    let beside = slot_dirs.spool_dir(InstanceId([3; 16])).with_extension(beside);
     for dir in [&made, &left, &beside] {
         file::create_private_directory(dir).unwrap();
-        write_slot_file(dir, dir, NOBODY).unwrap();
+        write_slot_file(dir, dir, NO_OWNER).unwrap();
     }
     let _maker = SlotLock::acquire(&made).unwrap().unwrap();
-    roots.remove_unfinished();
+    slot_dirs.remove_unfinished();
     assert!(made.join(SLOT_FILE).exists() && beside.join(SLOT_FILE).exists() && !left.exists());
-    assert_eq!(roots.instances(), []);
+    assert_eq!(slot_dirs.instances(), []);
 }
 
 #[test]
 fn what_an_adopter_left_of_a_removal_is_removed_by_the_next_and_what_is_being_removed_is_not() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let [empty, locked, in_hand] = [1, 2, 3].map(|byte| roots.spool_dir(InstanceId([byte; 16])));
-    let foreign = roots.spool_dir(InstanceId([4; 16]));
+    let slot_dirs = slot_dirs(dir.path());
+    let [empty, locked, in_hand] =
+        [1, 2, 3].map(|byte| slot_dirs.spool_dir(InstanceId([byte; 16])));
+    let foreign = slot_dirs.spool_dir(InstanceId([4; 16]));
     for dir in [&empty, &locked, &in_hand, &foreign] {
         file::create_private_directory(dir).unwrap();
     }
     fs::write(locked.join(LOCK_FILE), b"").unwrap();
     fs::write(foreign.join("notes.txt"), b"mine").unwrap();
     let adopter = SlotLock::acquire(&in_hand).unwrap().unwrap();
-    roots.remove_unfinished();
+    slot_dirs.remove_unfinished();
     assert!(!empty.exists() && !locked.exists() && in_hand.exists());
     assert_eq!(fs::read(foreign.join("notes.txt")).unwrap(), b"mine");
     drop(adopter);
-    roots.remove_unfinished();
+    slot_dirs.remove_unfinished();
     assert!(!in_hand.exists());
 }

@@ -11,7 +11,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::common::ids::{InstanceId, PartId, SourcePosition};
+use crate::primitives::ids::{InstanceId, PartId, SourcePosition};
 use crate::spool::format;
 use crate::spool::format::{
     Address, DATA_START, FRAME_WORDS_BYTES, FrameHeader, GROUP_HEADER_BYTES, GroupHeader,

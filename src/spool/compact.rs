@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 
-use crate::common::checksum;
+use crate::primitives::checksum;
 use crate::spool::disk::DiskFile;
 use crate::spool::format::{
     self, Address, COMMITTED, Compacted, DATA_START, FRAME_SEND_STATES, FRAME_TOPIC, FrameHeader,

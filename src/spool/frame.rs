@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::common::checksum;
+use crate::primitives::checksum;
 use crate::spool::format::{FrameHeader, array_at};
 use crate::spool::scan::ScanSource;
 use crate::spool::segment::SegmentBytes;

@@ -10,9 +10,9 @@
 
 use std::io;
 
-use crate::common::checksum;
-use crate::common::ids::InstanceId;
-use crate::common::loss::{Cause, Loss};
+use crate::primitives::checksum;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::loss::{Cause, Loss};
 use crate::spool::disk::{Directory, DiskFile, is_transient_error, retry_read};
 use crate::spool::format::{
     COUNT_MAX, STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED, array_at, u32_at, u64_at,
@@ -249,7 +249,7 @@ mod tests {
     use crate::spool::disk::SystemDisk;
     use crate::spool::types::{Options, Sync};
 
-    use crate::common::loss::DropReason;
+    use crate::primitives::loss::DropReason;
 
     fn ledger(records: u64) -> Ledger {
         Ledger {

@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::common::loss::{Cause, Loss};
+use crate::primitives::loss::{Cause, Loss};
 use crate::spool::contents::{MAPPINGS_MAX, Scan};
 use crate::spool::disk::{Directory, is_transient_error, retry_read};
 use crate::spool::format::Address;

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use crate::common::loss::{Cause, DropReason, Loss};
+use crate::primitives::loss::{Cause, DropReason, Loss};
 
 pub(crate) const RANGES_MAX: usize = 64;
 
@@ -66,8 +66,8 @@ mod tests {
 
     use std::ops::Range;
 
-    use crate::common::ids::InstanceId;
-    use crate::common::loss::Cause;
+    use crate::primitives::ids::InstanceId;
+    use crate::primitives::loss::Cause;
 
     fn lost(records: Range<u64>) -> Loss {
         Loss { instance: InstanceId([1; 16]), records, cause: Cause::Damaged }

@@ -53,7 +53,7 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::common::ids::{InstanceId, SourcePosition};
+use crate::primitives::ids::{InstanceId, SourcePosition};
 use crate::spool::disk::{Directory, Disk, SystemDisk};
 use crate::spool::ledger::{LEDGER_FILE, Ledger, LedgerFile, OutcomeCounts};
 use crate::spool::log::SegmentLog;

@@ -4,7 +4,7 @@
 //! in another cluster. Clusters are often recreated with the same cluster ID, for example from a
 //! container image's default. Only the topic ID reveals that.
 
-use crate::common::checksum;
+use crate::primitives::checksum;
 
 /// Marks a word as an origin. Earlier releases stored a partition index in this field.
 const KNOWN: u32 = 1 << 31;

@@ -11,8 +11,8 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::common::loss::{Cause, Loss};
-use crate::common::sort::Sort;
+use crate::primitives::loss::{Cause, Loss};
+use crate::primitives::sort::Sort;
 use crate::spool::compact::{self, CompactedFile, ThinnedFrame};
 use crate::spool::contents::Scan;
 use crate::spool::disk::{is_transient_error, retry_read};

@@ -19,8 +19,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::common::ids::InstanceId;
-use crate::common::sort::Sort;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::sort::Sort;
 use crate::spool::compact::Summary;
 use crate::spool::disk::{Directory, Disk, is_transient_error, retry_read};
 use crate::spool::format::{

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use crate::common::ids::{PartId, SourcePosition};
+use crate::primitives::ids::{PartId, SourcePosition};
 use crate::spool::format;
 use crate::spool::format::{
     ALIGNMENT, Address, DATA_START, FRAME_HEADER_BYTES, FRAME_TOPIC, FrameHeader,

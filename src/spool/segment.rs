@@ -424,7 +424,7 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use crate::common::ids::InstanceId;
+    use crate::primitives::ids::InstanceId;
     use crate::spool::disk::SystemDisk;
     use crate::spool::store::StoreKind;
     use crate::spool::types::Options;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
-use crate::common::checksum;
+use crate::primitives::checksum;
 use crate::spool::disk::DiskFile;
 use crate::spool::format::{
     self, ALIGNMENT, COUNT_MAX, STATE_DELIVERED, STATE_STORED, array_at, u32_at, u64_at,

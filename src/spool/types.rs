@@ -7,9 +7,9 @@ use std::{fmt, io};
 use crate::spool::format::{DATA_START, STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED};
 use crate::spool::recovery::SEGMENT_BYTES_MAX;
 
-pub(crate) use crate::common::ids::BATCH_HEADER_BYTES;
-use crate::common::ids::{InstanceId, SourcePosition};
-pub(crate) use crate::common::loss::{DROP_REASONS_MAX, DropReason};
+pub(crate) use crate::primitives::ids::BATCH_HEADER_BYTES;
+use crate::primitives::ids::{InstanceId, SourcePosition};
+pub(crate) use crate::primitives::loss::{DROP_REASONS_MAX, DropReason};
 use crate::spool::origin::Origin;
 use crate::spool::store::StoreKind;
 pub use crate::sys::file::Sync;
@@ -92,7 +92,7 @@ pub struct Batch<'a> {
     /// The highest severity of its records.
     pub severity_max: u8,
     /// Number of the batch within its instance, see
-    /// [`BatchIdentity`](crate::common::ids::BatchIdentity).
+    /// [`BatchIdentity`](crate::primitives::ids::BatchIdentity).
     pub batch_number: u64,
     /// Number of its first record within the instance.
     pub first_record: u64,

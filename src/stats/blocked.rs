@@ -3,8 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
-use crate::common::sort::Sort;
+use crate::primitives::ids::Moment;
+use crate::primitives::sort::Sort;
 use crate::stats::SenderStats;
 
 /// The number of blocked queues that are reported. Those blocked longest are kept.

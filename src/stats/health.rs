@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
-use crate::common::sort::Sort;
-use crate::common::warning::WarningKind;
+use crate::primitives::ids::Moment;
+use crate::primitives::sort::Sort;
+use crate::primitives::warning::WarningKind;
 use crate::stats::blocked::BlockedQueue;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::stats::{OBSTACLES_MAX, ReceiverStats, SenderStats, Snapshot};

@@ -7,8 +7,8 @@ use std::fmt;
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::common::ids::Moment;
-use crate::common::warning::WEB_PAGE_WARNING;
+use crate::primitives::ids::Moment;
+use crate::primitives::warning::WEB_PAGE_WARNING;
 use crate::stats::blocked::{BlockedQueue, BlockedQueues, SenderSnapshot};
 use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::problem::Problem;
@@ -274,7 +274,7 @@ impl Counters {
         *self.sender() = stats;
     }
 
-    pub(crate) fn note_cluster_change(&self, description: String) {
+    pub(crate) fn record_cluster_change(&self, description: String) {
         *self.cluster_change.lock() = Some(description);
     }
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
-use crate::common::warning::{Warning, WarningKind};
+use crate::primitives::ids::Moment;
+use crate::primitives::warning::{Warning, WarningKind};
 use crate::stats::Health;
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
 use crate::stats::health::{self, records};

@@ -14,7 +14,7 @@ use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 use socket2::{Domain, Type};
 
-use crate::common::own_thread;
+use crate::primitives::own_thread;
 use crate::sys::descriptor::{self, Descriptor};
 use crate::sys::mutex::Mutex;
 use crate::transport::socket::{self, Socket};

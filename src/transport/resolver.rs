@@ -7,8 +7,8 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 
-use crate::common::ids::EndpointId;
-use crate::common::own_thread;
+use crate::primitives::ids::EndpointId;
+use crate::primitives::own_thread;
 use crate::sys::mutex::Mutex;
 use crate::transport::poller::Waker;
 

@@ -2,7 +2,7 @@
 
 use std::ffi::c_char;
 
-use logdrive_bindings::client::{OpenClient, patience};
+use logdrive_bindings::client::{OpenClient, timeout_from_ms};
 use logdrive_bindings::guard;
 use logdrive_core::{Code, Config, Error};
 
@@ -136,7 +136,7 @@ pub extern "C" fn logdrive_renew_identity(client: *mut ClientHandle) -> i32 {
 pub extern "C" fn logdrive_flush(client: *mut ClientHandle, deadline_ms: u64) -> i32 {
     guard::blocking(|| {
         let open = handles::client(client)?;
-        open.client.flush(patience(deadline_ms)).map_err(|error| error.code())
+        open.client.flush(timeout_from_ms(deadline_ms)).map_err(|error| error.code())
     })
 }
 
@@ -157,7 +157,8 @@ pub unsafe extern "C" fn logdrive_flush_checked(
         // SAFETY: promised by the caller.
         unsafe { arguments::store(lost, 0)? };
         let client = handles::client(client)?.client;
-        let report = client.flush_checked(patience(deadline_ms)).map_err(|error| error.code())?;
+        let report =
+            client.flush_checked(timeout_from_ms(deadline_ms)).map_err(|error| error.code())?;
         // SAFETY: promised by the caller.
         unsafe { arguments::store(lost, report.dropped + report.refused) }
     })
@@ -184,6 +185,6 @@ fn close(client: *mut ClientHandle, deadline_ms: Option<u64>) -> Result<(), Code
         return Ok(());
     }
     let open = handles::remove_client(client)?;
-    let timeout = deadline_ms.map_or(open.close_deadline, patience);
+    let timeout = deadline_ms.map_or(open.close_deadline, timeout_from_ms);
     open.client.close(timeout).map(drop).map_err(|error| error.code())
 }

@@ -29,9 +29,9 @@ const START_POLL: Duration = Duration::from_micros(100);
 /// The delay before a failed start is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How often a blocking call checks for Python signals.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a client that is being garbage-collected checks whether its servers are unreachable.
-const AWAY_EVERY: Duration = Duration::from_millis(20);
+const REACHABILITY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Whether the interpreter is shutting down.
 static IS_END: AtomicBool = AtomicBool::new(false);
@@ -323,14 +323,14 @@ impl LazyClient {
     /// Flushes, and periodically runs Python's signal handlers.
     fn wait(&self, client: &Client, deadline: Duration) -> PyResult<bool> {
         let mut raised = Ok(());
-        let look = || {
+        let check_signals = || {
             raised = Python::attach(|py| {
                 py.check_signals()?;
                 self.notices.deliver(py, client)
             });
             raised.is_ok()
         };
-        let outcome = client.flush_in_steps(deadline, LOOK_EVERY, look);
+        let outcome = client.flush_in_steps(deadline, SIGNAL_CHECK_INTERVAL, check_signals);
         raised.map(|()| outcome.is_ok())
     }
 
@@ -394,7 +394,7 @@ impl LazyClient {
 }
 
 /// Returns whether there are known servers and all of them are unreachable.
-fn are_away(receivers: &[ReceiverStats]) -> bool {
+fn are_unreachable(receivers: &[ReceiverStats]) -> bool {
     let is_lost = |receiver: &ReceiverStats| !receiver.is_connected && receiver.failures > 0;
     !receivers.is_empty() && receivers.iter().all(is_lost)
 }
@@ -411,8 +411,8 @@ impl Drop for LazyClient {
         let deadline = if is_end { Duration::ZERO } else { self.close_deadline };
         Python::attach(|py| {
             let _reported_as_a_warning = py.detach(|| {
-                let flushed = client.flush_in_steps(deadline, AWAY_EVERY, || {
-                    !are_away(&client.stats().sender.receivers)
+                let flushed = client.flush_in_steps(deadline, REACHABILITY_INTERVAL, || {
+                    !are_unreachable(&client.stats().sender.receivers)
                 });
                 client.clone().close(if flushed.is_ok() { deadline } else { Duration::ZERO })
             });

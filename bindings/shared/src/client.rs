@@ -32,7 +32,7 @@ impl OpenClient {
 
 /// Converts a timeout from the host. It is capped at a day, since longer values mean "forever" and
 /// could overflow the clock.
-pub fn patience(deadline_ms: u64) -> Duration {
+pub fn timeout_from_ms(deadline_ms: u64) -> Duration {
     const DAY_MS: u64 = 24 * 60 * 60 * 1000;
     Duration::from_millis(deadline_ms.min(DAY_MS))
 }

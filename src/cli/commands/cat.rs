@@ -10,11 +10,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::batch::RecordView;
-use crate::common::clock::UtcMillis;
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::records::CataloguedRecord;
 use crate::inspect::timeline::{TIME_NAME, Timeline};
 use crate::inspect::{records, snapshot, source, survey};
+use crate::primitives::clock::UtcMillis;
 use crate::record::line;
 use clap::ValueEnum;
 
@@ -22,7 +22,7 @@ use crate::cli::filter::Filter;
 use crate::cli::progress::Progress;
 use crate::cli::record_json::SEVERITY_NAME;
 use crate::cli::{Outcome, record_json, wrong_dir};
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 /// The interval between checks for new data with `--follow`.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::common::clock::Clock;
-use crate::common::plural::counted;
 use crate::config::{Adopter, ConfigError, Destination};
+use crate::primitives::clock::Clock;
+use crate::primitives::plural::counted;
 use crate::slots::{FoundSlot, Owner};
 use crate::{Client, Config, inspect, slots};
 
@@ -18,7 +18,7 @@ use crate::cli::delivery::Delivery;
 use crate::cli::summary::Summary;
 use crate::cli::target::Target;
 use crate::cli::{Outcome, delivery, target};
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 /// Deliver the records that dead processes left in a spool directory.
 ///
@@ -66,13 +66,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let mut slots_before = spool::slots_in(&arguments.dir)?;
     slots_before.retain(is_selected);
     let left_alone = name_left_alone(&slots_before);
-    let mut left_slots = BTreeMap::new();
+    let mut orphans = BTreeMap::new();
     for slot in slots_before.iter().filter(|slot| slot.owner == Owner::Dead) {
-        *left_slots.entry(slot.name.as_str()).or_insert(0u64) += 1;
+        *orphans.entry(slot.name.as_str()).or_insert(0u64) += 1;
     }
     // All configurations are validated before any client starts, so a bad option is a usage error.
     let config = arguments.target.config(&target::SHIP, Some(&arguments.dir))?;
-    let configs: Vec<Config> = left_slots
+    let configs: Vec<Config> = orphans
         .keys()
         .map(|name| of_name(&config, name, &slots_before, arguments.name.is_some()))
         .collect::<Result<_, _>>()?;
@@ -92,7 +92,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let undrained = name_undrained(&slots_after, &Adopter::new(&config.settings()?))?;
     // The deadline may pass before all slots are opened, so their files are counted too.
     summary.stored = summary.stored.max(undrained.records);
-    let slots: u64 = left_slots.values().sum();
+    let slots: u64 = orphans.values().sum();
     if arguments.json {
         let counts =
             SlotsJson { dead: slots, alive: left_alone.alive, unknown: left_alone.unknown };

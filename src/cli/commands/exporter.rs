@@ -11,13 +11,13 @@ use std::{fs, thread};
 
 use serde_json::Value;
 
-use crate::cli::figures::Series;
 use crate::cli::metrics::Kind::Gauge;
 use crate::cli::metrics::{Format, Page, Sample};
 use crate::cli::processes::{self, Process, Processes, RootId, State};
+use crate::cli::prometheus::Series;
 use crate::cli::totals::{self, Totals};
-use crate::cli::{Outcome, delivery, figures, metrics, sites};
-use crate::common::{service, stdio};
+use crate::cli::{Outcome, delivery, metrics, prometheus, sites};
+use crate::primitives::{service, stdio};
 use crate::record::line;
 use crate::slots;
 use crate::sys::file::create_private_directory;
@@ -151,7 +151,7 @@ impl Exporter {
 
     /// Adds exited processes to the totals and returns the others.
     fn collect(&mut self) -> Vec<Process> {
-        let mut listed = self.processes.look();
+        let mut listed = self.processes.refresh();
         let roots = self.processes.roots.clone();
         if self.totals.len() > ROOTS_MAX {
             self.totals.retain(|id, _| roots.contains_key(id));
@@ -188,7 +188,7 @@ impl Exporter {
         let exiting = self.processes.exiting(&processes);
         let mut ended = BTreeMap::<&str, Vec<&Value>>::new();
         let totals = self.totals.values().flat_map(|(totals, _)| &totals.names);
-        for (name, stats) in totals.chain(exiting.iter().map(|one| (&one.name, &one.figures))) {
+        for (name, stats) in totals.chain(exiting.iter().map(|one| (&one.name, &one.snapshot))) {
             ended.entry(name).or_default().push(stats);
         }
         let mut by_name = BTreeMap::<&str, Vec<&Process>>::new();
@@ -197,8 +197,8 @@ impl Exporter {
         let series = by_name.iter().map(|(name, processes)| {
             Self::series(name, processes, ended.remove(name).unwrap_or_default())
         });
-        let mut page = figures::of_clients(&series.collect::<Vec<_>>());
-        let states = [(State::Running, "running"), (State::Left, "left")];
+        let mut page = prometheus::of_clients(&series.collect::<Vec<_>>());
+        let states = [(State::Running, "running"), (State::Orphaned, "left")];
         let counts = by_name.iter().flat_map(|(name, processes)| {
             states.map(|(state, word)| Sample {
                 labels: vec![("name", *name), ("state", word)],
@@ -212,7 +212,7 @@ impl Exporter {
             counts,
         );
         let left = by_name.iter().map(|(name, processes)| {
-            let left = processes.iter().filter(|one| one.state == State::Left);
+            let left = processes.iter().filter(|one| one.state == State::Orphaned);
             let value = left.map(|one| one.waiting.records).sum::<u64>() as f64;
             Sample { labels: vec![("name", *name)], value }
         });
@@ -229,8 +229,8 @@ impl Exporter {
         let oldest = owed.map(|one| one.waiting.oldest_ms).filter(|at| *at > 0).min();
         Series {
             label: ("name", name),
-            running: running.into_iter().map(|one| &one.figures).collect(),
-            ended: dead.into_iter().map(|one| &one.figures).chain(ended).collect(),
+            running: running.into_iter().map(|one| &one.snapshot).collect(),
+            ended: dead.into_iter().map(|one| &one.snapshot).chain(ended).collect(),
             oldest_ms: oldest.unwrap_or_default(),
             problems: processes.iter().flat_map(|one| &one.problems).collect(),
         }

@@ -9,7 +9,7 @@ use clap_complete::Shell;
 use clap_mangen::roff::{Roff, roman};
 
 use crate::cli::Outcome;
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 /// Print a shell completion script.
 #[derive(clap::Args)]

@@ -20,8 +20,8 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 use crate::cli::retention::{self, RetentionLog};
-use crate::cli::{Outcome, figures, metrics};
-use crate::common::{service, stdio};
+use crate::cli::{Outcome, metrics, prometheus};
+use crate::primitives::{service, stdio};
 
 /// How long shutdown may take to answer pending requests.
 const STOP_DEADLINE: Duration = Duration::from_secs(5);
@@ -178,7 +178,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     handle_signals(signals, receiver.stopper())?;
     if let Some(address) = arguments.metrics {
         let (observer, dir) = (receiver.observer(), arguments.dir);
-        let read = move || figures::of_receiver(&observer.stats(), &observer.problems(), &dir);
+        let read = move || prometheus::of_receiver(&observer.stats(), &observer.problems(), &dir);
         metrics::serve_beside(address, read)?;
     }
     let observer = receiver.observer();

@@ -17,7 +17,7 @@ use crate::cli::delivery::Delivery;
 use crate::cli::input::{Chunk, Counted, Input};
 use crate::cli::target::Target;
 use crate::cli::{Outcome, delivery, input, target};
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 /// How long to wait for input before checking for a stop signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::cli::control::Application;
 use crate::cli::{Outcome, sites};
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 /// List the log statements of running processes by volume.
 ///

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::common::clock::UtcMillis;
-use crate::common::plural::counted;
 use crate::inspect::spool;
 use crate::inspect::spool::{Bound, SpoolView};
+use crate::primitives::clock::UtcMillis;
+use crate::primitives::plural::counted;
 use crate::slots;
 use crate::slots::{FoundSlot, Owner};
 
@@ -18,7 +18,7 @@ use crate::cli::dead_letters::replay;
 use crate::cli::delivery::parse_duration;
 use crate::cli::target::Target;
 use crate::cli::{Outcome, dead_letters, json};
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 /// Inspect a spool directory, or list and replay dead letters.
 ///

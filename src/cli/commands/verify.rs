@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::common::ids::InstanceId;
-use crate::common::plural::counted;
-use crate::common::refused::Refused;
 use crate::inspect::account::{Account, Damage, InstanceAccount};
 use crate::log_files::Deleted;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::plural::counted;
+use crate::primitives::refused::Refused;
 
 use crate::cli::progress::Progress;
 use crate::cli::{Outcome, json, wrong_dir};
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 /// The maximum number of gaps or damaged ranges listed. All are counted.
 const LISTED_MAX: usize = 20;

@@ -3,12 +3,12 @@
 use std::error::Error;
 
 use crate::batch::{self, Builder, Compressor, Header, Record};
-use crate::common::ids::{BatchIdentity, InstanceId};
 use crate::inspect::catalogue::{Catalogue, Entry};
 use crate::inspect::records::{self, CataloguedRecord};
 use crate::inspect::survey::{LOSS_NAME, Owner};
 use crate::pipeline::REJECTED_HEADER;
 use crate::pipeline::relay::Incoming;
+use crate::primitives::ids::{BatchIdentity, InstanceId};
 
 /// Uncompressed bytes at which a batch is sealed. One more record still fits the spool's limit.
 const BATCH_BYTES: usize = 64 << 10;

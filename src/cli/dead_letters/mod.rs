@@ -14,11 +14,11 @@ use serde::Serialize;
 
 use crate::batch::RecordView;
 use crate::cli::{Outcome, json};
-use crate::common::ids::InstanceId;
-use crate::common::stdio;
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::records;
 use crate::pipeline::{DEAD_LETTERS_DIR, REJECTED_HEADER};
+use crate::primitives::ids::InstanceId;
+use crate::primitives::stdio;
 use crate::slots::{self, FoundSlot, Owner};
 
 const UNKNOWN: &str = "unknown";

@@ -50,11 +50,11 @@ pub(crate) struct Family {
     pub name: String,
     kind: Kind,
     help: String,
-    pub figures: Vec<Figure>,
+    pub values: Vec<StoredSample>,
 }
 
 /// A stored sample.
-pub(crate) struct Figure {
+pub(crate) struct StoredSample {
     /// The suffix of a histogram's series, or empty.
     part: &'static str,
     pub labels: Vec<(String, String)>,
@@ -81,18 +81,18 @@ impl Page {
         help: &str,
         samples: impl IntoIterator<Item = (&'static str, Sample<'a>)>,
     ) {
-        let figures = samples.into_iter().map(|(part, Sample { labels, value })| {
+        let values = samples.into_iter().map(|(part, Sample { labels, value })| {
             let labels =
                 labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
-            Figure { part, labels: labels.collect(), value }
+            StoredSample { part, labels: labels.collect(), value }
         });
-        let figures: Vec<Figure> = figures.collect();
-        if !figures.is_empty() {
+        let values: Vec<StoredSample> = values.collect();
+        if !values.is_empty() {
             self.families.push(Family {
                 name: name.to_owned(),
                 kind,
                 help: help.to_owned(),
-                figures,
+                values,
             });
         }
     }
@@ -116,7 +116,7 @@ impl Page {
 
 impl Family {
     fn write(&self, out: &mut String, format: Format) {
-        let Self { name, kind, help, figures } = self;
+        let Self { name, kind, help, values } = self;
         let family = match format {
             Format::OpenMetrics => name.strip_suffix(TOTAL).unwrap_or(name),
             Format::Text => name,
@@ -129,7 +129,7 @@ impl Family {
         // Writing into a string does not fail, here and below.
         let _infallible = writeln!(out, "# HELP {PREFIX}{family} {help}");
         let _infallible = writeln!(out, "# TYPE {PREFIX}{family} {kind}");
-        for Figure { part, labels, value } in figures {
+        for StoredSample { part, labels, value } in values {
             let label = |(name, value): &(String, String)| format!("{name}=\"{}\"", escaped(value));
             let labels = labels.iter().map(label).collect::<Vec<_>>().join(",");
             let labels = if labels.is_empty() { labels } else { format!("{{{labels}}}") };

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 
-use crate::cli::metrics::exposition::{Figure, Page};
+use crate::cli::metrics::exposition::{Page, StoredSample};
 
 /// The sampling interval.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
@@ -34,23 +34,22 @@ impl History {
         &mut self,
         now: Moment,
         page: &Page,
-        line_of: impl Fn(&str, &Figure) -> Option<String>,
+        line_of: impl Fn(&str, &StoredSample) -> Option<String>,
     ) {
         let earlier = self.times.len();
         self.times.push_back(now);
-        let figures = page.families().iter();
-        let figures =
-            figures.flat_map(|family| family.figures.iter().map(|one| (&family.name, one)));
-        for (name, figure) in figures {
-            let Some(line) = line_of(name, figure) else { continue };
+        let values = page.families().iter();
+        let values = values.flat_map(|family| family.values.iter().map(|one| (&family.name, one)));
+        for (name, stored) in values {
+            let Some(line) = line_of(name, stored) else { continue };
             let key = (name.clone(), line);
             if self.lines.len() < LINES_MAX || self.lines.contains_key(&key) {
                 let line = self.lines.entry(key).or_default();
                 match line.get_mut(earlier) {
-                    Some(sum) => *sum += figure.value,
+                    Some(sum) => *sum += stored.value,
                     None => {
                         line.resize(earlier, f64::NAN);
-                        line.push_back(figure.value);
+                        line.push_back(stored.value);
                     }
                 }
             }
@@ -137,7 +136,7 @@ mod tests {
             );
             page.add("other", Kind::Gauge, "", [sample("new", 1.0)]);
             let line_of =
-                |name: &str, one: &Figure| (name == "drawn").then(|| one.labels[0].1.clone());
+                |name: &str, one: &StoredSample| (name == "drawn").then(|| one.labels[0].1.clone());
             history.add(Moment(second), &page, line_of);
         }
         assert_eq!(history.times().front(), Some(&Moment(2)));

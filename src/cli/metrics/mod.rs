@@ -14,8 +14,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{io, thread};
 
-use crate::common::clock::Clock;
-use crate::common::service;
+use crate::primitives::clock::Clock;
+use crate::primitives::service;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{ACCEPT, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue};
@@ -28,7 +28,7 @@ use tokio::runtime;
 use tokio::runtime::Runtime;
 use tokio::sync::Semaphore;
 
-use crate::common::address;
+use crate::primitives::address;
 pub(crate) use exposition::{Format, Kind, Page, Sample};
 use history::History;
 
@@ -109,7 +109,7 @@ fn start(
             let observed = site.clone();
             tokio::spawn(async move {
                 loop {
-                    observed.look(&mut observed.history());
+                    observed.refresh(&mut observed.history());
                     tokio::time::sleep(history::INTERVAL).await;
                 }
             });
@@ -141,7 +141,7 @@ impl<R: Fn() -> Page> Site<R> {
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn look(&self, history: &mut History) -> Page {
+    fn refresh(&self, history: &mut History) -> Page {
         let page = (self.read)();
         history.add(self.clock.moment(), &page, web::line_of);
         page
@@ -153,7 +153,7 @@ impl<R: Fn() -> Page> Site<R> {
                 // The page shows the history plus a current sample.
                 let mut history = self.history().clone();
                 history.forget_newest(self.clock.moment());
-                let page = self.look(&mut history);
+                let page = self.refresh(&mut history);
                 (StatusCode::OK, HTML, web::render(&history, &page, self.clock.wall_nanos()))
             }
             "/metrics" => {

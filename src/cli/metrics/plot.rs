@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::cli::units;
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 
 const VIEW_BOX: &str = "0 0 480 175";
 const LEFT: f64 = 48.0;

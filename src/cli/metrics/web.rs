@@ -6,10 +6,10 @@ use chrono::DateTime;
 
 use crate::cli::metrics::Page;
 use crate::cli::metrics::plot::{self, Line, escaped};
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::transport::host;
 
-use crate::cli::metrics::exposition::Figure;
+use crate::cli::metrics::exposition::StoredSample;
 use crate::cli::metrics::history::History;
 
 /// Lines of one chart; the largest are drawn.
@@ -37,14 +37,14 @@ struct Chart {
     title: &'static str,
     shown: Shown,
     /// The metrics, each with the text that precedes its labels in the legend.
-    figures: &'static [(&'static str, &'static str)],
+    metrics: &'static [(&'static str, &'static str)],
 }
 
 const CHARTS: &[Chart] = &[
     Chart {
         title: "Records per second",
         shown: Shown::TotalRate,
-        figures: &[
+        metrics: &[
             ("records_accepted_total", "accepted"),
             ("records_delivered_total", "delivered"),
             ("received_records_total", "received"),
@@ -54,7 +54,7 @@ const CHARTS: &[Chart] = &[
     Chart {
         title: "Lag in seconds",
         shown: Shown::Level,
-        figures: &[
+        metrics: &[
             ("oldest_record_age_seconds", "oldest pending record"),
             ("newest_record_age_seconds", "since the last record"),
         ],
@@ -62,7 +62,7 @@ const CHARTS: &[Chart] = &[
     Chart {
         title: "Refused and lost records",
         shown: Shown::Events,
-        figures: &[
+        metrics: &[
             ("records_refused_total", "refused"),
             ("records_dropped_total", "lost"),
             ("records_damaged_total", "damaged"),
@@ -73,29 +73,29 @@ const CHARTS: &[Chart] = &[
     Chart {
         title: "Records per second by name",
         shown: Shown::Rate,
-        figures: &[("records_accepted_total", "accepted")],
+        metrics: &[("records_accepted_total", "accepted")],
     },
     Chart {
         title: "Bytes per second by receiver",
         shown: Shown::Rate,
-        figures: &[(OF_RECEIVERS, "")],
+        metrics: &[(OF_RECEIVERS, "")],
     },
     Chart {
         title: "Backlog in bytes",
         shown: Shown::Level,
-        figures: &[("spool_bytes", "in the spool"), ("files_unread_bytes", "unread in files")],
+        metrics: &[("spool_bytes", "in the spool"), ("files_unread_bytes", "unread in files")],
     },
     Chart {
         title: "Free disk space in bytes",
         shown: Shown::Level,
-        figures: &[("disk_free_bytes", "free")],
+        metrics: &[("disk_free_bytes", "free")],
     },
 ];
 
 /// Returns the chart line for a sample, which its labels determine, or `None` if no chart shows it.
-pub(crate) fn line_of(name: &str, figure: &Figure) -> Option<String> {
-    let mut drawn = CHARTS.iter().flat_map(|chart| chart.figures);
-    drawn.any(|(drawn, _)| *drawn == name).then(|| match figure.labels.as_slice() {
+pub(crate) fn line_of(name: &str, stored: &StoredSample) -> Option<String> {
+    let mut drawn = CHARTS.iter().flat_map(|chart| chart.metrics);
+    drawn.any(|(drawn, _)| *drawn == name).then(|| match stored.labels.as_slice() {
         // A server's bytes are summed over all clients.
         [.., (_, address)] if name == OF_RECEIVERS => address.clone(),
         labels => {
@@ -110,7 +110,7 @@ pub(crate) fn render(history: &History, page: &Page, wall_nanos: u64) -> String 
     let now = DateTime::from_timestamp_nanos(wall_nanos.cast_signed());
     let title = format!("logdrive on {}", escaped(&host::own_name().unwrap_or_default()));
     let has_data =
-        |chart: &&Chart| chart.figures.iter().any(|(name, _)| history.lines(name).next().is_some());
+        |chart: &&Chart| chart.metrics.iter().any(|(name, _)| history.lines(name).next().is_some());
     let mut charts: String = CHARTS
         .iter()
         .filter(has_data)
@@ -145,9 +145,9 @@ fn status(page: &Page) -> String {
             _ => continue,
         };
         let mut states = BTreeMap::<&str, bool>::new();
-        for figure in &family.figures {
-            let name = figure.labels.last().map_or("", |(_, value)| value);
-            *states.entry(name).or_default() |= figure.value > 0.0;
+        for stored in &family.values {
+            let name = stored.labels.last().map_or("", |(_, value)| value);
+            *states.entry(name).or_default() |= stored.value > 0.0;
         }
         let badges = states.into_iter().map(|(name, is_up)| {
             let (class, state) = if is_up { (up_class, up) } else { ("down", down) };
@@ -162,9 +162,9 @@ fn status(page: &Page) -> String {
 fn lines(chart: &Chart, history: &History) -> Vec<Line> {
     let times = history.times();
     let mut lines = Vec::new();
-    for (index, (figure, word)) in chart.figures.iter().enumerate() {
+    for (index, (metric, word)) in chart.metrics.iter().enumerate() {
         let mut of_figure: Vec<Line> = history
-            .lines(figure)
+            .lines(metric)
             .map(|(labels, values)| {
                 let name = match (labels.trim(), *word) {
                     ("", only) | (only, "") => only.to_owned(),

@@ -10,8 +10,8 @@ use crate::client::Client;
 use crate::client::facade::scratch::{Scratch, with_scratch};
 use crate::client::logger::Logger;
 use crate::client::logger::route::Route;
-use crate::common::error::{Code, Error};
-use crate::common::own_thread;
+use crate::primitives::error::{Code, Error};
+use crate::primitives::own_thread;
 use crate::record::directives::Origin;
 use crate::record::{Severity, Structured};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::client::Client;
-use crate::common::error::Error;
+use crate::primitives::error::Error;
 use crate::stats::Snapshot;
 
 /// Closes the client when dropped, waiting up to `close.deadline`.

@@ -17,7 +17,7 @@ use crate::client::Client;
 use crate::client::facade::adapter::{Adapter, Site};
 use crate::client::facade::scratch::Scratch;
 use crate::client::facade::{Guard, TARGET};
-use crate::common::own_thread;
+use crate::primitives::own_thread;
 use crate::record::Severity;
 use crate::record::directives::Threshold;
 

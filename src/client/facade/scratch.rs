@@ -5,7 +5,7 @@ use std::fmt;
 use std::fmt::Write;
 
 use crate::client::to_value::ToValue;
-use crate::common::names::RESERVED_PREFIX;
+use crate::primitives::names::RESERVED_PREFIX;
 use crate::record::value::{FieldsBuf, Value};
 
 /// A thread keeps at most this much memory per buffer between two records.

@@ -4,7 +4,7 @@ use std::io;
 
 use crate::client::Client;
 use crate::client::facade::adapter::{Adapter, Admission};
-use crate::common::error::Error;
+use crate::primitives::error::Error;
 use crate::record::Severity;
 
 /// Text that has no line end yet is logged when it reaches this size.

@@ -1,16 +1,16 @@
 //! The client's side of `logdrive level`: temporary overrides of its levels and its rate limit.
 
-use crate::client::logger::{Calls, Logger};
-use crate::common::ids::StreamId;
+use crate::client::logger::{Logger, LoggerCore};
 use crate::config::Config;
 use crate::pipeline::control::{Controlled, Overrides};
+use crate::primitives::ids::StreamId;
 use crate::record::directives::Directives;
 use crate::record::volume::parse_rate;
 use crate::record::{Record, Severity};
 
-impl Controlled for Calls {
+impl Controlled for LoggerCore {
     fn apply(&self, overrides: &Overrides) -> bool {
-        let configured = || parse_rate(&self.lineage.settings().client.site_rate_max);
+        let configured = || parse_rate(&self.fork_chain.settings().client.site_rate_max);
         self.levels.set_rate_max(overrides.rate_max.or_else(configured).unwrap_or(0));
         self.levels.set_override(overrides.level.as_ref())
     }
@@ -22,13 +22,19 @@ impl Controlled for Calls {
     }
 
     fn dump(&self) -> bool {
-        self.lineage.node().iter().for_each(|it| it.registry().arena().recorder().request_dump());
+        self.fork_chain
+            .process()
+            .iter()
+            .for_each(|it| it.registry().arena().recorder().request_dump());
         self.levels.has_recorder()
     }
 
     fn log_change(&self, text: &str) -> bool {
-        let Some(registry) = self.lineage.node().map(|node| node.registry()) else { return false };
-        let (severity, stream, ticks) = (Severity::Warn, StreamId(0), self.lineage.clock().ticks());
+        let Some(registry) = self.fork_chain.process().map(|process| process.registry()) else {
+            return false;
+        };
+        let (severity, stream, ticks) =
+            (Severity::Warn, StreamId(0), self.fork_chain.clock().ticks());
         let body = text.as_bytes();
         let record = Record { severity, stream, ticks, key: None, attributes: &[], body };
         // It is retried, so a failure must not count as a refusal.
@@ -47,7 +53,7 @@ impl Controlled for Calls {
 impl Logger {
     /// The rules and the default level of `logdrive level`, without allocating.
     pub(in crate::client) fn override_parts(&self) -> Option<(&Directives, Option<Severity>)> {
-        self.calls.levels.override_parts()
+        self.core.levels.override_parts()
     }
 }
 
@@ -58,9 +64,9 @@ impl Logger {
     /// without background threads reads the control file first.
     pub fn level_override(&self) -> Directives {
         if !self.has_threads() {
-            self.calls.apply(&Overrides::current(self.calls.lineage.settings()));
+            self.core.apply(&Overrides::current(self.core.fork_chain.settings()));
         }
-        self.calls.levels.override_directives()
+        self.core.levels.override_directives()
     }
 
     /// Like [`Logger::level_override`], for a client that has not been started.
@@ -70,14 +76,14 @@ impl Logger {
 
     /// Starts the background threads as a first record would, so that they follow the control file.
     pub fn start_threads(&self) {
-        let arena = self.calls.lineage.node().map(|node| node.registry().arena());
+        let arena = self.core.fork_chain.process().map(|process| process.registry().arena());
         if arena.is_none_or(|arena| !arena.has_rings() && !arena.is_closed()) {
             let _retried_by_the_next_record = self.offer(|_| Ok(()));
         }
     }
 
     fn has_threads(&self) -> bool {
-        let pipeline = self.calls.lineage.node().and_then(|node| node.pipeline());
+        let pipeline = self.core.fork_chain.process().and_then(|process| process.pipeline());
         pipeline.is_some_and(|pipeline| pipeline.has_threads())
     }
 }

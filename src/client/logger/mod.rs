@@ -20,14 +20,14 @@ use std::time::Duration;
 
 pub(super) use route::Route;
 
-use crate::client::lineage::Lineage;
+use crate::client::fork_chain::ForkChain;
 use crate::client::logger::context::Context;
 use crate::client::logger::levels::Levels;
 use crate::client::site::{Shortcut, outcome_of};
-use crate::common::error::Code;
-use crate::common::ids::StreamId;
-use crate::common::names::is_reserved;
 use crate::config::{RingFull, Template};
+use crate::primitives::error::Code;
+use crate::primitives::ids::StreamId;
+use crate::primitives::names::is_reserved;
 use crate::record::context::{InContext, Section};
 use crate::record::directives::Directives;
 use crate::record::redact::Names;
@@ -49,7 +49,7 @@ const BLOCK_POLL: Duration = Duration::from_micros(200);
 /// Writes records to one stream (Kafka topic) of a client. Thread-safe and cheap to clone.
 #[derive(Clone)]
 pub struct Logger {
-    calls: Arc<Calls>,
+    core: Arc<LoggerCore>,
     stream: StreamId,
     bound: Option<Arc<Bound>>,
 }
@@ -65,7 +65,7 @@ struct Bound {
 /// The levels come first: each statement of a program has their offset in its code, and the fast
 /// path reads only their first cache line.
 #[repr(C, align(64))]
-pub(crate) struct Calls {
+pub(crate) struct LoggerCore {
     levels: Levels,
     /// The option `record.thread`.
     sends_thread: bool,
@@ -73,7 +73,7 @@ pub(crate) struct Calls {
     sends_templates: bool,
     /// Whether the output keeps the types of attributes.
     sends_types: bool,
-    lineage: Lineage,
+    fork_chain: ForkChain,
     /// How long a call may wait for room. `None` under `ring.full=refuse`.
     block: Option<Duration>,
     redacted: Option<Names>,
@@ -86,8 +86,8 @@ impl fmt::Debug for Logger {
 }
 
 impl Logger {
-    pub(crate) fn new(calls: Arc<Calls>, stream: StreamId) -> Self {
-        Self { calls, stream, bound: None }
+    pub(crate) fn new(core: Arc<LoggerCore>, stream: StreamId) -> Self {
+        Self { core, stream, bound: None }
     }
 
     /// Returns a logger that adds the fields of `context` to each record. See [`Context`].
@@ -199,7 +199,7 @@ impl Logger {
         let mut is_written = false;
         if may_fit {
             self.in_context(|context| {
-                let head = empty_record(route, self.calls.lineage.clock().ticks(), &[], context);
+                let head = empty_record(route, self.core.fork_chain.clock().ticks(), &[], context);
                 self.offer_to(route.stream, false, |producer| {
                     is_written = format_in_place(producer, &head, text)?;
                     Ok(())
@@ -253,20 +253,20 @@ impl Logger {
     /// them enables it, and the log call decides.
     #[inline(always)]
     pub fn is_enabled(&self, severity: Severity) -> bool {
-        self.calls.levels.may_enable(severity)
+        self.core.levels.may_enable(severity)
     }
 
     /// For bindings that format messages themselves: whether to add the format as the attribute
     /// `template`.
     #[doc(hidden)]
     pub fn sends_templates(&self) -> bool {
-        self.calls.sends_templates
+        self.core.sends_templates
     }
 
     /// For bindings: whether the output keeps the types of attributes.
     #[doc(hidden)]
     pub fn sends_types(&self) -> bool {
-        self.calls.sends_types
+        self.core.sends_types
     }
 
     /// For bindings that format in place: claims up to `bytes_max` bytes of message space in the
@@ -300,7 +300,8 @@ impl Logger {
         let Some(route) = route else { return Ok(std::ptr::null_mut()) };
         let mut room = Err(Code::RecordTooLarge);
         self.in_context(|context| {
-            let head = empty_record(route, self.calls.lineage.clock().ticks(), attributes, context);
+            let head =
+                empty_record(route, self.core.fork_chain.clock().ticks(), attributes, context);
             self.offer_to(route.stream, false, |producer| {
                 match producer.begin(&head, bytes_max) {
                     Ok(body) => room = Ok(body),
@@ -343,20 +344,20 @@ impl Logger {
 
     #[inline]
     fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
-        self.calls.levels.has_recorder()
+        self.core.levels.has_recorder()
             && self
-                .calls
-                .lineage
-                .node()
+                .core
+                .fork_chain
+                .process()
                 .is_some_and(|it| it.registry().finish_recorded(room, bytes))
     }
 
     /// Ends the claim if the client is closed, since the refused call never reached it.
     fn forget_if_closed(&self, code: Code, room: *const u8) {
         if code == Code::Closed
-            && let Some(node) = self.calls.lineage.node_for_record()
+            && let Some(process) = self.core.fork_chain.process_for_record()
         {
-            node.registry().forget_claim(room);
+            process.registry().forget_claim(room);
         }
     }
 
@@ -371,7 +372,7 @@ impl Logger {
     /// Returns the fast path, which a logger with bound fields does not have.
     #[inline(always)]
     pub(super) fn shortcut(&self, severity: Severity) -> Option<Shortcut> {
-        let client = self.calls.levels.direct_key(severity);
+        let client = self.core.levels.direct_key(severity);
         self.bound.is_none().then_some(Shortcut { client, stream: self.stream.0 })
     }
 
@@ -379,18 +380,18 @@ impl Logger {
     /// must be unique in the process and at least 2^48.
     #[doc(hidden)]
     pub fn set_shortcut_key(&self, key: u64) {
-        self.calls.levels.set_key(key);
+        self.core.levels.set_key(key);
     }
 
     #[inline(always)]
     pub(super) fn shortcut_key(&self) -> u64 {
-        self.calls.levels.key()
+        self.core.levels.key()
     }
 
     /// Lets later calls find the ring of this thread, which has just logged, by the client's key.
     pub(super) fn bind(&self, stream: StreamId) {
-        if let Some(node) = self.calls.lineage.node() {
-            node.registry().bind(self.shortcut_key(), stream, *self.calls.lineage.clock());
+        if let Some(process) = self.core.fork_chain.process() {
+            process.registry().bind(self.shortcut_key(), stream, *self.core.fork_chain.clock());
         }
     }
 
@@ -403,7 +404,7 @@ impl Logger {
 
     /// Returns the number of this client's records that `site.rate_max` has suppressed.
     pub fn suppressed_records(&self) -> u64 {
-        self.calls.lineage.node().map_or(0, |node| node.registry().suppressed())
+        self.core.fork_chain.process().map_or(0, |process| process.registry().suppressed())
     }
 
     /// Returns the logger's stream, for sources that bypass log calls.
@@ -431,7 +432,7 @@ impl Logger {
         attributes: &'a [(&'a str, &'a [u8])],
         body: B,
     ) -> Record<'a, B> {
-        let ticks = self.calls.lineage.clock().ticks();
+        let ticks = self.core.fork_chain.clock().ticks();
         Record { severity, stream, ticks, key, attributes, body }
     }
 
@@ -482,7 +483,7 @@ impl Logger {
     /// Calls `then` with the context of this logger's records on this thread.
     #[inline(always)]
     pub(super) fn with_context<T>(&self, then: impl FnOnce(Section<'_>) -> Option<T>) -> Option<T> {
-        scope::with_context(self.bound_fields(), self.calls.sends_thread, then)
+        scope::with_context(self.bound_fields(), self.core.sends_thread, then)
     }
 
     /// Like [`Logger::with_context`]. Refuses a record whose context is being changed.
@@ -517,16 +518,16 @@ impl Logger {
     /// For bindings: the names in the `redact` option.
     #[doc(hidden)]
     pub fn redacted_names(&self) -> Option<&Names> {
-        self.calls.redacted.as_ref()
+        self.core.redacted.as_ref()
     }
 
     pub(super) fn truncates(&self) -> bool {
-        self.calls.lineage.settings().ring.record_truncate
+        self.core.fork_chain.settings().ring.record_truncate
     }
 
     #[inline]
     fn encoded_bytes_max(&self) -> usize {
-        self.calls.lineage.settings().ring.record_bytes_max as usize + record::HEAD_BYTES
+        self.core.fork_chain.settings().ring.record_bytes_max as usize + record::HEAD_BYTES
     }
 
     #[inline]
@@ -599,7 +600,7 @@ impl Logger {
         let names = self.redacted_names().filter(|_| record.encoded_bytes() <= REDACT_BYTES_MAX);
         let redacted = names.map(|names| names.redacted(fields, text));
         let (fields, text) = redacted.as_ref().map_or((fields, text), |it| (it.0.fields(), &it.1));
-        let keeps_end = redacted.is_some() || self.calls.redacted.is_none();
+        let keeps_end = redacted.is_some() || self.core.redacted.is_none();
         let short = truncate::fit(text, fields, budget, keeps_end);
         match &short {
             Some(short) => self.push_structured(&with(short.attributes.fields(), &short.body)),
@@ -620,7 +621,8 @@ impl Logger {
             return self.offer(write);
         }
         // The call is below the level, so it is neither accepted nor refused.
-        if let Some(registry) = self.calls.lineage.node_for_record().map(|node| node.registry())
+        if let Some(registry) =
+            self.core.fork_chain.process_for_record().map(|process| process.registry())
             && !registry.record(&mut write)
             && is_last_try
             && !registry.arena().is_closed()
@@ -637,19 +639,21 @@ impl Logger {
         &self,
         mut write: impl FnMut(&mut Producer) -> Result<(), Refusal>,
     ) -> Result<(), Code> {
-        let calls = &*self.calls;
-        let Some(node) = calls.lineage.node_for_record() else { return Err(Code::Starting) };
+        let core = &*self.core;
+        let Some(process) = core.fork_chain.process_for_record() else {
+            return Err(Code::Starting);
+        };
         let mut is_waiting = false;
-        let outcome = node.registry().with(|producer| match write(producer) {
+        let outcome = process.registry().with(|producer| match write(producer) {
             // The call will be retried, so it is not counted as refused yet.
-            Err(Refusal::RingFull | Refusal::SpoolFull) if calls.block.is_some() => {
+            Err(Refusal::RingFull | Refusal::SpoolFull) if core.block.is_some() => {
                 is_waiting = true;
                 Ok(())
             }
             outcome => outcome,
         });
         match outcome {
-            Ok(()) if is_waiting => calls.write_when_there_is_room(node.registry(), &mut write),
+            Ok(()) if is_waiting => core.write_when_there_is_room(process.registry(), &mut write),
             Ok(()) => Ok(()),
             Err(refusal) => Err(code_of(refusal)),
         }
@@ -685,9 +689,9 @@ fn has_reserved_name(attributes: &[(&str, &[u8])]) -> bool {
     attributes.iter().any(|(name, _)| is_reserved(name.as_bytes()))
 }
 
-impl Calls {
-    pub(crate) fn new(lineage: Lineage) -> Self {
-        let settings = lineage.settings();
+impl LoggerCore {
+    pub(crate) fn new(fork_chain: ForkChain) -> Self {
+        let settings = fork_chain.settings();
         let ring = &settings.ring;
         let block = (ring.full == RingFull::Block).then_some(ring.full_deadline);
         let sends_templates = settings.batch.template != Template::None;
@@ -699,11 +703,11 @@ impl Calls {
             sends_thread,
         );
         levels.set_rate_max(parse_rate(&settings.client.site_rate_max).unwrap_or(0));
-        Self { levels, sends_thread, sends_templates, sends_types, lineage, block, redacted }
+        Self { levels, sends_thread, sends_templates, sends_types, fork_chain, block, redacted }
     }
 
-    pub(crate) fn lineage(&self) -> &Lineage {
-        &self.lineage
+    pub(crate) fn fork_chain(&self) -> &ForkChain {
+        &self.fork_chain
     }
 
     /// Replaces the default level, and keeps the rules of the directives.
@@ -724,7 +728,7 @@ impl Calls {
         write: &mut dyn FnMut(&mut Producer) -> Result<(), Refusal>,
     ) -> Result<(), Code> {
         let _held = cancel::hold_off();
-        let clock = self.lineage.clock();
+        let clock = self.fork_chain.clock();
         let start = clock.moment();
         let patience = self.block.unwrap_or_default();
         loop {
@@ -793,13 +797,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let url = format!("receivers://127.0.0.1:9/topic?ring.dir={}", dir.path().display());
         let settings = Config::from_url(&format!("{url}&level=Warn")).unwrap().settings().unwrap();
-        let calls = Arc::new(Calls::new(Lineage::start(Arc::new(settings), Vec::new()).unwrap()));
-        let logger = Logger::new(calls.clone(), StreamId(0));
+        let core =
+            Arc::new(LoggerCore::new(ForkChain::start(Arc::new(settings), Vec::new()).unwrap()));
+        let logger = Logger::new(core.clone(), StreamId(0));
         assert!(!logger.is_enabled(Severity::Info) && logger.is_enabled(Severity::Warn));
         assert_eq!(logger.log(Severity::Info, "x".repeat(1 << 20)), Ok(()));
-        let pipeline = calls.lineage().node().unwrap().pipeline().unwrap();
+        let pipeline = core.fork_chain().process().unwrap().pipeline().unwrap();
         assert!(pipeline.snapshot().refused.is_empty());
-        calls.set_level(Severity::Debug);
+        core.set_level(Severity::Debug);
         assert!(logger.is_enabled(Severity::Info));
     }
 
@@ -811,12 +816,13 @@ mod tests {
             "ring.full=block&ring.full_deadline=1m&ring.bytes_max=1MiB&spool.bytes_max=16MiB";
         let url = format!("receivers://127.0.0.1:9/topic?ring.dir={dir}&{options}");
         let settings = Config::from_url(&url).unwrap().settings().unwrap();
-        let calls = Arc::new(Calls::new(Lineage::start(Arc::new(settings), Vec::new()).unwrap()));
-        let logger = Logger::new(calls.clone(), StreamId(0));
+        let core =
+            Arc::new(LoggerCore::new(ForkChain::start(Arc::new(settings), Vec::new()).unwrap()));
+        let logger = Logger::new(core.clone(), StreamId(0));
         let mut answers = [Refusal::SpoolFull, Refusal::RingFull, Refusal::TooLarge].into_iter();
         let outcome = logger.offer(|_| answers.next().map_or(Ok(()), Err));
         assert_eq!(outcome, Err(Code::RecordTooLarge));
-        let pipeline = calls.lineage().node().unwrap().pipeline().unwrap();
+        let pipeline = core.fork_chain().process().unwrap().pipeline().unwrap();
         assert_eq!(pipeline.snapshot().refused, [("record_too_large", 1)]);
     }
 }

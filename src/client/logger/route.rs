@@ -6,9 +6,9 @@
 
 use crate::client::logger::Logger;
 use crate::client::logger::levels::Thresholds;
-use crate::common::error::Code;
-use crate::common::ids::StreamId;
-use crate::common::names::is_reserved;
+use crate::primitives::error::Code;
+use crate::primitives::ids::StreamId;
+use crate::primitives::names::is_reserved;
 use crate::record::directives::{Directives, Origin};
 use crate::record::site::SiteId;
 use crate::record::site::label::{self, Label};
@@ -38,7 +38,7 @@ impl Logger {
     #[inline(always)]
     pub(in crate::client) fn route_site(&self, severity: Severity, id: SiteId) -> Option<Route> {
         let hash = label::mix(0, id.to_bits());
-        let is_enabled = self.calls.levels.always_enables(severity)
+        let is_enabled = self.core.levels.always_enables(severity)
             || self.enables(severity, hash, &|| Label::of_id(id).origin);
         self.route_by_level(severity, is_enabled)
             .filter(|it| it.stream.is_recorded() || self.is_within_rate(hash, &|| Label::of_id(id)))
@@ -75,10 +75,10 @@ impl Logger {
     fn route_by_level(&self, severity: Severity, is_enabled: bool) -> Option<Route> {
         let stream = match is_enabled {
             true => self.stream,
-            false if self.calls.levels.floor.allows(severity) => {
+            false if self.core.levels.floor.allows(severity) => {
                 StreamId(self.stream.0 | StreamId::BELOW_LEVEL)
             }
-            false if self.calls.levels.recorder.allows(severity) => {
+            false if self.core.levels.recorder.allows(severity) => {
                 StreamId(self.stream.0 | StreamId::RECORDED)
             }
             false => return None,
@@ -91,16 +91,16 @@ impl Logger {
     fn dump_if_error(&self, Route { severity, stream }: Route) {
         if severity >= Severity::Error
             && !stream.is_recorded()
-            && self.calls.levels.has_recorder()
-            && let Some(node) = self.calls.lineage.node()
+            && self.core.levels.has_recorder()
+            && let Some(process) = self.core.fork_chain.process()
         {
-            node.registry().dump_thread();
+            process.registry().dump_thread();
         }
     }
 
     fn directives_enable(&self, severity: Severity, origin: Origin<'_>) -> bool {
         let hash = || [origin.logger, origin.module, origin.file].into_iter().fold(1, label::hash);
-        self.calls.levels.always_enables(severity)
+        self.core.levels.always_enables(severity)
             || self.is_enabled(severity) && self.enables(severity, hash(), &|| origin)
     }
 
@@ -108,11 +108,11 @@ impl Logger {
     #[inline(never)]
     fn enables<'a>(&self, severity: Severity, hash: u64, origin: &dyn Fn() -> Origin<'a>) -> bool {
         let hash = label::mix(hash, self.bound.as_ref().map_or(0, |bound| bound.name_hash));
-        let is_enabled = self.calls.levels.enables(severity, hash, &|| match origin() {
+        let is_enabled = self.core.levels.enables(severity, hash, &|| match origin() {
             Origin { logger: [], module, file } => Origin { logger: self.name(), module, file },
             named => named,
         });
-        if !is_enabled && self.calls.levels.may_be_overridden(severity) {
+        if !is_enabled && self.core.levels.may_be_overridden(severity) {
             // Only the background threads expire an override, and this call would have started them
             // if it were enabled.
             self.start_threads();
@@ -122,13 +122,13 @@ impl Logger {
 
     #[inline(always)]
     fn is_within_rate<'a>(&self, hash: u64, label: &dyn Fn() -> Label<'a>) -> bool {
-        let rate_max = self.calls.levels.rate_max();
+        let rate_max = self.core.levels.rate_max();
         if rate_max == 0 {
             return true;
         }
         // If this process has no pipeline yet, the call is not limited.
-        let Some(node) = self.calls.lineage.node() else { return true };
-        node.registry().is_within_rate((rate_max, self.calls.lineage.clock()), hash, label)
+        let Some(process) = self.core.fork_chain.process() else { return true };
+        process.registry().is_within_rate((rate_max, self.core.fork_chain.clock()), hash, label)
     }
 }
 
@@ -138,7 +138,7 @@ impl Logger {
     /// Returns whether the directives for `origin`, a destination or the flight recorder enable
     /// this severity.
     pub fn is_enabled_for(&self, severity: Severity, origin: Origin<'_>) -> bool {
-        let levels = &self.calls.levels;
+        let levels = &self.core.levels;
         levels.floor.min(levels.recorder).allows(severity)
             || self.directives_enable(severity, origin)
     }
@@ -146,7 +146,7 @@ impl Logger {
     /// Returns whether the origin of a call decides if it is logged.
     #[inline(always)]
     pub fn needs_origin(&self, severity: Severity) -> bool {
-        !self.calls.levels.always_enables(severity) || self.calls.levels.rate_max() > 0
+        !self.core.levels.always_enables(severity) || self.core.levels.rate_max() > 0
     }
 
     /// Applies the directives and the rate limit to a call whose attributes do not name its origin.
@@ -176,19 +176,19 @@ impl Logger {
 
     /// Returns the application's directives, without the override of `logdrive level`.
     pub fn directives(&self) -> Directives {
-        self.calls.levels.directives()
+        self.core.levels.directives()
     }
 
     /// Replaces the client's rules, and its default level if `directives` has one. Returns `false`,
     /// having changed nothing, if the client has already used 1,024 different sets of rules.
     #[must_use]
     pub fn set_directives(&self, directives: &Directives) -> bool {
-        self.calls.set_directives(directives)
+        self.core.set_directives(directives)
     }
 
     /// Calls `notify` now and after each change of the levels, on the thread that makes it.
     pub fn watch_levels(&self, notify: Box<dyn Fn(Thresholds) + Send + Sync>) {
-        self.calls.levels.watch(notify);
+        self.core.levels.watch(notify);
     }
 }
 
@@ -211,7 +211,7 @@ mod tests {
     }
 
     fn end_window(client: &Client) {
-        client.calls.lineage.node().unwrap().registry().summarize_suppressed(false);
+        client.core.fork_chain.process().unwrap().registry().summarize_suppressed(false);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::client::logger::{Logger, Route};
 pub use crate::client::site::Site;
 pub use crate::client::statement::throttle::Throttle;
 use crate::client::to_value::{ToValue, ValueWriter};
-use crate::common::error::Code;
+use crate::primitives::error::Code;
 use crate::record::Severity;
 use crate::record::site::label::Label;
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteId, TYPED_LOCATION};

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::common::clock;
+use crate::primitives::clock;
 
 /// Runs a log statement only the first time that it is reached.
 ///

@@ -7,7 +7,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::*;
-use crate::common::error::{Code, Error};
+use crate::primitives::error::{Code, Error};
 
 #[cfg(feature = "http")]
 mod endpoints;

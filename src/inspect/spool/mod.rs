@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::batch::Header;
-use crate::common::ids::InstanceId;
 use crate::inspect::source;
 use crate::inspect::source::SourceError;
 use crate::inspect::spool::segment::{Contents, Stored};
+use crate::primitives::ids::InstanceId;
 use crate::spool;
 use crate::spool::ledger;
 use crate::spool::send_log::{SavedBatch, SendLog};

@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::common::ids::InstanceId;
+use crate::primitives::ids::InstanceId;
 use crate::spool::format::{
     Address, COMMITTED, DATA_START, FRAME_SEND_STATES, FRAME_STATE, FRAME_TOPIC, FrameHeader,
     SEGMENT_HEADER_BYTES, SEND_STATE_BYTES, STATE_STORED, SegmentHeader, SegmentHeaderFault,

@@ -6,8 +6,8 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use crate::common::checksum;
-use crate::common::ids::{RingId, SourcePosition};
+use crate::primitives::checksum;
+use crate::primitives::ids::{RingId, SourcePosition};
 use crate::spool::{
     BATCH_HEADER_BYTES, Batch, Group, Options, Origin, Reader as SpoolReader, Resolution,
     SendState, SplitProgress, Writer,

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::common::ids::InstanceId;
 use crate::inspect::catalogue::Entry;
 use crate::inspect::duplicates::{ForeignBatchId, SeenRecords};
 use crate::inspect::scanner::ScannedFile;
@@ -13,6 +12,7 @@ use crate::inspect::survey;
 use crate::inspect::survey::{Owner, Run, SurveyError};
 use crate::inspect::timeline::open_batch::{NANOS_PER_MILLI, OpenBatch};
 use crate::log_files::StoredBatch;
+use crate::primitives::ids::InstanceId;
 
 /// The maximum stored size of the queued batches.
 const AHEAD_BYTES_MAX: u64 = 128 << 20;

@@ -7,12 +7,12 @@
 mod response;
 
 use crate::batch::{Header, RecordIter};
-use crate::common::clock::UtcNanos;
 use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{Reply, Service};
 use crate::outputs::lines::HTTP;
 use crate::outputs::session::{Answer, Connect, Options, Scheme};
 use crate::outputs::{documents, http};
+use crate::primitives::clock::UtcNanos;
 use crate::record::json::{Encoder, Style};
 
 /// The hosts are nodes of one cluster, and any of them takes any batch.

@@ -6,10 +6,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
-use crate::common::sort::Sort;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::{Credentials, Secret, joined};
 use crate::outputs::session::{Broken, Opening};
+use crate::primitives::sort::Sort;
 
 /// Shorter secrets would match ordinary words and status codes.
 const REDACTED_BYTES_MIN: usize = 4;

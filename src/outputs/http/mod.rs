@@ -14,7 +14,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::batch::Header;
-use crate::common::ids::Moment;
 use crate::outputs::http::head::Head;
 use crate::outputs::http::limit::Limit;
 pub(crate) use crate::outputs::http::response::Response;
@@ -24,6 +23,7 @@ use crate::outputs::session::{
     Session,
 };
 use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
+use crate::primitives::ids::Moment;
 
 /// Stored bytes up to which a request is encoded at once, without the latency of another thread.
 const INLINE_BYTES_MAX: usize = 16 << 10;

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::batch::{Codec, Header};
-use crate::common::ids::Moment;
 use crate::outputs::kafka::client;
 use crate::outputs::kafka::client::{
     Authentication, CommandError, Outcome, Produced, SessionOptions,
@@ -22,6 +21,7 @@ use crate::outputs::session::{
     Scope, SequenceError, Session, Topic, TopicState,
 };
 use crate::outputs::transmit::Transmit;
+use crate::primitives::ids::Moment;
 
 /// The hosts are the bootstrap servers of one cluster. A lagging replica can legitimately delay an
 /// acknowledgement by 30 s.

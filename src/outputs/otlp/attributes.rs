@@ -1,9 +1,9 @@
 //! Encodes the attributes of a record or resource, sorted by the OTLP message that they belong to.
 
-use crate::common::names::{HOST_NAME, ORIGIN};
 use crate::outputs::otlp::plan::{INSTANCE_ID, Naming, Place, Plans, Step};
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::outputs::otlp::relay;
+use crate::primitives::names::{HOST_NAME, ORIGIN};
 use crate::record::alias;
 use crate::record::value::{Fields, Value};
 

@@ -1,7 +1,7 @@
 //! Decides once per shape (the names and types of the attributes) where each attribute goes.
 
-use crate::common::names::{ORIGIN, is_reserved};
 use crate::outputs::otlp::{protobuf, relay};
+use crate::primitives::names::{ORIGIN, is_reserved};
 use crate::record::alias::{self, Known, Role};
 use crate::record::json::UniqueNames;
 use crate::record::shapes::Shapes;

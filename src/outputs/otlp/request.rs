@@ -9,12 +9,12 @@
 //!               8 flags   9 trace id   10 span id   11 observed time
 //! ```
 
-use crate::common::names::SERVICE_NAME;
 use crate::outputs::documents::Id;
 use crate::outputs::otlp::attributes::{Attributes, OF_RECORD, OF_RESOURCE};
 use crate::outputs::otlp::plan::{Naming, Plans};
 use crate::outputs::otlp::protobuf::{self, Number, Open};
 use crate::outputs::otlp::relay;
+use crate::primitives::names::SERVICE_NAME;
 use crate::record::entry::{Entry, severity_number};
 use crate::record::value::{Fields, Value};
 

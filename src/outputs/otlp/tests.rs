@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use super::*;
 use crate::batch::{Builder, Compressor, Record};
-use crate::common::ids::{BatchIdentity, InstanceId};
+use crate::primitives::ids::{BatchIdentity, InstanceId};
 use crate::record::Entry;
 use crate::record::value::tests::{encoded_fields, fields};
 use crate::record::value::{Fields, Value};

@@ -1,9 +1,9 @@
 //! The header of a syslog message. It never contains a record's text or ordinary attributes.
 
 use crate::batch::RecordView;
-use crate::common::clock::UtcMillis;
-use crate::common::names::{SEVERITY_HEADER, SYSLOG_HEADER, TIME_HEADER};
 use crate::outputs::records;
+use crate::primitives::clock::UtcMillis;
+use crate::primitives::names::{SEVERITY_HEADER, SYSLOG_HEADER, TIME_HEADER};
 
 /// The value of an unknown field.
 pub(super) const NIL: &str = "-";

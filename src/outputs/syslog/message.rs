@@ -4,10 +4,10 @@ use super::header::{Header, NIL};
 use super::parameters::{self, Parameter};
 use super::split::{self, Part};
 use crate::batch::{RecordIter, RecordView};
-use crate::common::checksum::crc32c;
 use crate::outputs::records;
 use crate::outputs::session::Options;
 use crate::outputs::transmit::TransmitBatch;
+use crate::primitives::checksum::crc32c;
 
 /// The SD-ID that marks the parts of a split record.
 const SPLIT_ID: &str = "split@32473";

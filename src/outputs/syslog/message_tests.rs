@@ -8,9 +8,9 @@ use proptest::prelude::*;
 
 use super::message::Format;
 use crate::batch::{Builder, Compressor, Record};
-use crate::common::ids::{BatchIdentity, InstanceId};
-use crate::common::names::SYSLOG_HEADER;
 use crate::outputs::transmit::TransmitBatch;
+use crate::primitives::ids::{BatchIdentity, InstanceId};
+use crate::primitives::names::SYSLOG_HEADER;
 
 const START: &str = "<14>1 2026-12-22T17:30:35.123Z web1 shop - - ";
 

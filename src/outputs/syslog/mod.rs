@@ -18,13 +18,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::batch::Header;
-use crate::common::ids::Moment;
 use crate::outputs::session::{
     Answer, Broken, Connect, Event, Fault, Offer, Options, Outgoing, Rejected, Room, Routing,
     Scheme, Session,
 };
 use crate::outputs::syslog::message::Format;
 use crate::outputs::transmit::{Transmit, TransmitBatch};
+use crate::primitives::ids::Moment;
 
 /// Any host takes any batch. The default ports are from RFC 6587 and RFC 5425.
 pub(crate) const SYSLOG: Scheme = Scheme {

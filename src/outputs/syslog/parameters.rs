@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::header::{Header, is_name_byte};
-use crate::common::sort::Sort;
+use crate::primitives::sort::Sort;
 
 /// The SD-ID for attributes. RFC 5612 reserves this enterprise number for examples.
 const ATTRIBUTES_ID: &str = "logdrive@32473";

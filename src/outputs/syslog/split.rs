@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::parameters::{self, Parameter};
-use crate::common::sort::Sort;
+use crate::primitives::sort::Sort;
 
 /// syslog-ng ignores parameters beyond 255. The rest is left for the split marker and the server.
 const PARAMETERS_MAX: usize = 240;

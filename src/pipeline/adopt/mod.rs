@@ -12,17 +12,17 @@ use std::{fs, io};
 
 use thiserror::Error;
 
-use crate::common::clock::{Calibration, Clock};
-use crate::common::ids::{InstanceId, SourcePosition};
 use crate::config::Settings;
-use crate::links::handover::Source;
+use crate::coordination::mailbox::SpoolHandle;
 use crate::pipeline::crash::Crash;
 use crate::pipeline::encode::{EncodeError, Encoder, SLICE_BYTES_MAX, Ticket};
 use crate::pipeline::prepare;
 use crate::pipeline::refusals::Unreported;
+use crate::primitives::clock::{Calibration, Clock};
+use crate::primitives::ids::{InstanceId, SourcePosition};
 use crate::ring::consumer::Limits;
-use crate::ring::{Arena, Consumer, Refusal, Route, Slice};
-use crate::slots::{Roots, Slot, SlotError};
+use crate::ring::{Arena, Consumer, DestinationInfo, Refusal, Slice};
+use crate::slots::{Slot, SlotDirs, SlotError};
 use crate::spool::SpoolError;
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::mapping::Mapping;
@@ -87,28 +87,28 @@ impl Options {
 /// The arena moves to a new slot in three cases: damage hides which record numbers were used, the
 /// spool cannot be written, or the slot is a copy. The new slot has a new instance ID and is
 /// adopted like any other orphan, so a crash at any point is still safe.
-pub(crate) struct Adopting {
+pub(crate) struct OpenOrphan {
     slot: Slot,
     /// `None` if the owner died before creating the spool, or if its files were deleted.
     spool: Option<(spool::Writer, spool::Reader)>,
     /// `None` if the slot has no arena, or if the arena has moved.
-    rings: Option<LeftRings>,
+    rings: Option<OrphanRings>,
     rings_moved_to: Option<InstanceId>,
 }
 
-impl Adopting {
-    /// Opens `slot`. The arena moves to a new slot under `roots` if it cannot stay with its spool,
-    /// or if `moves_rings` is set.
+impl OpenOrphan {
+    /// Opens `slot`. The arena moves to a new slot under `slot_dirs` if it cannot stay with its
+    /// spool, or if `moves_rings` is set.
     pub(crate) fn begin(
         slot: Slot,
         options: &Options,
         clock: &Clock,
-        roots: &Roots,
+        slot_dirs: &SlotDirs,
         moves_rings: bool,
     ) -> Result<Self, AdoptError> {
         let (mut spool, mut positions, next) = open_spool(&slot, &options.spool)?;
         crash_point(Point::SlotAdopted);
-        let Some(mut rings) = LeftRings::open(&slot, &mut positions, options, clock)? else {
+        let Some(mut rings) = OrphanRings::open(&slot, &mut positions, options, clock)? else {
             return Ok(Self { slot, spool, rings: None, rings_moved_to: None });
         };
         // Records that the arena has numbered but the spool lacks were only in memory, and are lost
@@ -129,7 +129,7 @@ impl Adopting {
             None => {
                 // The new spool has no ring positions, so they must be stored in the arena itself.
                 rings.consumer.release_read();
-                let rings_moved_to = Some(move_rings(&slot, roots, &options.spool)?);
+                let rings_moved_to = Some(move_rings(&slot, slot_dirs, &options.spool)?);
                 return Ok(Self { slot, spool, rings: None, rings_moved_to });
             }
         }
@@ -154,7 +154,7 @@ impl Adopting {
         self.rings.as_ref().map_or(0, |rings| rings.refused)
     }
 
-    /// Returns how many of those refusals were never reported. [`Adopting::commit_next`] reports
+    /// Returns how many of those refusals were never reported. [`OpenOrphan::commit_next`] reports
     /// them.
     pub(crate) fn unreported_refusals(&self) -> u64 {
         self.rings.as_ref().map_or(0, |rings| rings.unreported.count.min(rings.refused))
@@ -171,7 +171,7 @@ impl Adopting {
     }
 
     /// Removes the arena once all its records are committed. Returns the spool to deliver, if any.
-    pub(crate) fn finish(self) -> Result<Option<Source>, AdoptError> {
+    pub(crate) fn finish(self) -> Result<Option<SpoolHandle>, AdoptError> {
         let has_damaged_rings = self.has_damaged_rings();
         let Self { slot, spool, .. } = self;
         if has_damaged_rings {
@@ -186,14 +186,14 @@ impl Adopting {
         crash_point(Point::AdoptedCommitted);
         slot.remove_arena()?;
         crash_point(Point::ArenaRemoved);
-        Ok(Some(Source { reader, writer: Some(writer), slot }))
+        Ok(Some(SpoolHandle { reader, writer: Some(writer), slot }))
     }
 }
 
 /// Saves the source positions from all orphans. It must run before a sidecar's sources resume.
-pub(crate) fn keep_positions(roots: &Roots, options: &Options) {
-    for roots in roots.searched() {
-        for slot in roots.left_slots().into_iter().filter_map(|left| roots.adopt(left)) {
+pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
+    for slot_dirs in slot_dirs.searched() {
+        for slot in slot_dirs.orphans().into_iter().filter_map(|left| slot_dirs.adopt(left)) {
             // An error is reported later, when the slot is adopted.
             let _kept = open_spool(&slot, &options.spool);
         }
@@ -224,10 +224,10 @@ fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, Adop
 /// The move is a rename, so exactly one of the slots has the arena at any time.
 fn move_rings(
     from: &Slot,
-    roots: &Roots,
+    slot_dirs: &SlotDirs,
     options: &spool::Options,
 ) -> Result<InstanceId, AdoptError> {
-    let fresh = roots.create_beside_rings_of(from)?;
+    let fresh = slot_dirs.create_beside_rings_of(from)?;
     let instance = fresh.instance();
     match move_arena(from, &fresh, options) {
         Ok(()) => Ok(instance),
@@ -270,10 +270,12 @@ fn open_arena(
     // A failed mapping may be temporary, so it is an error and adoption is retried later.
     let opened = Arena::open(Mapping::open(&path)?, options).ok().and_then(|arena| {
         // Rings that have moved to another slot keep their name, but not their instance.
-        let is_own = |route: &Route| {
-            route.instance == slot.instance() || slot.application_dir().ends_with(&route.name)
+        let is_own = |destination_info: &DestinationInfo| {
+            destination_info.instance == slot.instance()
+                || slot.application_dir().ends_with(&destination_info.name)
         };
-        let index = if arena.is_shared() { arena.routes().iter().position(is_own)? } else { 0 };
+        let index =
+            if arena.is_shared() { arena.destination_infos().iter().position(is_own)? } else { 0 };
         Some((Arc::new(arena), index))
     });
     if opened.is_none() {
@@ -296,8 +298,11 @@ fn is_blank(path: &Path) -> io::Result<bool> {
 }
 
 /// Adds the names that the arena's owner redacted to the recovering process's own.
-fn with_redaction_of(route: &Route, settings: &Arc<Settings>) -> Arc<Settings> {
-    let Some(theirs) = &route.redact else { return settings.clone() };
+fn with_redaction_of(
+    destination_info: &DestinationInfo,
+    settings: &Arc<Settings>,
+) -> Arc<Settings> {
+    let Some(theirs) = &destination_info.redact else { return settings.clone() };
     let mut settings = Settings::clone(settings);
     settings.batch.redact = Some(format!("{theirs},{}", settings.batch.redact.unwrap_or_default()));
     Arc::new(settings)
@@ -311,7 +316,7 @@ fn calibration(arena: &Arena, clock: &Clock) -> Calibration {
     }
 }
 
-struct LeftRings {
+struct OrphanRings {
     instance: InstanceId,
     consumer: Consumer,
     encoder: Encoder,
@@ -333,7 +338,7 @@ struct LeftRings {
     is_copy: bool,
 }
 
-impl LeftRings {
+impl OrphanRings {
     /// Opens the slot's rings for reading after the committed `positions`. Returns `None` if there
     /// is no readable arena.
     fn open(
@@ -346,9 +351,10 @@ impl LeftRings {
         let Some((arena, destination)) = open_arena(slot, positions, &options.ring)? else {
             return Ok(None);
         };
-        let (route, progress) = (&arena.routes()[destination], arena.progress(destination));
+        let (destination_info, progress) =
+            (&arena.destination_infos()[destination], arena.progress(destination));
         // The record numbers in an arena that was moved here belong to another instance.
-        let (numbered, ended, is_copy) = match route.instance == slot.instance() {
+        let (numbered, ended, is_copy) = match destination_info.instance == slot.instance() {
             true => {
                 let (before, doubtful) = progress.ended();
                 (
@@ -362,13 +368,13 @@ impl LeftRings {
         let mut consumer = Consumer::adopt_for(arena.clone(), destination, positions);
         let mut topics = arena.streams();
         if let Some(first) = topics.first_mut().filter(|_| arena.is_shared()) {
-            first.clone_from(&route.topic);
+            first.clone_from(&destination_info.topic);
         }
         // The main destination counts the refusals.
         let refused = Refusal::ALL.into_iter().filter(|_| destination == 0);
         let refused = refused.map(|reason| arena.refused(reason));
         // The orphan has its own stream IDs, so our topic metadata does not apply.
-        let placement = prepare::placement(&options.settings);
+        let topic_metadata = prepare::topic_metadata(&options.settings);
         Ok(Some(Self {
             instance: slot.instance(),
             calibration: calibration(&arena, clock),
@@ -379,8 +385,12 @@ impl LeftRings {
             numbered,
             ended,
             is_copy,
-            encoder: Encoder::new(with_redaction_of(route, &options.settings), placement, None)?
-                .with_stored_sites(arena.stored_sites()),
+            encoder: Encoder::new(
+                with_redaction_of(destination_info, &options.settings),
+                topic_metadata,
+                None,
+            )?
+            .with_stored_sites(arena.stored_sites()),
             // The first release used the same file name for a corrupt arena that it had already
             // read.
             is_damaged: was_aside && consumer.is_drained(),
@@ -421,7 +431,7 @@ impl LeftRings {
         group.commit(writer, &self.topics)?;
         self.consumer.release(group.positions());
         self.crash = self.crash.take().and_then(|crash| crash.unless_in(group.positions()));
-        self.unreported.note_committed();
+        self.unreported.on_committed();
         self.next_group += 1;
         self.next_record += group.records;
         self.encoder.recycle(group);

@@ -5,9 +5,9 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 
 use super::*;
 
-use crate::common::ids::StreamId;
 use crate::config::Config;
 use crate::pipeline::prepare;
+use crate::primitives::ids::StreamId;
 use crate::record::{Record, Severity};
 use crate::ring::Producer;
 
@@ -24,16 +24,16 @@ struct Owner {
     tickets: u64,
 }
 
-pub(in crate::pipeline) fn roots(dir: &Path) -> Roots {
+pub(in crate::pipeline) fn slot_dirs(dir: &Path) -> SlotDirs {
     fs::set_permissions(dir, fs::Permissions::from_mode(0o700)).unwrap();
-    Roots::new(Some(&dir.join("ring")), Some(&dir.join("spool")), "test")
+    SlotDirs::new(Some(&dir.join("ring")), Some(&dir.join("spool")), "test")
 }
 
 impl Owner {
-    fn new(roots: &Roots) -> Self {
+    fn new(slot_dirs: &SlotDirs) -> Self {
         let config = Config::from_url("receivers://localhost:1/t?codec=none&ring.bytes_max=1MiB");
         let settings = Arc::new(config.unwrap().settings().unwrap());
-        let slot = roots.create().unwrap();
+        let slot = slot_dirs.create().unwrap();
         let (arena, _) = prepare::make_arena(&slot, &settings, &[]).unwrap();
         let arena = Arc::new(arena);
         arena.add_stream("t");
@@ -44,7 +44,8 @@ impl Owner {
             consumer: Consumer::new(arena.clone()),
             arena,
             writer,
-            encoder: Encoder::new(settings.clone(), prepare::placement(&settings), None).unwrap(),
+            encoder: Encoder::new(settings.clone(), prepare::topic_metadata(&settings), None)
+                .unwrap(),
             options: Options::new(settings, spool_options),
             clock: Clock::start(),
             next_record: 0,
@@ -81,30 +82,30 @@ impl Owner {
 
     /// Is killed; the numbers of the records that others find, in whichever slot, and whether they
     /// found damage.
-    fn die(self, roots: &Roots, is_disk_full: bool) -> (Vec<u32>, bool) {
+    fn die(self, slot_dirs: &SlotDirs, is_disk_full: bool) -> (Vec<u32>, bool) {
         let Owner { slot, options, clock, arena, consumer, writer, .. } = self;
         let instance = slot.instance();
         drop((slot, arena, consumer, writer));
-        adopt(roots, &options, &clock, (instance, is_disk_full))
+        adopt(slot_dirs, &options, &clock, (instance, is_disk_full))
     }
 }
 
 /// Delivers what is in a left slot, and in those that are made of it.
 pub(in crate::pipeline) fn adopt(
-    roots: &Roots,
+    slot_dirs: &SlotDirs,
     options: &Options,
     clock: &Clock,
     (left, is_disk_full): (InstanceId, bool),
 ) -> (Vec<u32>, bool) {
     let mut waiting = vec![(0, left, is_disk_full)];
-    let searched = roots.searched();
+    let searched = slot_dirs.searched();
     let (mut found, mut is_damaged) = (Vec::new(), false);
     while let Some((place, instance, moves_rings)) = waiting.pop() {
         let slot = searched[place].adopt(instance).unwrap();
         // Each place has that of the first release behind it.
         let rings_to = if moves_rings { 2 - place } else { place };
         let to = &searched[rings_to];
-        let mut adopting = Adopting::begin(slot, options, clock, to, moves_rings).unwrap();
+        let mut adopting = OpenOrphan::begin(slot, options, clock, to, moves_rings).unwrap();
         waiting.extend(adopting.rings_moved_to().map(|instance| (rings_to, instance, false)));
         while adopting.commit_next().unwrap() {}
         is_damaged |= adopting.has_damaged_rings();
@@ -148,8 +149,8 @@ fn what_was_delivered_from_memory_is_not_sent_again_and_what_is_behind_it_is_fou
     // Within one chunk, and over several of which the first were given back.
     for bytes in [100, 4_000] {
         let dir = tempfile::tempdir().unwrap();
-        let roots = roots(dir.path());
-        let mut owner = Owner::new(&roots);
+        let slot_dirs = slot_dirs(dir.path());
+        let mut owner = Owner::new(&slot_dirs);
         let mut producer = Producer::claim(owner.arena.clone()).unwrap();
         log(&mut producer, 0..10, bytes);
         owner.drain(false);
@@ -159,7 +160,7 @@ fn what_was_delivered_from_memory_is_not_sent_again_and_what_is_behind_it_is_fou
         log(&mut producer, 20..30, bytes);
         drop(producer);
         let expected = (0..10).chain(20..30).collect();
-        assert_eq!(owner.die(&roots, false), (expected, false), "{bytes}");
+        assert_eq!(owner.die(&slot_dirs, false), (expected, false), "{bytes}");
     }
 }
 
@@ -167,8 +168,8 @@ fn what_was_delivered_from_memory_is_not_sent_again_and_what_is_behind_it_is_fou
 #[test]
 fn a_ring_that_had_another_thread_before_moves_whole() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let mut owner = Owner::new(&roots);
+    let slot_dirs = slot_dirs(dir.path());
+    let mut owner = Owner::new(&slot_dirs);
     let mut producer = Producer::claim(owner.arena.clone()).unwrap();
     log(&mut producer, 0..10, 100);
     drop(producer);
@@ -176,7 +177,7 @@ fn a_ring_that_had_another_thread_before_moves_whole() {
     let mut producer = Producer::claim(owner.arena.clone()).unwrap();
     log(&mut producer, 10..20, 100);
     drop(producer);
-    assert_eq!(owner.die(&roots, true), ((0..20).collect(), false));
+    assert_eq!(owner.die(&slot_dirs, true), ((0..20).collect(), false));
 }
 
 /// A process of another version left them, say. What was committed is delivered, the rest by
@@ -184,8 +185,8 @@ fn a_ring_that_had_another_thread_before_moves_whole() {
 #[test]
 fn rings_that_cannot_be_read_wait_for_somebody_who_can() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
-    let mut owner = Owner::new(&roots);
+    let slot_dirs = slot_dirs(dir.path());
+    let mut owner = Owner::new(&slot_dirs);
     let mut producer = Producer::claim(owner.arena.clone()).unwrap();
     let arena = owner.slot.arena_path();
     log(&mut producer, 0..10, 100);
@@ -199,12 +200,12 @@ fn rings_that_cannot_be_read_wait_for_somebody_who_can() {
     write_over(&arena, &[0xff; 128]);
     let (options, clock, left) =
         (owner.options.clone(), owner.clock, (owner.slot.instance(), false));
-    assert_eq!(owner.die(&roots, false), ((0..10).collect(), false));
-    assert_eq!(adopt(&roots, &options, &clock, left), (vec![], false));
-    assert!(roots.has_left_slots(), "it waits");
+    assert_eq!(owner.die(&slot_dirs, false), ((0..10).collect(), false));
+    assert_eq!(adopt(&slot_dirs, &options, &clock, left), (vec![], false));
+    assert!(slot_dirs.has_orphans(), "it waits");
     write_over(&arena.with_extension("unreadable"), &header);
-    assert_eq!(adopt(&roots, &options, &clock, left), ((10..20).collect(), false));
-    assert!(!roots.has_left_slots() && !dir.path().join("ring/test").exists());
+    assert_eq!(adopt(&slot_dirs, &options, &clock, left), ((10..20).collect(), false));
+    assert!(!slot_dirs.has_orphans() && !dir.path().join("ring/test").exists());
 }
 
 /// Where somebody may have it mapped.

@@ -15,20 +15,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{mem, thread};
 
-use crate::common::clock::Calibration;
-use crate::common::ids::Moment;
 use crate::config::{Console as ConsoleChoice, RingFull};
-use crate::links::handover::Moved;
-use crate::pipeline::assembly::Shared;
-use crate::pipeline::bottleneck::Bottleneck;
+use crate::coordination::mailbox::SlotLocation;
+use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::auto_codec::AutoCodec;
+use crate::pipeline::backpressure::Backpressure;
 use crate::pipeline::console::Console;
+use crate::pipeline::durability::DurabilityWarnings;
 use crate::pipeline::encode::{SealedGroup, Ticket};
-use crate::pipeline::intake::{Intake, Unread};
 use crate::pipeline::linger;
-use crate::pipeline::pressure::Pressure;
-use crate::pipeline::promises::Promises;
 use crate::pipeline::refusals::Reporter;
+use crate::pipeline::source::{RecordSource, Unread};
 use crate::pipeline::workers::Workers;
+use crate::primitives::clock::Calibration;
+use crate::primitives::ids::Moment;
 use crate::record::Severity;
 use crate::ring::consumer::Limits;
 use crate::ring::{Arena, Slice, StreamSet, Streams};
@@ -45,26 +45,26 @@ const SHARED_PRESSURE: f64 = 0.6;
 /// If the buffers are less full than this, the batcher polls less often.
 const ROOMY: f64 = 0.125;
 /// How often the sources are polled per linger while their usage is below [`ROOMY`].
-const LOOKS_PER_LINGER: u32 = 4;
+const POLLS_PER_LINGER: u32 = 4;
 /// A smaller slice frees too little to be worth sealing because of [`PRESSURE`].
 const PRESSURE_BYTES_MIN: usize = 64 * 1024;
 /// The interval between checks that the spool's files still exist.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum time between loss reports. Losses are continuous in an outage, and reports take
 /// space.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Moves the records of one destination from the sources to its spool.
 pub(crate) struct Batcher {
-    shared: Shared,
-    intakes: Vec<Box<dyn Intake>>,
+    shared: DestinationContext,
+    sources: Vec<Box<dyn RecordSource>>,
     streams: Arc<Streams>,
     workers: Workers,
     writer: spool::Writer,
-    pressure: Pressure,
-    promises: Promises,
+    backpressure: Backpressure,
+    durability: DurabilityWarnings,
     refusals: Reporter,
-    bottleneck: Bottleneck,
+    auto_codec: AutoCodec,
     console: Option<Console>,
     slice: Slice,
     spare_slices: Vec<Slice>,
@@ -85,7 +85,7 @@ pub(crate) struct Batcher {
     report: Option<u64>,
     /// Whether that group has ERROR records besides its reports.
     report_has_errors: bool,
-    looked_at: Option<Moment>,
+    checked_at: Option<Moment>,
     /// The effective user ID at the last check, to detect a change of user.
     user: u32,
     pause: Duration,
@@ -101,26 +101,26 @@ struct Flush {
 impl Batcher {
     /// Creates a batcher for an empty spool.
     ///
-    /// The records of all `intakes` use the stream IDs of `arena`.
+    /// The records of all `sources` use the stream IDs of `arena`.
     pub(crate) fn new(
-        shared: Shared,
-        intakes: Vec<Box<dyn Intake>>,
+        shared: DestinationContext,
+        sources: Vec<Box<dyn RecordSource>>,
         arena: Arc<Arena>,
         workers: Workers,
         writer: spool::Writer,
-        pressure: Pressure,
-        promises: Promises,
+        backpressure: Backpressure,
+        durability: DurabilityWarnings,
     ) -> Self {
         let console = shared.settings.batch.console == ConsoleChoice::Stderr;
         Self {
-            intakes,
+            sources,
             streams: arena.directory().clone(),
             refusals: Reporter::new(arena, &shared),
             workers,
             writer,
-            pressure,
-            promises,
-            bottleneck: Bottleneck::new(shared.settings.batch.compression),
+            backpressure,
+            durability,
+            auto_codec: AutoCodec::new(shared.settings.batch.compression),
             console: console.then(|| {
                 Console::new(
                     shared.counters.clone(),
@@ -142,7 +142,7 @@ impl Batcher {
             reported_at: None,
             report: None,
             report_has_errors: false,
-            looked_at: None,
+            checked_at: None,
             user: file::effective_user(),
             pause: shared.settings.batch.poll_busy,
             shared,
@@ -161,24 +161,24 @@ impl Batcher {
     /// must then be kept even if its spool is drained.
     pub(crate) fn into_writer(mut self) -> (spool::Writer, bool) {
         self.mark();
-        (self.writer, self.blocked.is_none() && has_reached_mark(&self.intakes))
+        (self.writer, self.blocked.is_none() && has_reached_mark(&self.sources))
     }
 
     /// Returns the input that sources have yet to read, such as the rest of a followed file.
     pub(crate) fn unread(&self) -> Option<Unread> {
-        self.intakes.iter().find_map(|intake| intake.unread())
+        self.sources.iter().find_map(|source| source.unread())
     }
 
     /// Returns the slot's new location if the sender has moved it.
-    pub(crate) fn take_moved(&self) -> Option<Moved> {
-        self.shared.handover.take_moved()
+    pub(crate) fn take_moved(&self) -> Option<SlotLocation> {
+        self.shared.mailbox.take_moved()
     }
 
     /// Switches to the slot's new location.
-    pub(crate) fn move_to(&mut self, moved: Moved) {
-        self.promises.move_to(&moved.roots.spool);
-        self.intakes.iter_mut().for_each(|intake| intake.move_to(&moved));
-        self.pressure.move_to(moved.roots);
+    pub(crate) fn move_to(&mut self, moved: SlotLocation) {
+        self.durability.move_to(&moved.slot_dirs.spool);
+        self.sources.iter_mut().for_each(|source| source.move_to(&moved));
+        self.backpressure.move_to(moved.slot_dirs);
     }
 
     /// Runs one round, and returns true once the batcher should exit.
@@ -187,7 +187,7 @@ impl Batcher {
     /// The round does not sleep if the thread `is_busy` with other work.
     pub(crate) fn step(&mut self, is_busy: bool) -> bool {
         self.begin_flush();
-        let stops = self.shared.handover.batcher_stops();
+        let stops = self.shared.mailbox.batcher_stops();
         let is_urgent = self.flush.is_some() || stops;
         let committed = self.commit_ready();
         if stops && self.blocked.is_some() {
@@ -230,14 +230,14 @@ impl Batcher {
         let before = self.slice.records();
         let limits = Limits { bytes: self.workers.slice_bytes(), records: batch.records_max };
         let mut more = false;
-        for intake in &mut self.intakes {
-            more |= intake.drain(&mut self.slice, limits);
+        for source in &mut self.sources {
+            more |= source.drain(&mut self.slice, limits);
         }
         if more {
             // For fairness, another source goes first next time.
-            self.intakes.rotate_left(1);
+            self.sources.rotate_left(1);
         }
-        self.bottleneck.note_drained(more);
+        self.auto_codec.on_drained(more);
         let drained = self.slice.records() - before;
         if drained > 0 {
             self.shared.counters.batch.drained.add(u64::from(drained));
@@ -245,7 +245,7 @@ impl Batcher {
             // suffice while there is room. A producer wakes the batcher if the arena fills sooner.
             self.pause = batch.poll_busy;
             if self.used_share() < ROOMY {
-                self.pause = self.pause.max(batch.linger / LOOKS_PER_LINGER);
+                self.pause = self.pause.max(batch.linger / POLLS_PER_LINGER);
             }
         }
         more
@@ -253,18 +253,18 @@ impl Batcher {
 
     /// Returns the buffer usage of the fullest source, from 0 to 1.
     fn used_share(&self) -> f64 {
-        self.intakes.iter().map(|intake| intake.used_share()).fold(0.0, f64::max)
+        self.sources.iter().map(|source| source.used_share()).fold(0.0, f64::max)
     }
 
     /// Returns the current linger. An extended linger ends as soon as the rings begin to fill.
     fn linger(&self) -> Duration {
-        let oldest_ms = self.shared.handover.oldest_flowing_ms();
+        let oldest_ms = self.shared.mailbox.oldest_flowing_ms();
         let lag = match oldest_ms > 0 && self.used_share() < ROOMY {
             true => Duration::from_nanos(self.shared.clock.wall_nanos())
                 .saturating_sub(Duration::from_millis(oldest_ms)),
             false => Duration::ZERO,
         };
-        linger::effective(&self.shared.settings, self.intakes.len() == 1, lag)
+        linger::effective(&self.shared.settings, self.sources.len() == 1, lag)
     }
 
     /// Whether the open slice is to be sealed: by size, count, age, pressure or request.
@@ -290,7 +290,7 @@ impl Batcher {
 
     /// Sends the open slice to the workers, and to the console if that is enabled.
     fn submit(&mut self) {
-        self.intakes.iter_mut().for_each(|intake| intake.seal(&mut self.slice));
+        self.sources.iter_mut().for_each(|source| source.seal(&mut self.slice));
         self.calibration = self.shared.clock.calibrate().steadied(&self.calibration);
         if let Some(console) = &mut self.console {
             console.print(&self.slice, &self.calibration);
@@ -301,7 +301,7 @@ impl Batcher {
             number: self.next_ticket,
             first_record: self.next_record,
             calibration: self.calibration,
-            compresses: self.bottleneck.wants_compression(stored_bytes),
+            compresses: self.auto_codec.wants_compression(stored_bytes),
         };
         self.next_ticket += 1;
         self.next_record += u64::from(self.slice.records());
@@ -331,26 +331,26 @@ impl Batcher {
     /// Commits one group. If the spool refuses it, keeps it for a retry and returns false.
     fn commit(&mut self, group: SealedGroup) -> bool {
         if let Err(error) = group.commit(&mut self.writer, &topics(&self.streams, &self.shared)) {
-            self.note_refused(&error);
+            self.on_commit_failed(&error);
             self.blocked = Some(group);
             return false;
         }
-        self.pressure.note_committed();
+        self.backpressure.on_committed();
         self.committed_tickets += 1;
         // Earlier loss reports count as stored only once the latest one is.
         let has_reports = self.report.take_if(|report| *report < self.committed_tickets).is_some();
         if has_reports {
-            self.shared.handover.losses().note_stored(group.last_batch());
+            self.shared.mailbox.losses().on_reports_stored(group.last_batch());
         }
         let next_record = self.writer.next_record();
         let is_in_file = || !self.writer.condition().is_memory_mode();
-        let refusal_reports = self.refusals.note_committed(next_record, is_in_file);
+        let refusal_reports = self.refusals.on_committed(next_record, is_in_file);
         let has_errors = if has_reports { self.report_has_errors } else { group.has_errors() };
         if has_errors && refusal_reports == 0 {
             self.last_error_batch = group.last_batch();
         }
-        self.intakes.iter_mut().for_each(|intake| intake.note_numbers(&mut group.numbers()));
-        self.intakes.iter_mut().for_each(|intake| intake.release(group.positions(), next_record));
+        self.sources.iter_mut().for_each(|source| source.on_numbers_assigned(&mut group.numbers()));
+        self.sources.iter_mut().for_each(|source| source.release(group.positions(), next_record));
         crash_point(Point::RingsReleased);
         self.writer.publish();
         crash_point(Point::GroupPublished);
@@ -368,13 +368,13 @@ impl Batcher {
 
     /// Handles a failed commit. Nothing is dropped here: the rings fill up, and `ring.full`
     /// applies.
-    fn note_refused(&mut self, error: &CommitError) {
-        self.pressure.note_refused(error, self.shared.clock.moment());
+    fn on_commit_failed(&mut self, error: &CommitError) {
+        self.backpressure.on_commit_failed(error, self.shared.clock.moment());
         let counters = &self.shared.counters.batch;
         if let CommitError::Full { .. } = error {
             counters.spool_full.add(1);
-            if self.pressure.drops_oldest() {
-                self.shared.handover.want_space();
+            if self.backpressure.drops_oldest() {
+                self.shared.mailbox.request_eviction();
                 self.shared.sender.wake();
             }
         } else {
@@ -383,28 +383,28 @@ impl Batcher {
     }
 
     fn begin_flush(&mut self) {
-        let request = self.shared.gate.requested();
+        let request = self.shared.flush_tracker.requested();
         if request > self.served && self.flush.is_none() {
             self.flush = Some(Flush { request, ticket: None });
-            self.refusals.look(self.shared.clock.moment(), true);
+            self.refusals.poll(self.shared.clock.moment(), true);
             self.mark();
         }
     }
 
     fn mark(&mut self) {
-        self.intakes.iter_mut().for_each(|intake| intake.mark());
+        self.sources.iter_mut().for_each(|source| source.mark());
     }
 
-    /// Tells the [`Gate`] once all records accepted before the flush request are committed.
+    /// Tells the [`FlushTracker`] once all records accepted before the flush request are committed.
     fn serve_flush(&mut self) {
         let Some(flush) = &mut self.flush else { return };
         let is_submitted = self.slice.is_empty() && !self.refusals.is_due();
-        if flush.ticket.is_none() && is_submitted && has_reached_mark(&self.intakes) {
+        if flush.ticket.is_none() && is_submitted && has_reached_mark(&self.sources) {
             flush.ticket = Some(self.next_ticket);
         }
         if flush.ticket.is_some_and(|ticket| ticket <= self.committed_tickets) {
             self.served = flush.request;
-            self.shared.gate.serve(flush.request, self.last_batch);
+            self.shared.flush_tracker.serve(flush.request, self.last_batch);
             self.flush = None;
         }
     }
@@ -415,15 +415,15 @@ impl Batcher {
     fn reports_losses(&self, is_urgent: bool) -> bool {
         let now = self.shared.clock.moment();
         let is_due = is_urgent || is_over(self.reported_at, REPORT_INTERVAL, now);
-        let losses = self.shared.handover.losses();
-        losses.is_crowded() || is_due && losses.is_news()
+        let losses = self.shared.mailbox.losses();
+        losses.is_crowded() || is_due && losses.has_unreported()
     }
 
     fn report_losses(&mut self) {
         let batch = &self.shared.counters.batch;
         let number = self.writer.next_record()..=self.next_record + u64::from(self.slice.records());
         self.report_has_errors = self.slice.has_errors();
-        let mut losses = self.shared.handover.losses();
+        let mut losses = self.shared.mailbox.losses();
         batch.note_reports(losses.report(&mut self.slice, self.shared.clock.ticks(), number));
         self.reported_at = Some(self.shared.clock.moment());
         self.report = Some(self.next_ticket);
@@ -432,7 +432,7 @@ impl Batcher {
     /// Submits the open slice and then a slice of refusal reports, if any are due.
     fn report_refusals(&mut self) {
         let clock = self.shared.clock;
-        self.refusals.look(clock.moment(), false);
+        self.refusals.poll(clock.moment(), false);
         while self.refusals.is_due() && self.can_drain() {
             if self.slice.is_empty() {
                 let (first_record, now) = (self.next_record, clock.moment());
@@ -447,34 +447,34 @@ impl Batcher {
     /// checks.
     fn housekeep(&mut self) {
         let now = self.shared.clock.moment();
-        if let Some(bytes) = self.pressure.look(now, &mut self.writer, self.blocked.is_some()) {
-            self.shared.handover.set_overdraft_bytes(bytes);
+        if let Some(bytes) = self.backpressure.poll(now, &mut self.writer, self.blocked.is_some()) {
+            self.shared.mailbox.set_overdraft_bytes(bytes);
         }
         let topics = || topics(&self.streams, &self.shared);
-        let limited = self.pressure.limit(&self.writer, &self.shared.handover, topics);
+        let limited = self.backpressure.limit(&self.writer, &self.shared.mailbox, topics);
         let (limited, from) = match self.sheds_debug() {
             true => (StreamSet::ALL, Severity::Info),
             false => (limited, Severity::Warn),
         };
-        self.intakes.iter_mut().for_each(|intake| intake.tend(now, limited, from));
+        self.sources.iter_mut().for_each(|source| source.maintain(now, limited, from));
         self.count_waiting();
         self.writer.prepare(now);
         if self.writer.sync_due(now).is_err() {
             // Commits since the last sync still survive a crash, but perhaps not a power failure.
             self.shared.counters.batch.spool_errors.add(1);
         }
-        let looks = is_over(self.looked_at, LOOK_INTERVAL, now);
-        if looks {
-            self.looked_at = Some(now);
-            self.look_after_files();
+        let is_check_due = is_over(self.checked_at, CHECK_INTERVAL, now);
+        if is_check_due {
+            self.checked_at = Some(now);
+            self.check_files();
             if self.blocked.is_some() || self.writer.condition().is_memory_mode() {
                 // Orphans may hold the space that is missing.
-                self.shared.handover.request_scan();
+                self.shared.mailbox.request_scan();
             }
         }
         // This also runs once a second, because new streams may have been added.
-        if self.shared.placement.take_news() || looks {
-            self.shared.placement.spread(&self::topics(&self.streams, &self.shared));
+        if self.shared.topic_metadata.take_changed() || is_check_due {
+            self.shared.topic_metadata.update_streams(&self::topics(&self.streams, &self.shared));
         }
     }
 
@@ -483,26 +483,26 @@ impl Batcher {
     /// Not if calls would wait instead: `drop_oldest` must not slow the application down. Nor if
     /// other destinations would lose them too.
     fn sheds_debug(&self) -> bool {
-        let Shared { settings, counters, gate, handover, .. } = &self.shared;
-        self.pressure.drops_oldest()
+        let DestinationContext { settings, counters, flush_tracker, mailbox, .. } = &self.shared;
+        self.backpressure.drops_oldest()
             && settings.ring.full != RingFull::Block
             && settings.role.is_none()
-            && self.pressure.is_tight(&self.writer)
+            && self.backpressure.is_tight(&self.writer)
             // A small share of the quota always looks tight, so the backlog must really be large.
             && counters.sender().stored_bytes >= self.writer.quota_bytes() / 2
             // A dead process's records are evicted first, and may explain its crash.
-            && (self.last_error_batch > gate.resolved() || handover.adopted_slots() > 0)
+            && (self.last_error_batch > flush_tracker.resolved() || mailbox.adopted_slots() > 0)
     }
 
     /// Asks the sender to recreate the spool's files if they were deleted or the user has changed.
-    fn look_after_files(&mut self) {
+    fn check_files(&mut self) {
         let user = file::effective_user();
         let is_another = mem::replace(&mut self.user, user) != user;
         if !is_another {
-            self.promises.look();
+            self.durability.poll();
         }
         if is_another || self.writer.has_lost_its_files() {
-            self.shared.handover.want_place();
+            self.shared.mailbox.request_slot_repair();
             self.shared.sender.wake();
         }
     }
@@ -511,7 +511,7 @@ impl Batcher {
     fn count_waiting(&mut self) {
         let mut waiting = 0;
         if !self.can_drain() {
-            waiting = self.intakes.iter_mut().map(|intake| intake.waiting_records()).sum();
+            waiting = self.sources.iter_mut().map(|source| source.waiting_records()).sum();
         }
         self.shared.counters.batch.waiting.set(waiting);
     }
@@ -521,7 +521,7 @@ impl Batcher {
         let batch = &self.shared.settings.batch;
         let mut pause = self.pause;
         if self.blocked.is_some() {
-            pause = self.pressure.pause();
+            pause = self.backpressure.pause();
         } else if !self.slice.is_empty() {
             pause = pause.min(self.linger().saturating_sub(self.age()));
         }
@@ -529,7 +529,7 @@ impl Batcher {
             // Draining is blocked, so only the timeout, a worker or a flush should end the sleep.
             return thread::park_timeout(pause);
         }
-        if self.intakes.iter_mut().all(|intake| intake.may_sleep()) {
+        if self.sources.iter_mut().all(|source| source.may_sleep()) {
             thread::park_timeout(pause);
         }
         self.pause = (self.pause * 2).min(batch.poll_idle);
@@ -537,14 +537,14 @@ impl Batcher {
 }
 
 /// Returns the topic of each stream. Stream 0 has the destination's own topic.
-fn topics(streams: &Streams, shared: &Shared) -> Vec<String> {
+fn topics(streams: &Streams, shared: &DestinationContext) -> Vec<String> {
     let mut topics = streams.topics();
     topics.iter_mut().take(1).for_each(|first| first.clone_from(&shared.settings.topic));
     topics
 }
 
-fn has_reached_mark(intakes: &[Box<dyn Intake>]) -> bool {
-    intakes.iter().all(|intake| intake.has_reached_mark())
+fn has_reached_mark(sources: &[Box<dyn RecordSource>]) -> bool {
+    sources.iter().all(|source| source.has_reached_mark())
 }
 
 /// Returns whether `interval` has passed since `last`, or `last` is `None`.

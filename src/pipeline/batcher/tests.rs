@@ -6,19 +6,19 @@ use std::sync::Mutex;
 
 use super::*;
 
-use crate::common::clock::Clock;
-use crate::common::ids::{PartId, SourceId, SourcePosition, StreamId};
 use crate::config::Config;
-use crate::links::gate::Gate;
+use crate::coordination::flush_tracker::FlushTracker;
 use crate::pipeline::adopt::Options;
-use crate::pipeline::adopt::tests::{adopt, log, roots};
+use crate::pipeline::adopt::tests::{adopt, log, slot_dirs};
 use crate::pipeline::assembly::Stores;
 use crate::pipeline::encode::Encoder;
-use crate::pipeline::intake::Rings;
 use crate::pipeline::prepare;
+use crate::pipeline::source::Rings;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::{PartId, SourceId, SourcePosition, StreamId};
 use crate::record::{Record, Severity};
 use crate::ring::{Arena, Producer};
-use crate::slots::{Roots, Slot};
+use crate::slots::{Slot, SlotDirs};
 
 /// With the number of a ring, and places far beyond that one's end.
 const PART: PartId = PartId { source: SourceId(77), index: 0 };
@@ -36,7 +36,7 @@ struct Lines {
     next: u32,
 }
 
-impl Intake for Lines {
+impl RecordSource for Lines {
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
         let end = self.file.lock().unwrap().end;
         while self.next < end && slice.records() < limits.records && slice.bytes() < limits.bytes {
@@ -69,36 +69,38 @@ struct Process {
 }
 
 impl Process {
-    fn start(roots: &Roots, lines: Lines, options: &str) -> Self {
+    fn start(slot_dirs: &SlotDirs, lines: Lines, options: &str) -> Self {
         let url = format!("receivers://localhost:1/t?ring.bytes_max=1MiB&{options}");
         let settings = Arc::new(Config::from_url(&url).unwrap().settings().unwrap());
-        let placement = prepare::placement(&settings);
-        let encoder = Encoder::new(settings.clone(), placement.clone(), None).unwrap();
-        let made = Stores::make(roots, &settings, |slot| prepare::make_arena(slot, &settings, &[]));
+        let topic_metadata = prepare::topic_metadata(&settings);
+        let encoder = Encoder::new(settings.clone(), topic_metadata.clone(), None).unwrap();
+        let made =
+            Stores::make(slot_dirs, &settings, |slot| prepare::make_arena(slot, &settings, &[]));
         let (stores, (arena, ring)) = made.unwrap();
         let arena = Arc::new(arena);
         arena.add_stream("t");
-        let shared = stores.share(settings, Clock::start(), placement, Gate::default());
+        let shared =
+            stores.share(settings, Clock::start(), topic_metadata, FlushTracker::default());
         let destinations = vec![(shared.clone(), stores.slot.arena_path())];
         let rings = Rings::open(arena.clone(), ring, shared.clock, destinations).remove(0);
         let policy = shared.settings.spool.full;
         let notifier = shared.notifier.clone();
-        let pressure = Pressure::new(
+        let backpressure = Backpressure::new(
             shared.instance,
-            roots.clone(),
+            slot_dirs.clone(),
             policy,
             stores.writer.options(),
             notifier,
         );
-        let promises = Promises::new(&shared, &stores.writer.condition(), &stores.slot);
+        let durability = DurabilityWarnings::new(&shared, &stores.writer.condition(), &stores.slot);
         let batcher = Batcher::new(
             shared.clone(),
             vec![Box::new(lines), Box::new(rings)],
             arena.clone(),
             Workers::new(vec![encoder], shared.counters.clone()),
             stores.writer,
-            pressure,
-            promises,
+            backpressure,
+            durability,
         );
         let spool_options = prepare::spool_options(&stores.slot, &shared.settings);
         let spool_dir = stores.slot.spool_dir().to_owned();
@@ -107,18 +109,18 @@ impl Process {
 
     /// Commits all that was accepted.
     fn flush(&mut self) {
-        let request = self.batcher.shared.gate.request();
+        let request = self.batcher.shared.flush_tracker.request();
         while self.batcher.served < request {
             self.batcher.step(true);
         }
     }
 
     /// Ends it as it stands; the numbers that others find in its slot.
-    fn die(self, roots: &Roots) -> Vec<u32> {
-        let Shared { instance, settings, clock, .. } = self.batcher.shared.clone();
+    fn die(self, slot_dirs: &SlotDirs) -> Vec<u32> {
+        let DestinationContext { instance, settings, clock, .. } = self.batcher.shared.clone();
         let options = Options::new(settings, self.spool_options.clone());
         drop(self);
-        let (found, is_damaged) = adopt(roots, &options, &clock, (instance, false));
+        let (found, is_damaged) = adopt(slot_dirs, &options, &clock, (instance, false));
         assert!(!is_damaged);
         found
     }
@@ -127,9 +129,10 @@ impl Process {
 #[test]
 fn a_second_source_has_its_place_committed_with_its_records_and_disturbs_no_ring() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
+    let slot_dirs = slot_dirs(dir.path());
     let file = Arc::new(Mutex::new(File { end: 1_010, kills: false }));
-    let mut first = Process::start(&roots, Lines { file: file.clone(), next: 1_000 }, "codec=none");
+    let mut first =
+        Process::start(&slot_dirs, Lines { file: file.clone(), next: 1_000 }, "codec=none");
     let mut producer = Producer::claim(first.arena.clone()).unwrap();
     log(&mut producer, 0..10, 100);
     first.flush();
@@ -144,23 +147,23 @@ fn a_second_source_has_its_place_committed_with_its_records_and_disturbs_no_ring
     let places = SourcePosition::of_source(&left.positions, PART.source).collect::<Vec<_>>();
     assert_eq!(places, [(0, 1_020 * LINE_BYTES)]);
     drop(left);
-    assert_eq!(first.die(&roots), (0..30).chain(1_000..1_020).collect::<Vec<_>>());
+    assert_eq!(first.die(&slot_dirs), (0..30).chain(1_000..1_020).collect::<Vec<_>>());
 
     let file = Arc::new(Mutex::new(File { end: 1_040, kills: false }));
     let next = u32::try_from(places[0].1 / LINE_BYTES).unwrap();
-    let mut second = Process::start(&roots, Lines { file, next }, "codec=none");
+    let mut second = Process::start(&slot_dirs, Lines { file, next }, "codec=none");
     second.flush();
-    assert_eq!(second.die(&roots), (1_020..1_040).collect::<Vec<_>>());
+    assert_eq!(second.die(&slot_dirs), (1_020..1_040).collect::<Vec<_>>());
 }
 
 #[test]
 fn codec_auto_compresses_unless_records_wait_for_the_processor_alone() {
     let dir = tempfile::tempdir().unwrap();
-    let roots = roots(dir.path());
+    let slot_dirs = slot_dirs(dir.path());
     let shrinks = |end, stored_bytes| {
         let file = Arc::new(Mutex::new(File { end, kills: false }));
         let options = "codec=auto&batch.bytes=4KiB";
-        let mut process = Process::start(&roots, Lines { file, next: 0 }, options);
+        let mut process = Process::start(&slot_dirs, Lines { file, next: 0 }, options);
         process.batcher.shared.counters.sender().stored_bytes = stored_bytes;
         let counters = process.batcher.shared.counters.clone();
         while counters.batch.committed.value() < u64::from(end) {

@@ -1,9 +1,9 @@
 //! Writes records whose value is the message and whose attributes are headers.
 
 use crate::batch::{Builder, CommonHeaders, Record, RecordHeader};
-use crate::common::names::{RESOURCE_NAME, TIME_HEADER, TYPES_HEADER, overrides};
 use crate::pipeline::mapping::resource::{self, Resource};
 use crate::pipeline::mapping::{NANOS_PER_MILLI, Variant, compile_headers, millis, severity_of};
+use crate::primitives::names::{RESOURCE_NAME, TIME_HEADER, TYPES_HEADER, overrides};
 use crate::record::plan::{Compiler, Form, Outline, Slot};
 use crate::record::value::{Fields, FieldsBuf};
 use crate::record::{RecordView, Severity, Time, stored};

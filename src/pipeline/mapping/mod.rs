@@ -17,9 +17,6 @@ mod resource;
 
 use crate::batch::builder::append_nullable;
 use crate::batch::{Builder, CommonHeaders, Record, RecordHeader, varint};
-use crate::common::clock::Calibration;
-use crate::common::loss;
-use crate::common::names::{SEVERITY_HEADER, TEMPLATE_NAME, is_reserved};
 use crate::config::{BatchSettings, Format, Template, Timestamps};
 use crate::outputs::Scheme;
 use crate::outputs::kafka::output::KAFKA;
@@ -27,6 +24,9 @@ use crate::pipeline::mapping::headers::Headers;
 use crate::pipeline::mapping::plans::{Plans, Variant};
 use crate::pipeline::mapping::resource::Resource;
 use crate::pipeline::template::{self, Digits};
+use crate::primitives::clock::Calibration;
+use crate::primitives::loss;
+use crate::primitives::names::{SEVERITY_HEADER, TEMPLATE_NAME, is_reserved};
 use crate::record::json::{self, Encoder, Schema, Style};
 use crate::record::plan::{Compiler, Outline, Plan, Renderer, Slot};
 use crate::record::site::{Call, ExtendedCall, Table};
@@ -360,7 +360,7 @@ fn severity_of<'a>(severity: Severity) -> impl Iterator<Item = RecordHeader<'a>>
 mod tests {
     use super::*;
     use crate::batch::{Compressor, Header, RecordIter};
-    use crate::common::ids::{BatchIdentity, InstanceId, StreamId};
+    use crate::primitives::ids::{BatchIdentity, InstanceId, StreamId};
 
     fn encoded(body: &[u8], attributes: &[(&str, &[u8])]) -> Vec<u8> {
         let (severity, stream) = (Severity::Warn, StreamId(0));

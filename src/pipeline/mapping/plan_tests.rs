@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::batch::{Codec, Compressor};
-use crate::common::ids::{BatchIdentity, InstanceId, StreamId};
+use crate::primitives::ids::{BatchIdentity, InstanceId, StreamId};
 use crate::record::context::{InContext, Section};
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteBody};
 use crate::record::statement::{Argument, POINT};

@@ -1,9 +1,9 @@
 //! The resource of a record: the client-wide attributes, and those that its source adds.
 
-use crate::common::names::{
+use crate::config::BatchSettings;
+use crate::primitives::names::{
     RESOURCE_NAME, SENDER_RESOURCE_NAME, TYPED_NAME, is_reserved, overrides,
 };
-use crate::config::BatchSettings;
 use crate::record::stored;
 use crate::record::value::{Fields, FieldsBuf, Value};
 

@@ -1,6 +1,6 @@
 //! Writes a record as one JSON object on one line.
 
-use crate::common::clock::UtcNanos;
+use crate::primitives::clock::UtcNanos;
 use crate::record::entry::{Entry, severity_number};
 use crate::record::json::plan::{Plan, Step, encode_key};
 use crate::record::json::schema::FLAT_NAME;

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use crate::common::names::{is_reserved, overrides};
+use crate::primitives::names::{is_reserved, overrides};
 use crate::record::alias::{self, Known, Role};
 use crate::record::json::keys::{self, Key};
 use crate::record::json::schema::EXCEPTION;

@@ -1,6 +1,6 @@
 //! What the records of one call site or shape have in common, whatever the output format.
 
-use crate::common::names::is_reserved;
+use crate::primitives::names::is_reserved;
 use crate::record::context;
 use crate::record::message::Message;
 use crate::record::plan::{Form, Slot, Variable};

@@ -11,7 +11,7 @@ mod tests;
 
 use std::borrow::Cow;
 
-use crate::common::names::{TEMPLATE_NAME, is_reserved};
+use crate::primitives::names::{TEMPLATE_NAME, is_reserved};
 use crate::record::RecordView;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Kind, Value};

@@ -1,6 +1,6 @@
 //! What identifies the statement that logged a record, for levels, rate limits and counts.
 
-use crate::common::names::TEMPLATE_NAME;
+use crate::primitives::names::TEMPLATE_NAME;
 use crate::record::alias;
 use crate::record::directives::Origin;
 use crate::record::json::last_word;
@@ -30,13 +30,13 @@ impl<'a> Label<'a> {
     pub(crate) fn of_attributes(attributes: impl Iterator<Item = (&'a [u8], Value<'a>)>) -> Self {
         let mut label = Self::default();
         for (name, value) in attributes {
-            label.note(name, value);
+            label.add_attribute(name, value);
         }
         label
     }
 
     #[inline(never)]
-    fn note(&mut self, name: &[u8], value: Value<'a>) {
+    fn add_attribute(&mut self, name: &[u8], value: Value<'a>) {
         match (name, value) {
             (b"code.line.number", _) => {
                 self.line = alias::integer(value).and_then(|it| it.try_into().ok()).unwrap_or(0);

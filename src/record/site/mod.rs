@@ -27,7 +27,7 @@ pub(crate) use table::Table;
 pub(crate) use values::{Call, ExtendedCall, SiteBody, encode_record};
 pub use values::{Kind, Raw, Values};
 
-use crate::common::names::RESERVED_PREFIX;
+use crate::primitives::names::RESERVED_PREFIX;
 use crate::record::braces;
 use crate::sys::intern::{Interner, UNIT_BYTES};
 

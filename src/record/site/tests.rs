@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::common::ids::StreamId;
+use crate::primitives::ids::StreamId;
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};

@@ -5,7 +5,7 @@
 //! 4  ..  a u64 per value (the number or the length), then the variable-length values
 //! ```
 
-use crate::common::ids::StreamId;
+use crate::primitives::ids::StreamId;
 use crate::record::context::{self, Section};
 use crate::record::site::SiteId;
 use crate::record::statement::Argument;

@@ -93,7 +93,7 @@ fn a_ring_record_keeps_its_event_time_and_is_redacted_inside_nested_values() {
         r#"{"card":[{"number":1,"n":2}],"pin":12345,"q":{"url":"/?pin=1"},"logdrive.resource":{"pin":1}}"#,
     );
     let body = Structured { fields: given.fields(), time: Some(77), text: b"pin 12345" };
-    let (severity, stream) = (Severity::Info, crate::common::ids::StreamId(0));
+    let (severity, stream) = (Severity::Info, crate::primitives::ids::StreamId(0));
     let attributes = &[("s", &b"x"[..])];
     let bytes = Record { severity, stream, ticks: 1, key: None, attributes, body }.encoded();
     let mut reader = Reader::new(Some("card.number,pin"));

@@ -7,18 +7,18 @@
 use std::ops::Range;
 use std::sync::atomic::AtomicU64;
 
-use crate::common::ids::{InstanceId, RingId, StreamId};
+use crate::primitives::ids::{InstanceId, RingId, StreamId};
 use crate::record::{Severity, redact};
 use crate::ring::arena::Arena;
 use crate::ring::layout::{self, Description};
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 use crate::ring::producer::Refusal;
 use crate::ring::raw::Memory;
 
 /// A destination as stored in the arena, so that recovery filters and redacts its records as the
 /// original process would have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Route {
+pub(crate) struct DestinationInfo {
     pub instance: InstanceId,
     /// The name that its slots are stored under. Not stored for a single destination.
     pub name: String,
@@ -30,7 +30,7 @@ pub(crate) struct Route {
     pub redact: Option<String>,
 }
 
-impl Route {
+impl DestinationInfo {
     /// A single destination without redaction.
     pub(crate) fn plain(instance: InstanceId) -> Self {
         Self { instance, name: String::new(), topic: String::new(), level: None, redact: None }
@@ -93,8 +93,8 @@ pub(crate) struct Progress<'a> {
 
 impl Arena {
     /// The destinations, the main one first. There is at least one.
-    pub(crate) fn routes(&self) -> &[Route] {
-        &self.routes
+    pub(crate) fn destination_infos(&self) -> &[DestinationInfo] {
+        &self.destination_infos
     }
 
     /// Whether several destinations read it.
@@ -102,14 +102,14 @@ impl Arena {
         self.description.sections > 0
     }
 
-    /// Returns the progress of the destination with this index in [`Arena::routes`].
+    /// Returns the progress of the destination with this index in [`Arena::destination_infos`].
     pub(crate) fn progress(&self, destination: usize) -> Progress<'_> {
         Progress { memory: &self.memory, at: self.description.section_at(destination) }
     }
 
     /// Returns the progress of every destination.
     pub(crate) fn all_progress(&self) -> impl Iterator<Item = Progress<'_>> {
-        (0..self.routes.len()).map(|destination| self.progress(destination))
+        (0..self.destination_infos.len()).map(|destination| self.progress(destination))
     }
 }
 
@@ -137,7 +137,7 @@ impl<'a> Progress<'a> {
         self.word(layout::CRASH_REPORTED_AT).load_acquire() != 0
     }
 
-    pub(crate) fn note_crash_reported(self) {
+    pub(crate) fn mark_crash_reported(self) {
         self.word(layout::CRASH_REPORTED_AT).store_release(1);
     }
 

@@ -7,10 +7,10 @@
 use std::io;
 use std::sync::atomic::Ordering;
 
-use crate::common::ids::RingId;
+use crate::primitives::ids::RingId;
 use crate::ring::arena::Arena;
 use crate::ring::layout;
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 
 /// A prefix grows in multiples of this.
 const PREFIX_STEP_BYTES: usize = 4096;
@@ -180,7 +180,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::common::ids::InstanceId;
+    use crate::primitives::ids::InstanceId;
     use crate::ring::tests::{drain_all, info};
     use crate::ring::{Consumer, Options, Producer, Refusal};
     use crate::sys::mapping::Mapping;

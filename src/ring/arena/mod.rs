@@ -12,12 +12,12 @@ use std::thread::Thread;
 
 use thiserror::Error;
 
-use crate::common::ids::{DESTINATIONS_MAX, InstanceId, RingId, StreamId};
+use crate::primitives::ids::{DESTINATIONS_MAX, InstanceId, RingId, StreamId};
 use crate::record::{Severity, site, statement};
 use crate::ring::layout;
 use crate::ring::layout::{Description, state};
 use crate::ring::pool::ChunkPool;
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 use crate::ring::producer::Refusal;
 use crate::ring::raw::Memory;
 use crate::ring::recorder::{Buffers, Recorder};
@@ -31,7 +31,7 @@ mod sites;
 mod streams;
 mod succession;
 
-pub(crate) use crate::ring::arena::destinations::Route;
+pub(crate) use crate::ring::arena::destinations::DestinationInfo;
 use crate::ring::arena::growth::Prefix;
 pub(crate) use crate::ring::arena::streams::{StreamSet, Streams};
 
@@ -104,7 +104,7 @@ pub struct Arena {
     refused_as_closed: AtomicU64,
     released: SetOnce<Released>,
     /// A private copy, for the successor of an arena whose file is lost.
-    routes: Vec<Route>,
+    destination_infos: Vec<DestinationInfo>,
     buffers: Buffers,
 }
 
@@ -143,19 +143,19 @@ impl Arena {
         options: &Options,
         map: impl FnOnce(u64) -> io::Result<Mapping>,
     ) -> io::Result<Self> {
-        Self::create_for(&[Route::plain(instance)], 0, options, map)
+        Self::create_for(&[DestinationInfo::plain(instance)], 0, options, map)
     }
 
     /// Like [`Arena::create`], for one or more destinations. Unless `recorder_bytes` is 0, it has
     /// a flight recorder with buffers of that size.
     pub(crate) fn create_for(
-        routes: &[Route],
+        destination_infos: &[DestinationInfo],
         recorder_bytes: usize,
         options: &Options,
         map: impl FnOnce(u64) -> io::Result<Mapping>,
     ) -> io::Result<Self> {
-        let instance = routes.first().ok_or(io::ErrorKind::InvalidInput)?.instance;
-        let sections = if routes.len() > 1 { routes.len() as u16 } else { 0 };
+        let instance = destination_infos.first().ok_or(io::ErrorKind::InvalidInput)?.instance;
+        let sections = if destination_infos.len() > 1 { destination_infos.len() as u16 } else { 0 };
         let chunks = u32::try_from(options.bytes / layout::CHUNK_BYTES).unwrap_or(u32::MAX);
         let chunk_count = chunks.clamp(CHUNKS_MIN, layout::CHUNKS_MAX);
         // Each ring in use needs a chunk, so more rings than chunks would be useless.
@@ -165,14 +165,15 @@ impl Arena {
         let buffers = Buffers::new(&description, recorder_bytes);
         let mapping = map(buffers.end() as u64)?;
         let description = Description { file: mapping.file_id(), ..description };
-        let arena = Self::over(Memory::new(mapping), description, options, routes.to_vec());
+        let arena =
+            Self::over(Memory::new(mapping), description, options, destination_infos.to_vec());
         let arena = Self { buffers, ..arena };
         if arena.is_sparse() {
             arena.allocate_start()?;
         }
         arena.buffers.write(&arena.memory);
-        for (index, route) in routes.iter().enumerate() {
-            route.write(&arena.memory, &description, index);
+        for (index, destination_info) in destination_infos.iter().enumerate() {
+            destination_info.write(&arena.memory, &description, index);
         }
         arena.memory.write(layout::DESCRIPTION_AT, &description.encode());
         arena.memory.word(layout::MAGIC_AT).store_release(layout::MAGIC);
@@ -203,12 +204,17 @@ impl Arena {
             return Err(OpenError::Truncated { expected, actual });
         }
         let streams = Arc::new(Streams::read(&memory));
-        let routes = (0..description.sections.max(1).into())
-            .map(|index| Route::read(&memory, &description, index).ok_or(OpenError::Header))
+        let destination_infos = (0..description.sections.max(1).into())
+            .map(|index| {
+                DestinationInfo::read(&memory, &description, index).ok_or(OpenError::Header)
+            })
             .collect::<Result<_, _>>()?;
         let buffers = Buffers::read(&memory, expected).ok_or(OpenError::Header)?;
-        let mut arena =
-            Self { streams, buffers, ..Self::over(memory, description, options, routes) };
+        let mut arena = Self {
+            streams,
+            buffers,
+            ..Self::over(memory, description, options, destination_infos)
+        };
         arena.is_copy = description.file != file;
         *arena.rings_used.get_mut() = (arena.allocated(Prefix::Rings) / layout::RING_BYTES) as u32;
         Ok(arena)
@@ -218,7 +224,7 @@ impl Arena {
         memory: Memory,
         description: Description,
         options: &Options,
-        routes: Vec<Route>,
+        destination_infos: Vec<DestinationInfo>,
     ) -> Self {
         let mut arena = Self {
             memory,
@@ -242,7 +248,7 @@ impl Arena {
             consumer_threads: Default::default(),
             refused_as_closed: AtomicU64::new(0),
             released: SetOnce::new(),
-            routes,
+            destination_infos,
             buffers: Buffers::default(),
         };
         let count = description.chunk_count;
@@ -540,19 +546,19 @@ impl Arena {
 
     /// Returns a counter that changes whenever a ring is freed or the arena is replaced.
     pub(super) fn rings_freed(&self) -> u32 {
-        // Acquire: pairs with `note_freed_ring`, so the caller sees the free entry.
+        // Acquire: pairs with `on_ring_freed`, so the caller sees the free entry.
         self.rings_freed.load(Ordering::Acquire)
     }
 
     /// Counts a freed ring. The consumer calls it after marking the entry as free.
-    pub(super) fn note_freed_ring(&self) {
+    pub(super) fn on_ring_freed(&self) {
         // Relaxed: a count.
         self.rings_held.fetch_sub(1, Ordering::Relaxed);
-        self.note_freed_buffer();
+        self.on_buffer_freed();
     }
 
     /// Makes threads without a ring or buffer look for one again.
-    pub(super) fn note_freed_buffer(&self) {
+    pub(super) fn on_buffer_freed(&self) {
         // Release: pairs with `rings_freed`.
         self.rings_freed.fetch_add(1, Ordering::Release);
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::record::site::SiteId;
 use crate::ring::arena::Arena;
 use crate::ring::arena::growth::Prefix;
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Words;
 
 impl Arena {

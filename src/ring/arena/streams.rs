@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use crate::common::ids::StreamId;
+use crate::primitives::ids::StreamId;
 use crate::ring::arena::Arena;
 use crate::ring::layout;
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Memory;
 use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;

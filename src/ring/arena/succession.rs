@@ -9,10 +9,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::common::ids::RingId;
+use crate::primitives::ids::RingId;
 use crate::ring::arena::Arena;
 use crate::ring::layout;
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 use crate::ring::producer::Refusal;
 
 impl Arena {
@@ -92,7 +92,7 @@ impl Arena {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::ids::{InstanceId, StreamId};
+    use crate::primitives::ids::{InstanceId, StreamId};
     use crate::record::{Record, Severity};
     use crate::ring::arena::streams::Streams;
     use crate::ring::consumer::Limits;
@@ -206,7 +206,7 @@ mod tests {
         for _arena in 0..3 {
             assert_eq!(fast(), None);
             registry.with(|producer| producer.push_site(&record, id).map(drop)).unwrap();
-            registry.bind(0, stream, crate::common::clock::Clock::start());
+            registry.bind(0, stream, crate::primitives::clock::Clock::start());
             assert_eq!(fast(), Some(true));
             let (slice, table) = (drain(&mut consumer), registry.arena().stored_sites());
             let mut reader = crate::record::Reader::new(None).with_sites(Some(table), false);

@@ -5,7 +5,7 @@
 
 use std::{fmt, mem};
 
-use crate::common::ids::StreamId;
+use crate::primitives::ids::StreamId;
 use crate::record::{Body, Record, Severity};
 use crate::ring::layout;
 use crate::ring::layout::kind;

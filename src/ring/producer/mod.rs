@@ -10,16 +10,16 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use crate::common::ids::{RingId, StreamId};
+use crate::primitives::ids::{RingId, StreamId};
 use crate::record::context::Section;
 use crate::record::site::{self, SiteId, Values};
 use crate::record::{Body, Record, Severity};
 use crate::ring::arena::Arena;
 use crate::ring::layout;
 use crate::ring::layout::{kind, state};
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::{Cursor, Words};
-use crate::ring::registry::Binding;
+use crate::ring::registry::FastPathCache;
 use crate::sys::faults::Canary;
 use crate::sys::{faults, fork};
 
@@ -104,7 +104,7 @@ pub struct Producer {
     reserve: Reserve,
     /// Whether this is a private ring. Only those support claims that the application fills.
     is_kept: bool,
-    pub(super) binding: Option<Binding>,
+    pub(super) fast_path: Option<FastPathCache>,
     /// Set if it writes to a buffer of the flight recorder instead of a ring.
     recording: Option<Recording>,
 }
@@ -143,7 +143,7 @@ impl Producer {
             open: None,
             reserve: Reserve::default(),
             is_kept,
-            binding: None,
+            fast_path: None,
             recording: None,
         }
     }

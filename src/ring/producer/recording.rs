@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::common::ids::{RingId, StreamId};
+use crate::primitives::ids::{RingId, StreamId};
 use crate::record::Severity;
 use crate::ring::arena::Arena;
 use crate::ring::layout;
@@ -19,7 +19,7 @@ pub(super) struct Recording {
 impl Recording {
     pub(super) fn end(self, arena: &Arena) {
         arena.recorder().buffer(self.buffer).leave(self.is_dumped);
-        arena.note_freed_buffer();
+        arena.on_buffer_freed();
     }
 }
 

@@ -8,7 +8,7 @@
 //! reading the backlog or waking the consumer. No chunk is taken before it is needed.
 
 use crate::ring::layout;
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 use crate::ring::producer::Producer;
 use crate::sys::prefetch;
 use crate::sys::prefetch::LINE_BYTES;

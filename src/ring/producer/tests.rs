@@ -1,7 +1,7 @@
 //! The reserve for WARN and above, the headroom for quiet rings, and the switch between chunks.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
-use crate::common::ids::StreamId;
+use crate::primitives::ids::StreamId;
 use crate::record::Severity;
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw};
 use crate::ring::consumer::Limits;

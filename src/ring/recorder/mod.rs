@@ -9,7 +9,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence};
 
-use crate::common::ids::{DESTINATIONS_MAX, PartId, SourceId, SourcePosition};
+use crate::primitives::ids::{DESTINATIONS_MAX, PartId, SourceId, SourcePosition};
 use crate::ring::arena::Arena;
 use crate::ring::layout;
 use crate::ring::layout::recorder::{
@@ -17,7 +17,7 @@ use crate::ring::layout::recorder::{
     START_AT, USED_AT,
 };
 use crate::ring::layout::state::{FREE, LIVE};
-use crate::ring::position::Word;
+use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::{Cursor, Memory, Words};
 use crate::ring::slice::{Limits, Slice};
 
@@ -172,9 +172,11 @@ impl<'a> Recorder<'a> {
     pub(super) fn reclaim(self) {
         for buffer in (0..self.used()).map(|index| self.buffer(index)) {
             let is_committed = |index| buffer.committed(index).load_own() >= buffer.tail();
-            if buffer.is_handed_over() && (0..self.arena.routes().len()).all(is_committed) {
+            if buffer.is_handed_over()
+                && (0..self.arena.destination_infos().len()).all(is_committed)
+            {
                 buffer.state().store_release(FREE);
-                self.arena.note_freed_buffer();
+                self.arena.on_buffer_freed();
             }
         }
     }
@@ -182,35 +184,35 @@ impl<'a> Recorder<'a> {
     /// Takes over from the recorder of a replaced arena. Positions continue from `start`.
     pub(super) fn succeed(self, old: Recorder<'_>, start: u64) {
         self.word(START_AT).store_release(start);
-        // Relaxed: nobody else has this arena yet.
+        // Relaxed: the arena is not shared yet.
         self.buffers.skipped.store(old.skipped(), Ordering::Relaxed);
-        // SeqCst: see `note_running`.
+        // SeqCst: see `mark_running`.
         self.buffers
             .has_ended
             .store(old.buffers.has_ended.load(Ordering::SeqCst), Ordering::SeqCst);
-        self.note_running();
-        old.note_end();
+        self.mark_running();
+        old.mark_ended();
     }
 
     /// From now on, the end of this process counts as a crash.
-    pub(crate) fn note_running(self) {
+    pub(crate) fn mark_running(self) {
         if self.buffers.count > 0 {
-            // SeqCst: either the load sees the flag, or `note_end` overwrites this store.
+            // SeqCst: either the load sees the flag, or `mark_ended` overwrites this store.
             self.word(PID_AT).store(std::process::id().into(), Ordering::SeqCst);
             if self.buffers.has_ended.load(Ordering::SeqCst) {
-                self.note_end();
+                self.mark_ended();
             }
         }
     }
 
     /// Notes a time at which the process was running.
-    pub(crate) fn note_alive(self, ticks: u64) {
+    pub(crate) fn store_heartbeat(self, ticks: u64) {
         self.word(ALIVE_AT).store_release(ticks);
     }
 
     /// The process is closing the client or exiting normally.
-    pub(crate) fn note_end(self) {
-        // SeqCst, both: see `note_running`.
+    pub(crate) fn mark_ended(self) {
+        // SeqCst, both: see `mark_running`.
         self.buffers.has_ended.store(true, Ordering::SeqCst);
         self.word(PID_AT).store(0, Ordering::SeqCst);
     }
@@ -365,7 +367,7 @@ impl Dumps {
     ) -> bool {
         self.find_requested(recorder);
         // A destination with a level of its own has had all the records that it wants.
-        let is_wanted = recorder.arena.routes()[destination].level.is_none();
+        let is_wanted = recorder.arena.destination_infos()[destination].level.is_none();
         let mut frames = Vec::new();
         for (index, read) in self.reads.iter_mut().enumerate() {
             let buffer = recorder.buffer(index);

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use super::*;
-use crate::common::ids::{InstanceId, StreamId};
+use crate::primitives::ids::{InstanceId, StreamId};
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw};
 use crate::record::{Reader, Record, Severity};
-use crate::ring::{Consumer, Options, Producer, Route};
+use crate::ring::{Consumer, DestinationInfo, Options, Producer};
 use crate::sys::mapping::Mapping;
 use crate::{Client, Config, Context};
 
@@ -35,7 +35,8 @@ fn log_site(client: &Client, format: &[u8], names: &[&str], values: &[u64]) {
 }
 
 fn arena(map: impl FnOnce(u64) -> std::io::Result<Mapping>) -> Arena {
-    Arena::create_for(&[Route::plain(InstanceId([7; 16]))], 64 << 10, &OPTIONS, map).unwrap()
+    Arena::create_for(&[DestinationInfo::plain(InstanceId([7; 16]))], 64 << 10, &OPTIONS, map)
+        .unwrap()
 }
 
 /// The body repeats the low byte of `ticks`.
@@ -164,6 +165,6 @@ fn recovery_ships_only_after_a_crash_also_from_a_replacement() {
     assert_eq!([0, 8, 192].map(|offset| word(at + offset)), [16_320 + 104, 16_320, 1]);
     assert_eq!(word(at + 256 + 16_320), 1 << 32 | 94);
 
-    consumer.arena().recorder().note_end();
+    consumer.arena().recorder().mark_ended();
     assert_eq!(recover(), [0; 0]);
 }

@@ -12,8 +12,8 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
 
-use crate::common::clock::Clock;
-use crate::common::ids::StreamId;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::StreamId;
 use crate::record::context::Section;
 use crate::record::site::label::Label;
 use crate::record::site::{SiteId, Values};
@@ -37,21 +37,23 @@ const CLIENTS_PER_THREAD_MAX: usize = 64;
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    /// The thread's ring for each registry ID. It has no destructor, and [`leave_all`] empties it.
-    static SEATS: ManuallyDrop<RefCell<Vec<(u64, Seat)>>> =
+    /// The thread's ring for each registry ID. It has no destructor, and [`close_thread_rings`]
+    /// empties it.
+    static THREAD_RINGS: ManuallyDrop<RefCell<Vec<(u64, ThreadRing)>>> =
         const { ManuallyDrop::new(RefCell::new(Vec::new())) };
 }
 
 /// Closes the thread's rings. Runs when the thread exits.
-fn leave_all() {
+fn close_thread_rings() {
     scope::clear();
     // The rings are dropped after the borrow has ended.
-    let _left =
-        SEATS.with(|seats| seats.try_borrow_mut().map(|mut seats| std::mem::take(&mut *seats)));
+    let _left = THREAD_RINGS.with(|thread_rings| {
+        thread_rings.try_borrow_mut().map(|mut thread_rings| std::mem::take(&mut *thread_rings))
+    });
 }
 
 /// The client data that [`with_bound`] needs, cached in the thread's producer.
-pub(super) struct Binding {
+pub(super) struct FastPathCache {
     client: u64,
     /// A bit per stream. The first call for each takes the slow path, which validates its handle.
     streams: u64,
@@ -60,12 +62,12 @@ pub(super) struct Binding {
     direct_streams: u64,
     clock: Clock,
 }
-const _: () = assert!(crate::common::ids::STREAMS_MAX <= u64::BITS as usize);
+const _: () = assert!(crate::primitives::ids::STREAMS_MAX <= u64::BITS as usize);
 
-fn set_in_scope(seats: &mut [(u64, Seat)], is_in_scope: bool) {
-    for (_, seat) in seats {
-        if let Seat::Own(Producer { binding: Some(binding), .. }) = seat {
-            binding.direct_streams = if is_in_scope { 0 } else { binding.streams };
+fn set_in_scope(thread_rings: &mut [(u64, ThreadRing)], is_in_scope: bool) {
+    for (_, thread_ring) in thread_rings {
+        if let ThreadRing::Own(Producer { fast_path: Some(fast_path), .. }) = thread_ring {
+            fast_path.direct_streams = if is_in_scope { 0 } else { fast_path.streams };
         }
     }
 }
@@ -132,24 +134,24 @@ pub(crate) fn with_bound<const WRITES_CONTEXT: bool>(
     push: impl FnOnce(&mut Producer, u64) -> bool,
 ) -> Option<bool> {
     local::with(
-        &SEATS,
+        &THREAD_RINGS,
         #[inline(always)]
-        move |seats| {
-            let mut seats = seats.try_borrow_mut().ok()?;
+        move |thread_rings| {
+            let mut thread_rings = thread_rings.try_borrow_mut().ok()?;
             // SeqCst: a signal handler must see the borrow before the ring changes.
             compiler_fence(Ordering::SeqCst);
-            let ((_, first), others) = seats.split_first_mut()?;
+            let ((_, first), others) = thread_rings.split_first_mut()?;
             // Most threads use one client.
             let producer = match first.bound_to(client) {
                 Some(producer) => producer,
                 None => find_bound(others, client)?,
             };
-            let binding = producer.binding.as_ref()?;
-            let streams = if WRITES_CONTEXT { binding.streams } else { binding.direct_streams };
+            let fast_path = producer.fast_path.as_ref()?;
+            let streams = if WRITES_CONTEXT { fast_path.streams } else { fast_path.direct_streams };
             if streams.wrapping_shr(stream.0.into()) & 1 == 0 || producer.is_closed() {
                 return None;
             }
-            let ticks = binding.clock.ticks();
+            let ticks = fast_path.clock.ticks();
             if !push(producer, ticks) {
                 return None;
             }
@@ -161,32 +163,32 @@ pub(crate) fn with_bound<const WRITES_CONTEXT: bool>(
 
 #[cold]
 #[inline(never)]
-fn find_bound(seats: &mut [(u64, Seat)], client: u64) -> Option<&mut Producer> {
-    seats.iter_mut().find_map(|(_, seat)| seat.bound_to(client))
+fn find_bound(thread_rings: &mut [(u64, ThreadRing)], client: u64) -> Option<&mut Producer> {
+    thread_rings.iter_mut().find_map(|(_, thread_ring)| thread_ring.bound_to(client))
 }
 
 /// The ring that a thread writes to.
 #[allow(clippy::large_enum_variant, reason = "a box would add a load to every log call")]
-enum Seat {
+enum ThreadRing {
     /// The thread has a private ring.
     Own(Producer),
     /// The thread uses the shared ring.
-    Guest(Guest),
+    Shared(SharedRingUser),
 }
 
-impl Seat {
+impl ThreadRing {
     #[inline(always)]
     fn bound_to(&mut self, client: u64) -> Option<&mut Producer> {
-        let Seat::Own(producer) = self else { return None };
-        (producer.binding.as_ref()?.client == client && producer.is_ours()).then_some(producer)
+        let ThreadRing::Own(producer) = self else { return None };
+        (producer.fast_path.as_ref()?.client == client && producer.is_ours()).then_some(producer)
     }
 
     fn is_closed(&self) -> bool {
-        matches!(self, Seat::Own(producer) if producer.is_closed())
+        matches!(self, ThreadRing::Own(producer) if producer.is_closed())
     }
 
     fn has_open_claim(&self) -> bool {
-        matches!(self, Seat::Own(producer) if producer.has_open_claim())
+        matches!(self, ThreadRing::Own(producer) if producer.has_open_claim())
     }
 }
 
@@ -194,14 +196,14 @@ impl Seat {
 type Call<'a> = &'a mut dyn FnMut(&mut Producer) -> Result<(), Refusal>;
 
 /// The state of a thread that writes to the shared ring.
-struct Guest {
+struct SharedRingUser {
     /// The position after the thread's last record in the shared ring.
     position: u64,
     /// The value of `Arena::rings_freed` when the thread last failed to claim a ring.
     freed: u32,
 }
 
-impl Guest {
+impl SharedRingUser {
     /// Call this before trying to claim a ring, so that one freed meanwhile is noticed.
     fn of(arena: &Arena) -> Self {
         Self { position: 0, freed: arena.rings_freed() }
@@ -216,7 +218,7 @@ impl Guest {
 /// Invariant: a thread's records stay in order. It moves to a private ring only once its records
 /// here are committed, so a thread that logs continuously stays.
 #[derive(Default)]
-struct Guests(Mutex<Option<Producer>>);
+struct SharedRing(Mutex<Option<Producer>>);
 
 /// Starts the background threads. Returns false if that is not possible now.
 pub(crate) type Starter = Box<dyn Fn() -> bool + Send + Sync + UnwindSafe + RefUnwindSafe>;
@@ -228,7 +230,7 @@ pub(crate) struct Registry {
     arena: Arc<Arena>,
     /// Called before a thread gets a ring, because the background threads start lazily.
     starter: Option<Starter>,
-    guests: Guests,
+    shared_ring: SharedRing,
     /// Created by the first call that has a limit, with the clock for its summaries.
     rate_limiter: SetOnce<(RateLimiter, Clock)>,
 }
@@ -237,7 +239,13 @@ impl Registry {
     pub(crate) fn new(arena: Arc<Arena>) -> Self {
         // Relaxed: only uniqueness matters.
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        Self { id, arena, starter: None, guests: Guests::default(), rate_limiter: SetOnce::new() }
+        Self {
+            id,
+            arena,
+            starter: None,
+            shared_ring: SharedRing::default(),
+            rate_limiter: SetOnce::new(),
+        }
     }
 
     /// A registry that calls `starter` before it hands out a ring.
@@ -285,7 +293,7 @@ impl Registry {
     }
 
     /// Once a second, starts the next window of the rate limit and logs what the last suppressed.
-    pub(crate) fn tend_rate_limit(&self) {
+    pub(crate) fn maintain_rate_limit(&self) {
         if self.rate_limiter.get().is_some_and(|(limiter, clock)| limiter.is_due(clock.moment())) {
             self.summarize_suppressed(false);
         }
@@ -311,14 +319,15 @@ impl Registry {
     /// Lets [`with_bound`] find the calling thread's ring, if it has one of its own.
     pub(crate) fn bind(&self, client: u64, stream: StreamId, clock: Clock) {
         let (id, client) = (stream.key(self.id), stream.key(client));
-        SEATS.with(|seats| {
-            if let Ok(mut seats) = seats.try_borrow_mut()
-                && let Some((_, Seat::Own(producer))) = seats.iter_mut().find(|it| it.0 == id)
+        THREAD_RINGS.with(|thread_rings| {
+            if let Ok(mut thread_rings) = thread_rings.try_borrow_mut()
+                && let Some((_, ThreadRing::Own(producer))) =
+                    thread_rings.iter_mut().find(|it| it.0 == id)
             {
-                let streams = producer.binding.as_ref().map_or(0, |it| it.streams)
+                let streams = producer.fast_path.as_ref().map_or(0, |it| it.streams)
                     | 1_u64.wrapping_shl(stream.0.into());
                 let direct_streams = if scope::is_active() { 0 } else { streams };
-                producer.binding = Some(Binding { client, streams, direct_streams, clock });
+                producer.fast_path = Some(FastPathCache { client, streams, direct_streams, clock });
             }
         });
     }
@@ -327,11 +336,11 @@ impl Registry {
     /// can be freed.
     #[cold]
     pub(crate) fn forget_claim(&self, room: *const u8) {
-        SEATS.with(|seats| {
-            let Ok(mut seats) = seats.try_borrow_mut() else { return };
-            for (id, seat) in &mut *seats {
+        THREAD_RINGS.with(|thread_rings| {
+            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return };
+            for (id, thread_ring) in &mut *thread_rings {
                 if *id == self.id
-                    && let Seat::Own(producer) = seat
+                    && let ThreadRing::Own(producer) = thread_ring
                 {
                     // If `room` is not this ring's claim, the claim stays open.
                     let _kept = producer.finish(room, None);
@@ -353,34 +362,34 @@ impl Registry {
         if self.arena.is_closed() {
             self.leave_closed_ring()?;
         }
-        SEATS.with(|seats| {
-            let Ok(mut seats) = seats.try_borrow_mut() else {
+        THREAD_RINGS.with(|thread_rings| {
+            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else {
                 return self.refuse(Refusal::Reentrant);
             };
             // SeqCst: as in `with_bound`.
             compiler_fence(Ordering::SeqCst);
-            let index = match seats.iter().position(|(id, _)| *id == self.id) {
+            let index = match thread_rings.iter().position(|(id, _)| *id == self.id) {
                 Some(index) => index,
-                None => self.take_seat(&mut seats)?,
+                None => self.register_thread(&mut thread_rings)?,
             };
-            let seat = &mut seats[index].1;
-            if let Seat::Guest(guest) = seat
-                && let Some(own) = self.guests.leave(self.arena(), guest)
+            let thread_ring = &mut thread_rings[index].1;
+            if let ThreadRing::Shared(user) = thread_ring
+                && let Some(own) = self.shared_ring.leave(self.arena(), user)
             {
-                *seat = Seat::Own(own);
+                *thread_ring = ThreadRing::Own(own);
             }
-            match seat {
-                Seat::Own(producer) => self.run(producer, use_producer),
-                Seat::Guest(guest) => self.run_shared(guest, &mut once(use_producer)),
+            match thread_ring {
+                ThreadRing::Own(producer) => self.run(producer, use_producer),
+                ThreadRing::Shared(user) => self.run_shared(user, &mut once(use_producer)),
             }
         })
     }
 
     #[cold]
-    fn run_shared(&self, guest: &mut Guest, call: Call<'_>) -> Result<(), Refusal> {
+    fn run_shared(&self, user: &mut SharedRingUser, call: Call<'_>) -> Result<(), Refusal> {
         let run = |producer: &mut Producer| self.run(producer, call);
-        self.guests
-            .with(self.arena(), guest, run)
+        self.shared_ring
+            .with(self.arena(), user, run)
             .unwrap_or_else(|| self.refuse(Refusal::TooManyThreads))
     }
 
@@ -392,11 +401,13 @@ impl Registry {
             return self.refuse(Refusal::Closed);
         }
         // The ring is kept during a nested call, and while the application writes to a claim.
-        let _left = SEATS.with(|seats| {
-            let is_left = |(id, seat): &(u64, Seat)| {
-                *id == self.id && seat.is_closed() && !seat.has_open_claim()
+        let _left = THREAD_RINGS.with(|thread_rings| {
+            let is_left = |(id, thread_ring): &(u64, ThreadRing)| {
+                *id == self.id && thread_ring.is_closed() && !thread_ring.has_open_claim()
             };
-            seats.try_borrow_mut().map(|mut seats| seats.retain(|it| !is_left(it)))
+            thread_rings
+                .try_borrow_mut()
+                .map(|mut thread_rings| thread_rings.retain(|it| !is_left(it)))
         });
         Ok(())
     }
@@ -409,30 +420,38 @@ impl Registry {
     }
 
     #[cold]
-    fn take_seat(&self, seats: &mut Vec<(u64, Seat)>) -> Result<usize, Refusal> {
+    fn register_thread(&self, thread_rings: &mut Vec<(u64, ThreadRing)>) -> Result<usize, Refusal> {
         let _held = cancel::hold_off();
         self.start()?;
-        let guest = Guest::of(self.arena());
+        let user = SharedRingUser::of(self.arena());
         let own = Producer::claim(self.arena().clone());
-        Ok(Self::add_seat(seats, (self.id, own.map_or(Seat::Guest(guest), Seat::Own))))
+        Ok(Self::add_thread_ring(
+            thread_rings,
+            (self.id, own.map_or(ThreadRing::Shared(user), ThreadRing::Own)),
+        ))
     }
 
     /// Returns the index of the new entry.
-    fn add_seat(seats: &mut Vec<(u64, Seat)>, seat: (u64, Seat)) -> usize {
-        thread_end::call_at_end(leave_all);
+    fn add_thread_ring(
+        thread_rings: &mut Vec<(u64, ThreadRing)>,
+        thread_ring: (u64, ThreadRing),
+    ) -> usize {
+        thread_end::call_at_end(close_thread_rings);
         // Only such producers keep a closed client's arena mapped. It must stay mapped while the
         // application holds a pointer into it.
-        seats.retain(|(_, seat)| !seat.is_closed() || seat.has_open_claim());
-        if seats.len() >= CLIENTS_PER_THREAD_MAX {
+        thread_rings
+            .retain(|(_, thread_ring)| !thread_ring.is_closed() || thread_ring.has_open_claim());
+        if thread_rings.len() >= CLIENTS_PER_THREAD_MAX {
             // A ring with an open claim is evicted only if all rings have one.
-            let oldest = seats.iter().position(|(_, seat)| !seat.has_open_claim());
-            seats.remove(oldest.unwrap_or(0));
+            let oldest =
+                thread_rings.iter().position(|(_, thread_ring)| !thread_ring.has_open_claim());
+            thread_rings.remove(oldest.unwrap_or(0));
         }
         // The fast path tries the first entry first, so rings go before buffers.
-        let is_buffer = |(id, _): &(u64, Seat)| id.cast_signed() < 0;
-        let index = seats.iter().position(is_buffer).filter(|_| !is_buffer(&seat));
-        let index = index.unwrap_or(seats.len());
-        seats.insert(index, seat);
+        let is_buffer = |(id, _): &(u64, ThreadRing)| id.cast_signed() < 0;
+        let index = thread_rings.iter().position(is_buffer).filter(|_| !is_buffer(&thread_ring));
+        let index = index.unwrap_or(thread_rings.len());
+        thread_rings.insert(index, thread_ring);
         index
     }
 
@@ -473,18 +492,18 @@ fn once(
     move |producer| call.take().map_or(Ok(()), |call| call(producer))
 }
 
-impl Guests {
-    /// Tries to claim a private ring for `guest`. A ring must have been freed, and the thread's
+impl SharedRing {
+    /// Tries to claim a private ring for `user`. A ring must have been freed, and the thread's
     /// records in the shared ring must be committed, so that later ones cannot overtake them.
-    fn leave(&self, arena: &Arc<Arena>, guest: &mut Guest) -> Option<Producer> {
+    fn leave(&self, arena: &Arc<Arena>, user: &mut SharedRingUser) -> Option<Producer> {
         // Waiting for a contended lock can set errno.
         let _errno = errno::save();
         let freed = arena.rings_freed();
-        let may_leave = |ring: &Producer| ring.is_closed() || ring.is_released(guest.position);
-        if freed == guest.freed || !self.0.lock().as_ref().is_none_or(may_leave) {
+        let may_leave = |ring: &Producer| ring.is_closed() || ring.is_released(user.position);
+        if freed == user.freed || !self.0.lock().as_ref().is_none_or(may_leave) {
             return None;
         }
-        guest.freed = freed;
+        user.freed = freed;
         Producer::claim(arena.clone())
     }
 
@@ -492,7 +511,7 @@ impl Guests {
     fn with(
         &self,
         arena: &Arc<Arena>,
-        guest: &mut Guest,
+        user: &mut SharedRingUser,
         call: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
     ) -> Option<Result<(), Refusal>> {
         let _errno = errno::save();
@@ -502,7 +521,7 @@ impl Guests {
         }
         let ring = shared.as_mut()?;
         let outcome = call(ring);
-        guest.position = ring.position();
+        user.position = ring.position();
         Some(outcome)
     }
 }

@@ -6,7 +6,7 @@
 use std::io::Write as _;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-use crate::common::ids::{Moment, StreamId};
+use crate::primitives::ids::{Moment, StreamId};
 use crate::record::site::label::Label;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Record, SUPPRESSED_NAME, Severity, Structured};

@@ -6,7 +6,7 @@
 use std::sync::atomic::{Ordering, compiler_fence};
 
 use crate::ring::producer::Producer;
-use crate::ring::registry::{Call, Guest, Registry, SEATS, Seat};
+use crate::ring::registry::{Call, Registry, SharedRingUser, THREAD_RINGS, ThreadRing};
 use crate::sys::{cancel, errno};
 
 impl Registry {
@@ -14,26 +14,29 @@ impl Registry {
     /// refuses its record.
     pub(crate) fn record(&self, call: Call<'_>) -> bool {
         let (id, arena) = (!self.id, self.arena());
-        SEATS.with(|seats| {
-            let Ok(mut seats) = seats.try_borrow_mut() else { return false };
+        THREAD_RINGS.with(|thread_rings| {
+            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return false };
             // SeqCst: a signal handler must see the borrow before the buffer changes.
             compiler_fence(Ordering::SeqCst);
-            let is_outdated = |seat: &Seat| match seat {
-                Seat::Own(producer) => producer.is_closed() && !producer.has_open_claim(),
-                Seat::Guest(guest) => guest.freed != arena.rings_freed(),
+            let is_outdated = |thread_ring: &ThreadRing| match thread_ring {
+                ThreadRing::Own(producer) => producer.is_closed() && !producer.has_open_claim(),
+                ThreadRing::Shared(user) => user.freed != arena.rings_freed(),
             };
-            seats.retain(|(other, seat)| *other != id || !is_outdated(seat));
-            if seats.iter().all(|(other, _)| *other != id) {
+            thread_rings.retain(|(other, thread_ring)| *other != id || !is_outdated(thread_ring));
+            if thread_rings.iter().all(|(other, _)| *other != id) {
                 let (_errno, _held) = (errno::save(), cancel::hold_off());
                 if arena.is_closed() || self.starter.as_ref().is_some_and(|start| !start()) {
                     return false;
                 }
-                let none = Guest::of(arena);
+                let none = SharedRingUser::of(arena);
                 let own = Producer::claim_buffer(arena.clone());
-                Self::add_seat(&mut seats, (id, own.map_or(Seat::Guest(none), Seat::Own)));
+                Self::add_thread_ring(
+                    &mut thread_rings,
+                    (id, own.map_or(ThreadRing::Shared(none), ThreadRing::Own)),
+                );
             }
-            match seats.iter_mut().find(|(other, _)| *other == id) {
-                Some((_, Seat::Own(producer))) => call(producer).is_ok(),
+            match thread_rings.iter_mut().find(|(other, _)| *other == id) {
+                Some((_, ThreadRing::Own(producer))) => call(producer).is_ok(),
                 _ => false,
             }
         })
@@ -53,17 +56,17 @@ impl Registry {
     /// Returns the result of `call`, or `false` if the thread has no buffer. With `leaves`, the
     /// thread gives its buffer up if that result is `true`.
     fn with_buffer(&self, call: &mut dyn FnMut(&mut Producer) -> bool, leaves: bool) -> bool {
-        SEATS.with(|seats| {
-            let Ok(mut seats) = seats.try_borrow_mut() else { return false };
+        THREAD_RINGS.with(|thread_rings| {
+            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return false };
             // SeqCst: as in `record`.
             compiler_fence(Ordering::SeqCst);
-            let Some(index) = seats.iter().position(|(id, _)| *id == !self.id) else {
+            let Some(index) = thread_rings.iter().position(|(id, _)| *id == !self.id) else {
                 return false;
             };
-            let Seat::Own(producer) = &mut seats[index].1 else { return false };
+            let ThreadRing::Own(producer) = &mut thread_rings[index].1 else { return false };
             let is_done = call(producer);
             if is_done && leaves {
-                seats.remove(index);
+                thread_rings.remove(index);
             }
             is_done
         })

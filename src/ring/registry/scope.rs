@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
 
 use crate::record::context::{ContextBuf, Section};
 use crate::record::value::{Fields, FieldsBuf, Value};
-use crate::ring::registry::{SEATS, leave_all, set_in_scope};
+use crate::ring::registry::{THREAD_RINGS, close_thread_rings, set_in_scope};
 use crate::sys::{fork, local, thread, thread_end};
 
 /// The deepest nesting of scopes. A deeper one adds no fields.
@@ -50,7 +50,7 @@ impl ThreadContext {
             return None;
         }
         if self.depth == self.scopes.len() {
-            thread_end::call_at_end(leave_all);
+            thread_end::call_at_end(close_thread_rings);
             self.scopes.push(Default::default());
         }
         self.last_token += 1;
@@ -67,7 +67,7 @@ impl ThreadContext {
 
     #[cold]
     fn read_identity(&mut self) {
-        thread_end::call_at_end(leave_all);
+        thread_end::call_at_end(close_thread_rings);
         let (mut fields, mut buffer) = (FieldsBuf::default(), [0; _]);
         fields.push("thread.id", Value::Unsigned(thread::current_id()));
         fields.push("thread.name", Value::String(thread::current_name(&mut buffer)));
@@ -84,13 +84,13 @@ fn innermost(scopes: &[(u64, ContextBuf)], depth: usize) -> Fields<'_> {
 /// Runs `change`, unless the thread is inside a log call or another change.
 fn update<T>(change: impl FnOnce(&mut ThreadContext) -> Option<T>) -> Option<T> {
     CONTEXT.with(|context| {
-        SEATS.with(|seats| {
-            let mut seats = seats.try_borrow_mut().ok()?;
+        THREAD_RINGS.with(|thread_rings| {
+            let mut thread_rings = thread_rings.try_borrow_mut().ok()?;
             let mut context = context.try_borrow_mut().ok()?;
             // SeqCst: a signal handler must see the borrows before anything changes.
             compiler_fence(Ordering::SeqCst);
             let outcome = change(&mut context);
-            set_in_scope(&mut seats, context.depth > 0);
+            set_in_scope(&mut thread_rings, context.depth > 0);
             // SeqCst: it must see all changes before the borrows end.
             compiler_fence(Ordering::SeqCst);
             outcome

@@ -8,7 +8,7 @@ use std::sync::{Arc, Barrier, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use crate::common::ids::{RingId, StreamId};
+use crate::primitives::ids::{RingId, StreamId};
 use crate::record::Severity;
 use crate::ring::consumer::Limits;
 use crate::ring::tests::{arena, drain_all, info, record};

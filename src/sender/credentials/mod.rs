@@ -17,8 +17,6 @@ use std::time::Duration;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use crate::common::ids::Moment;
-use crate::common::own_thread;
 use crate::config::{
     HeaderTemplate, SaslMechanism, SaslSettings, SecretSource, Settings, TlsSettings,
 };
@@ -29,6 +27,8 @@ use crate::outputs::sasl::Hash;
 use crate::outputs::sasl::SaslError;
 use crate::outputs::sasl::{Credentials, NONCE_BYTES, Secret};
 use crate::outputs::session::Opening;
+use crate::primitives::ids::Moment;
+use crate::primitives::own_thread;
 use crate::sender::connection::ConnectionError;
 use crate::sender::runtime::Stream;
 use crate::sys::mutex::Mutex;

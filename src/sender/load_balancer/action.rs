@@ -1,6 +1,6 @@
 //! The instructions that the load balancer gives to its driver.
 
-use crate::common::ids::{EndpointId, LaneId};
+use crate::primitives::ids::{EndpointId, LaneId};
 use crate::sender::load_balancer::Target;
 
 /// An instruction for the driver.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::common::ids::{EndpointId, Moment};
+use crate::primitives::ids::{EndpointId, Moment};
 use crate::sender::backoff::{Backoff, Limits};
 
 pub(crate) const ENDPOINTS_MAX: usize = 1024;

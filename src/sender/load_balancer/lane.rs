@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::common::ids::{EndpointId, Moment};
+use crate::primitives::ids::{EndpointId, Moment};
 use crate::sender::backoff::Backoff;
 use crate::sender::load_balancer::meter::{Latency, RecentLoad, Totals};
 use crate::sender::load_balancer::rebind_limit::RebindLimit;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 
 /// Cumulative counts of acknowledged data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

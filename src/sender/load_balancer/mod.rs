@@ -54,8 +54,8 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::common::ids::{EndpointId, LaneId, Moment};
-use crate::common::sort::{CollectTree, Sort};
+use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::sort::{CollectTree, Sort};
 use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::endpoint::EndpointState;
 use crate::sender::load_balancer::lane::{InFlight, Lane, Phase};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sender::load_balancer::Options;
 
 /// The bytes, records and time that remain for a connection. Each connection gets its own jitter.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::common::ids::{EndpointId, Moment};
+use crate::primitives::ids::{EndpointId, Moment};
 use crate::sender::backoff::{Backoff, Limits};
 use crate::sender::load_balancer::meter::{Latency, RecentLoad, Totals};
 use crate::sender::load_balancer::window::Window;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::ids::LaneId;
+use crate::primitives::ids::LaneId;
 use crate::sender::load_balancer::meter::Totals;
 use crate::sender::load_balancer::server::ServerState;
 use crate::sender::load_balancer::{LaneState, Target};

@@ -8,7 +8,7 @@ mod writer;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sender::backlog::OWN;
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::batch::Selection;
@@ -130,7 +130,7 @@ impl LocalRouter {
             self.stats.bytes += progress.bytes;
         }
         if self.stats.is_connected && cx.now.since(flight.progressed_at) >= STALLED_AFTER {
-            self.note_outage("a write is blocked by a slow reader, disk or other writer".into());
+            self.record_outage("a write is blocked by a slow reader, disk or other writer".into());
         }
         if let Some(reason) = progress.archive_error {
             self.stats.last_failure.clone_from(&reason);
@@ -152,12 +152,12 @@ impl LocalRouter {
     }
 
     fn fail(&mut self, cx: &mut Context, reason: String) {
-        self.note_outage(reason);
+        self.record_outage(reason);
         self.retry_at = cx.now.after(self.backoff.next_ceiling(RETRY));
         cx.wake_by(self.retry_at);
     }
 
-    fn note_outage(&mut self, reason: String) {
+    fn record_outage(&mut self, reason: String) {
         (self.stats.is_connected, self.stats.last_failure) = (false, reason);
         self.stats.failures += 1;
     }

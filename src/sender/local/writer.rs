@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::batch::{self, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, RecordIter};
-use crate::common::ids::InstanceId;
-use crate::common::own_thread;
 use crate::config::Settings;
 use crate::outputs::local::Renderer;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::own_thread;
 use crate::spool::Sync;
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::signals;
@@ -56,7 +56,7 @@ pub(super) struct Progress {
 }
 
 #[derive(Default)]
-struct Shared {
+struct WriterState {
     job: Mutex<Option<Job>>,
     changed: Condvar,
     progress: Mutex<Progress>,
@@ -64,7 +64,7 @@ struct Shared {
 }
 
 pub(super) struct Writer {
-    shared: Arc<Shared>,
+    shared: Arc<WriterState>,
     thread: Option<Thread<()>>,
 }
 
@@ -81,7 +81,7 @@ impl Writer {
             pinned.as_ref().is_some_and(|it| it.get().is_ok_and(|it| it.is_terminal()));
         let has_colour =
             is_terminal && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb";
-        let shared = Arc::<Shared>::default();
+        let shared = Arc::<WriterState>::default();
         let worker = Worker {
             shared: Arc::clone(&shared),
             raw: Vec::new(),
@@ -124,7 +124,7 @@ impl Drop for Writer {
 }
 
 struct Worker {
-    shared: Arc<Shared>,
+    shared: Arc<WriterState>,
     /// The decompressed records of the current job.
     raw: Vec<u8>,
     lines: Vec<u8>,

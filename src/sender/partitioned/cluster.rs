@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::common::ids::{EndpointId, LaneId, Moment};
-use crate::common::sort::Sort;
 use crate::outputs::session::{self, Broker};
+use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::sort::Sort;
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::connection::{Connection, ConnectionError};
 use crate::sender::context::Context;

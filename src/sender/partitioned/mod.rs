@@ -13,12 +13,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::{HEADER_BYTES, Header, Times};
-use crate::common::ids::{EndpointId, LaneId, Moment};
-use crate::common::sort::{CollectTree, Sort};
 use crate::config::Settings;
 use crate::outputs::session::{
     self, Answer, Offer, Retriable, RetryHint, SequenceError, TopicState,
 };
+use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::sort::{CollectTree, Sort};
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Batch, Encoding, Selection};
 use crate::sender::context::{Context, Rejection};

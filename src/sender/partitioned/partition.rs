@@ -21,8 +21,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::{EndpointId, LaneId, Moment};
 use crate::outputs::session::Producer;
+use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::sender::backlog::{Backlog, Position, SpoolId};
 use crate::sender::batch::{Batch, Encoding, Selection};
 use crate::sender::context::Context;

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::Times;
-use crate::common::ids::Moment;
-use crate::links::placement::{mark_of, place};
+use crate::coordination::topic_metadata::{mark_of, place};
 use crate::outputs::session::{self, TopicState};
+use crate::primitives::ids::Moment;
 use crate::sender::backlog::Offer;
 use crate::sender::context::Context;
 use crate::sender::hosts::broker_endpoint;
@@ -180,7 +180,7 @@ impl Topic {
         }
         if self.count != Some(count) && (is_certain || self.count < Some(count)) {
             (self.count, is_changed) = (Some(count), true);
-            cx.placement.publish(&self.name, count.get());
+            cx.topic_metadata.publish(&self.name, count.get());
         }
         if is_changed {
             self.redistribute(cx);

@@ -3,7 +3,7 @@
 //! The selection narrows after each failure and widens after each success. A record that fails
 //! alone becomes a suspect, and waits until the others are resolved.
 
-use crate::common::sort::Sort;
+use crate::primitives::sort::Sort;
 
 /// The factor by which the selection grows after a success.
 const GROWTH: usize = 4;

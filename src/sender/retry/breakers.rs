@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::common::ids::Moment;
 use crate::config::Settings;
+use crate::primitives::ids::Moment;
 use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::Target;
 use crate::spool::QueueKey;

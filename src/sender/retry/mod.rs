@@ -13,10 +13,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::batch::{Codec, Times};
-use crate::common::sort::CollectTree;
 use crate::outputs::session::{
     Answer, Fault, Rejected, Retriable, RetryHint, Scope, SequenceError,
 };
+use crate::primitives::sort::CollectTree;
 use crate::sender::backoff::{Limits, RETRY};
 use crate::sender::batch::{Batch, Encoding};
 use crate::spool::DropReason;

@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
 use crate::outputs::session::{
     Answer, Fault, ItemError, ItemFault, Rejected, Retriable, RetryAfter, RetryHint, Scope,
 };
+use crate::primitives::ids::Moment;
 use crate::sender::batch::Selection;
 use crate::sender::retry::bisection::Bisection;
 use crate::sender::retry::breakers::{Attempt, Breakers, FailureKind};

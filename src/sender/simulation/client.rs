@@ -15,20 +15,20 @@ use super::checker::{Counts, Record};
 use super::cluster::topic_name;
 use super::network::Network;
 use super::scenario::Setup;
-use crate::common::clock::{Calibration, Clock};
-use crate::common::ids::{InstanceId, LaneId, Moment, StreamId};
 use crate::config::{Config, Settings, SpoolStore};
-use crate::links::handover::{Handover, Source};
-use crate::links::notifier::Notifier;
+use crate::coordination::mailbox::{Mailbox, SpoolHandle};
+use crate::coordination::notifier::Notifier;
 use crate::pipeline::adoption::Adoption;
-use crate::pipeline::assembly::Shared;
+use crate::pipeline::assembly::DestinationContext;
 use crate::pipeline::encode::{Encoder, Ticket};
 use crate::pipeline::{adopt, prepare};
+use crate::primitives::clock::{Calibration, Clock};
+use crate::primitives::ids::{InstanceId, LaneId, Moment, StreamId};
 use crate::ring::Slice;
 use crate::sender::credentials::CredentialReloader;
 use crate::sender::runtime::{Runtime, Stream};
 use crate::sender::{Parts, RejectionMode, Sender};
-use crate::slots::Roots;
+use crate::slots::SlotDirs;
 use crate::stats::Counters;
 use crate::sys::mutex::Mutex;
 use crate::transport::{Poller, SocketOptions, tls};
@@ -47,7 +47,7 @@ pub(super) struct Client {
     writer: spool::Writer,
     encoder: Encoder,
     adoption: Adoption,
-    shared: Shared,
+    shared: DestinationContext,
     topics: Vec<String>,
     groups: u64,
     network: Arc<Mutex<Network>>,
@@ -66,8 +66,8 @@ impl Client {
     ) -> Self {
         let topics: Vec<_> = (0..setup.topics.len()).map(topic_name).collect();
         let settings = Arc::new(settings(setup, dir));
-        let (roots, instance) = (Roots::of(&settings), InstanceId(id.to_be_bytes()));
-        let slot = roots.create_as(instance);
+        let (slot_dirs, instance) = (SlotDirs::of(&settings), InstanceId(id.to_be_bytes()));
+        let slot = slot_dirs.create_as(instance);
         let options = spool::Options {
             segment_bytes: SEGMENT_BYTES,
             bytes_max: SEGMENT_BYTES * if setup.has_small_spool { 4 } else { 1024 },
@@ -76,14 +76,14 @@ impl Client {
         };
         let (writer, reader) = spool::create(slot.spool_dir(), instance, &options).unwrap();
         let (poller, counters) = (Poller::new().unwrap(), Arc::<Counters>::default());
-        let shared = Shared {
+        let shared = DestinationContext {
             destination: 0,
             instance,
             settings: settings.clone(),
             clock: Clock::start(),
-            placement: prepare::placement(&settings),
-            gate: Arc::default(),
-            handover: Arc::new(Handover::new(instance)),
+            topic_metadata: prepare::topic_metadata(&settings),
+            flush_tracker: Arc::default(),
+            mailbox: Arc::new(Mailbox::new(instance)),
             counters: counters.clone(),
             sender: poller.waker(),
             notifier: Notifier::new(None, counters.clone()),
@@ -95,24 +95,25 @@ impl Client {
             lanes: BTreeMap::new(),
         };
         let mut sender = Sender::new(Parts {
-            own: Source { reader, writer: None, slot },
+            own: SpoolHandle { reader, writer: None, slot },
             arena: None,
-            placement: shared.placement.clone(),
+            topic_metadata: shared.topic_metadata.clone(),
             settings: settings.clone(),
             runtime: Box::new(runtime),
             waker: poller.waker(),
             seed: id as u64,
             credentials: CredentialReloader::start(&settings, poller.waker()).unwrap(),
-            gate: shared.gate.clone(),
-            handover: shared.handover.clone(),
+            flush_tracker: shared.flush_tracker.clone(),
+            mailbox: shared.mailbox.clone(),
             counters,
             notifier: shared.notifier.clone(),
             rejection_mode: RejectionMode::Divided,
             in_flight_bytes_total: options.bytes_max / 4,
         });
         sender.cx.pool.start(sender.cx.pool.now());
-        let encoder = Encoder::new(settings.clone(), shared.placement.clone(), None).unwrap();
-        let adoption = Adoption::new(shared.clone(), roots, adopt::Options::new(settings, options));
+        let encoder = Encoder::new(settings.clone(), shared.topic_metadata.clone(), None).unwrap();
+        let adoption =
+            Adoption::new(shared.clone(), slot_dirs, adopt::Options::new(settings, options));
         let (groups, _poller) = (0, poller);
         Self {
             sender,
@@ -150,7 +151,7 @@ impl Client {
             calibration: Calibration { ticks: 1, wall_nanos, nanos_per_tick: 1 << 32 },
             compresses: true,
         };
-        self.shared.placement.spread(&self.topics);
+        self.shared.topic_metadata.update_streams(&self.topics);
         let group = self.encoder.encode(&slice, ticket).unwrap();
         for attempt in 0..COMMIT_ATTEMPTS {
             match group.commit(&mut self.writer, &self.topics) {
@@ -159,7 +160,7 @@ impl Client {
                     self.groups += 1;
                     return (true, attempt > 0);
                 }
-                Err(spool::CommitError::Full { .. }) => self.shared.handover.want_space(),
+                Err(spool::CommitError::Full { .. }) => self.shared.mailbox.request_eviction(),
                 Err(error) => panic!("cannot commit: {error}"),
             }
             self.step_sender(None);
@@ -171,8 +172,8 @@ impl Client {
     pub(super) fn step(&mut self, deadline: u64) {
         let (is_busy, now) = (self.adoption.step(), self.network.lock().now);
         let pause_ms = if is_busy { 1 } else { ADOPTION_POLL_MS };
-        let handover = &self.shared.handover;
-        let is_done = !is_busy && handover.adoption_done() && handover.parking().parked.is_empty();
+        let mailbox = &self.shared.mailbox;
+        let is_done = !is_busy && mailbox.adoption_done() && mailbox.parking().parked.is_empty();
         self.step_sender(Some(if is_done { deadline } else { deadline.min(now + pause_ms) }));
     }
 

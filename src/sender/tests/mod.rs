@@ -12,7 +12,6 @@ use self::site::Site;
 use super::runtime::Stream;
 use super::*;
 use crate::batch::{Builder, Compressor, Header, Record, RecordIter};
-use crate::common::ids::{BatchIdentity, InstanceId};
 use crate::config::Config;
 use crate::outputs::kafka::broker::{
     Append, Broker, Handled, PartitionReply, encode_produce_response,
@@ -20,7 +19,8 @@ use crate::outputs::kafka::broker::{
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::server;
 use crate::outputs::kafka::wire::{ApiKey, Reader, Writer, header, metadata};
-use crate::slots::Roots;
+use crate::primitives::ids::{BatchIdentity, InstanceId};
+use crate::slots::SlotDirs;
 use crate::transport::{Poller, SocketOptions, tls};
 use crate::{batch, spool};
 

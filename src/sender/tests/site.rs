@@ -37,7 +37,7 @@ impl Site {
             script: Default::default(),
         })));
         let site = Self::start(tempfile::tempdir().unwrap(), settings, outdoors);
-        site.sender.handover.finish_adoption();
+        site.sender.mailbox.finish_adoption();
         site
     }
 
@@ -50,23 +50,23 @@ impl Site {
     }
 
     fn start(dir: tempfile::TempDir, settings: Arc<Settings>, outdoors: Shared) -> Self {
-        let slot = Roots::new(Some(dir.path()), None, "test").create().unwrap();
+        let slot = SlotDirs::new(Some(dir.path()), None, "test").create().unwrap();
         let options = spool_options(&settings);
         let (writer, reader) = spool::create(slot.spool_dir(), slot.instance(), &options).unwrap();
         let (poller, counters) = (Poller::new().unwrap(), Arc::<Counters>::default());
         let compressor = Compressor::new(settings.batch.codec, None).unwrap();
         let seed = outdoors.lock().dice.roll(u64::MAX);
         let mut sender = Sender::new(Parts {
-            handover: Arc::new(Handover::new(slot.instance())),
-            own: Source { reader, writer: None, slot },
+            mailbox: Arc::new(Mailbox::new(slot.instance())),
+            own: SpoolHandle { reader, writer: None, slot },
             arena: None,
-            placement: Arc::new(Placement::new(false)),
+            topic_metadata: Arc::new(TopicMetadata::new(false)),
             credentials: CredentialReloader::start(&settings, poller.waker()).unwrap(),
             settings,
             seed,
             runtime: Box::new(outdoors.clone()),
             waker: poller.waker(),
-            gate: Arc::default(),
+            flush_tracker: Arc::default(),
             notifier: Notifier::new(None, counters.clone()),
             counters,
             rejection_mode: RejectionMode::Divided,
@@ -93,17 +93,17 @@ impl Site {
     }
 
     pub(super) fn adopt(&mut self) {
-        let roots = Roots::new(Some(self.dir.path()), None, "test");
-        for slot in roots.left_slots().into_iter().filter_map(|left| roots.adopt(left)) {
+        let slot_dirs = SlotDirs::new(Some(self.dir.path()), None, "test");
+        for slot in slot_dirs.orphans().into_iter().filter_map(|left| slot_dirs.adopt(left)) {
             let found =
                 spool::recover(slot.spool_dir(), &spool_options(&self.sender.cx.settings)).unwrap();
-            self.sender.handover.give(Source {
+            self.sender.mailbox.give(SpoolHandle {
                 reader: found.reader,
                 writer: Some(found.writer),
                 slot,
             });
         }
-        self.sender.handover.finish_adoption();
+        self.sender.mailbox.finish_adoption();
     }
 
     /// Commits one batch. If the spool is full, the sender must make room at once.

@@ -8,9 +8,9 @@
 use std::path::PathBuf;
 use std::{fs, io};
 
-use crate::common::ids::{InstanceId, StreamId};
-use crate::common::loss;
-use crate::common::loss::{Cause, DropReason, Loss};
+use crate::primitives::ids::{InstanceId, StreamId};
+use crate::primitives::loss;
+use crate::primitives::loss::{Cause, DropReason, Loss};
 use crate::record::{Record, Severity};
 use crate::ring::Slice;
 use crate::sys::file::remove_if_exists;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use crate::common::ids::StreamId;
+use crate::primitives::ids::StreamId;
 
 /// The maximum number of runs kept. A request whose runs were evicted is not acknowledged.
 const RUNS_MAX: usize = 1 << 16;

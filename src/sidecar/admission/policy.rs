@@ -2,10 +2,10 @@
 
 use std::borrow::Cow;
 
-use crate::common::ids::StreamId;
-use crate::common::names::{RESERVED_PREFIX, RESOURCE_NAME, SENDER_RESOURCE_NAME, is_reserved};
 use crate::config::{Format, Settings};
 use crate::outputs::otlp::{OTLP, relay};
+use crate::primitives::ids::StreamId;
+use crate::primitives::names::{RESERVED_PREFIX, RESOURCE_NAME, SENDER_RESOURCE_NAME, is_reserved};
 use crate::record::text::Text;
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind, Value};
 use crate::record::{Record, Severity, Structured, json};

@@ -15,11 +15,11 @@ use tokio::sync::watch;
 use super::drops::DropReports;
 use super::numbers::RecordNumbers;
 use super::policy::{CHUNK_BYTES, Records};
-use crate::common::clock::Clock;
-use crate::common::ids::{Moment, PartId, SourceId, SourcePosition, StreamId};
-use crate::common::loss::DropReason;
-use crate::common::service;
-use crate::pipeline::intake::Intake;
+use crate::pipeline::source::RecordSource;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::{Moment, PartId, SourceId, SourcePosition, StreamId};
+use crate::primitives::loss::DropReason;
+use crate::primitives::service;
 use crate::record::{RecordView, Severity};
 use crate::ring::consumer::Limits;
 use crate::ring::{Slice, StreamSet};
@@ -86,8 +86,9 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Creates a queue and the intake that drains it. `is_durable` syncs the journal checkpoint.
-    pub(crate) fn new(is_durable: bool) -> (Arc<Self>, Box<dyn Intake>) {
+    /// Creates a queue and the record source that drains it. `is_durable` syncs the journal
+    /// checkpoint.
+    pub(crate) fn new(is_durable: bool) -> (Arc<Self>, Box<dyn RecordSource>) {
         let queue = Arc::new(Self {
             state: Mutex::default(),
             drops: Mutex::default(),
@@ -97,7 +98,7 @@ impl Queue {
             numbers: Mutex::default(),
             checkpoint: Mutex::new(Checkpoint::new(is_durable)),
         });
-        let drain = QueueIntake {
+        let drain = QueueSource {
             queue: queue.clone(),
             clock: Clock::start(),
             drained: 0,
@@ -231,7 +232,7 @@ impl State {
 }
 
 /// The batcher's end of the queue.
-struct QueueIntake {
+struct QueueSource {
     queue: Arc<Queue>,
     clock: Clock,
     /// The number of the last record handed to the batcher.
@@ -247,7 +248,7 @@ struct QueueIntake {
     report_at: Moment,
 }
 
-impl QueueIntake {
+impl QueueSource {
     /// Queues loss records for new drops, unless earlier ones are still waiting for the spool.
     fn report_drops(&mut self) {
         if self.report.is_some() {
@@ -262,7 +263,7 @@ impl QueueIntake {
     }
 }
 
-impl Intake for QueueIntake {
+impl RecordSource for QueueSource {
     fn begin(&mut self, slot: &Slot, clock: Clock) {
         self.clock = clock;
         let sources = SourcesDir::of(slot);
@@ -305,7 +306,7 @@ impl Intake for QueueIntake {
         }
     }
 
-    fn note_numbers(&mut self, batches: &mut dyn Iterator<Item = (StreamId, Range<u64>)>) {
+    fn on_numbers_assigned(&mut self, batches: &mut dyn Iterator<Item = (StreamId, Range<u64>)>) {
         self.queue.numbers.lock().commit(batches);
     }
 
@@ -336,7 +337,7 @@ impl Intake for QueueIntake {
         self.queue.state.lock().pushed - self.drained
     }
 
-    fn tend(&mut self, now: Moment, _limited: StreamSet, _from: Severity) {
+    fn maintain(&mut self, now: Moment, _limited: StreamSet, _from: Severity) {
         if now >= self.report_at {
             self.report_at = now.after(REPORT_INTERVAL);
             self.report_drops();

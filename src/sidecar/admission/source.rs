@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Origin, Policy, Queue, Records};
-use crate::common::clock::Clock;
-use crate::common::ids::Moment;
-use crate::common::loss::DropReason;
-use crate::common::service;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
+use crate::primitives::loss::DropReason;
+use crate::primitives::service;
 use crate::stats::Counter;
 use crate::sys::mutex::Mutex;
 

@@ -11,8 +11,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::common::checksum::crc32c;
-use crate::common::ids::InstanceId;
+use crate::primitives::checksum::crc32c;
+use crate::primitives::ids::InstanceId;
 use crate::sidecar::files::SECOND;
 use crate::sidecar::files::fingerprint::{Head, Mark, V1_BYTES};
 use crate::sys::file_id::FileId;

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::mem;
 use std::path::Path;
 
-use crate::pipeline::intake::Unread;
+use crate::pipeline::source::Unread;
 use crate::sidecar::files::notice::Notice;
 use crate::sidecar::files::parse::emitter::Counts;
 use crate::sidecar::files::rules::Rule;

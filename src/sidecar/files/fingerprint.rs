@@ -3,8 +3,8 @@
 //! The [`Head`] finds candidates cheaply. Files with equal headers share it, so a [`Mark`] further
 //! into the content decides.
 
-use crate::common::checksum::crc32c;
-use crate::common::ids::{PartId, SourceId, SourcePosition};
+use crate::primitives::checksum::crc32c;
+use crate::primitives::ids::{PartId, SourceId, SourcePosition};
 
 /// The window of marks and heads in version 1 checkpoints.
 pub(crate) const V1_BYTES: usize = 64;

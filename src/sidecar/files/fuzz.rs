@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
-use crate::common::checksum::crc32c;
-use crate::common::ids::{InstanceId, Moment};
+use crate::primitives::checksum::crc32c;
+use crate::primitives::ids::{InstanceId, Moment};
 use crate::record::{Record, Structured};
 use crate::sidecar::files::parse::emitter::Sink;
 use crate::sidecar::files::parse::{Boundary, Format, Input, Parser, Progress};

@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use crate::common::clock::Clock;
-use crate::common::ids::{InstanceId, Moment, SourcePosition};
-use crate::pipeline::intake::{Intake, Unread};
+use crate::pipeline::source::{RecordSource, Unread};
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::{InstanceId, Moment, SourcePosition};
 use crate::record::{Record, Severity, Structured};
 use crate::ring::consumer::Limits;
 use crate::ring::{Slice, StreamSet};
@@ -181,7 +181,7 @@ impl Files {
     }
 }
 
-impl Intake for Files {
+impl RecordSource for Files {
     fn begin(&mut self, slot: &Slot, clock: Clock) {
         (self.slot, self.clock) = (Some((SourcesDir::of(slot), slot.instance())), clock);
     }
@@ -204,7 +204,7 @@ impl Intake for Files {
         }
     }
 
-    fn tend(&mut self, moment: Moment, _limited: StreamSet, _from: Severity) {
+    fn maintain(&mut self, moment: Moment, _limited: StreamSet, _from: Severity) {
         if let Some((dir, instance)) = &self.slot
             && self.tailer.is_none()
             && moment >= self.retry_at

@@ -5,9 +5,9 @@ use std::error::Error;
 use std::io;
 use std::sync::Arc;
 
-use crate::common::clock::{Clock, UtcNanos};
-use crate::common::names::RESOURCE_NAME;
-use crate::common::plural::counted;
+use crate::primitives::clock::{Clock, UtcNanos};
+use crate::primitives::names::RESOURCE_NAME;
+use crate::primitives::plural::counted;
 use crate::record::value::Value;
 use crate::record::{Record, Structured, json, line};
 use crate::sidecar::files::archive::Compression;

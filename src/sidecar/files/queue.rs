@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sidecar::files::table::{Generation, Table};
 
 /// How long a generation waits for an older one that makes no progress.

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sidecar::files::archive::{Archive, Compression};
 use crate::sidecar::files::checkpoint::{Stamp, State};
 use crate::sidecar::files::contents::{data_length, read_range};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::common::plural::counted;
+use crate::primitives::plural::counted;
 use crate::sidecar::files::rules::Rule;
 use crate::sidecar::files::table::Table;
 

@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::common::ids::InstanceId;
+use crate::primitives::ids::InstanceId;
 use crate::sidecar::files::checkpoint;
 use crate::sidecar::files::checkpoint::{Checkpoint, Decoded};
 use crate::sidecar::files::table::Table;

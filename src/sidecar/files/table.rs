@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use glob::Pattern;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sidecar::files::checkpoint::{Checkpoint, Decoded, State};
 use crate::sidecar::files::fingerprint::{Head, Mark};
 use crate::sidecar::files::globs;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io, mem};
 
-use crate::common::ids::{Moment, SourcePosition};
-use crate::pipeline::intake::Unread;
+use crate::pipeline::source::Unread;
+use crate::primitives::ids::{Moment, SourcePosition};
 use crate::sidecar::files::checkpoint::Stamp;
 use crate::sidecar::files::contents::{DiskContents, Inspector};
 use crate::sidecar::files::control::{Control, Finish};

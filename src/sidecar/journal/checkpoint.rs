@@ -11,8 +11,8 @@
 use std::io::Write;
 use std::{fs, io};
 
-use crate::common::ids::{InstanceId, PartId, SourceId, SourcePosition};
-use crate::common::service;
+use crate::primitives::ids::{InstanceId, PartId, SourceId, SourcePosition};
+use crate::primitives::service;
 use crate::ring::Slice;
 use crate::slots::SourcesDir;
 use crate::sys::file::{create_private_directory, sync_directory};

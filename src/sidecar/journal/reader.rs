@@ -11,7 +11,7 @@ use std::{io, thread};
 
 use super::export::Entry;
 use super::{Journal, checkpoint};
-use crate::common::loss::DropReason;
+use crate::primitives::loss::DropReason;
 use crate::sidecar::admission::{Attribute, Message, Origin, Records, Source};
 use crate::sidecar::settings;
 use crate::sys::mutex::{Condvar, Mutex};

@@ -18,7 +18,7 @@ use super::config::{Acknowledge, Address};
 use super::security::Credentials;
 use super::syslog::Datagrams;
 use super::{Listen, ListenerContext, Protocol, http, syslog};
-use crate::common::{address, service};
+use crate::primitives::{address, service};
 use crate::sidecar::admission::{Refusal, Source};
 use crate::sidecar::time::Zone;
 use crate::sys::mutex::Mutex;

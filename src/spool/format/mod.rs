@@ -11,8 +11,8 @@
 //! state, send state and outcome table. Each has its own check bits and takes effect with one
 //! aligned 64-bit store, so a crash leaves either the old or the new value.
 
-use crate::common::checksum;
-use crate::common::ids::{InstanceId, PartId, SourceId, SourcePosition};
+use crate::primitives::checksum;
+use crate::primitives::ids::{InstanceId, PartId, SourceId, SourcePosition};
 use crate::spool::origin::Origin;
 use crate::spool::types::{BATCH_HEADER_BYTES, Batch, DropReason, SendState, SplitProgress};
 

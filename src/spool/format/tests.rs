@@ -5,7 +5,7 @@
 use super::*;
 use proptest::prelude::*;
 
-use crate::common::ids::RingId;
+use crate::primitives::ids::RingId;
 use crate::spool::Origin;
 use crate::spool::types::{SendState, SplitProgress};
 

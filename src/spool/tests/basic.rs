@@ -3,7 +3,7 @@
 use super::*;
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 
 #[test]
 fn a_frame_is_seen_only_after_publish_and_only_once() {

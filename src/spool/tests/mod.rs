@@ -19,9 +19,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::{fs, io};
 
-use crate::common::checksum;
-use crate::common::ids::{InstanceId, Moment, RingId, SourcePosition};
-use crate::common::loss::{Cause, Loss};
+use crate::primitives::checksum;
+use crate::primitives::ids::{InstanceId, Moment, RingId, SourcePosition};
+use crate::primitives::loss::{Cause, Loss};
 use crate::spool::send_log::SavedBatch;
 use crate::spool::*;
 

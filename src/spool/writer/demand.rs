@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 
 /// The first segment of a spool, and the smallest that is allocated ahead of need.
 pub(crate) const FIRST_SEGMENT_BYTES: u64 = 64 << 10;

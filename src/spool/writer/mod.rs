@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::ids::{InstanceId, Moment, SourcePosition};
+use crate::primitives::ids::{InstanceId, Moment, SourcePosition};
 use crate::spool::active::{ActiveSegment, Plan};
 use crate::spool::disk::Directory;
 use crate::spool::disk_status::DiskStatus;

@@ -19,7 +19,7 @@ fn with_batch<T>(first_record: u64, body: &[u8], f: impl FnOnce(&Group<'_>) -> T
         max_timestamp: 0,
         header: &[0; BATCH_HEADER_BYTES],
         body,
-        body_crc: crate::common::checksum::crc32c(body),
+        body_crc: crate::primitives::checksum::crc32c(body),
     };
     f(&Group { first_record, positions: &[], batches: &[batch] })
 }

@@ -10,8 +10,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::own_thread;
-use crate::common::sort::Sort;
+use crate::primitives::own_thread;
+use crate::primitives::sort::Sort;
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::transport::host::HostError;
 use crate::transport::poller::Waker;

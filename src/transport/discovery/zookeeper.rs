@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use zookeeper_client::{Client, Error};
 
-use crate::common::own_thread;
+use crate::primitives::own_thread;
 use crate::transport::discovery::{DiscoveryError, HOSTS_MAX, Hosts, Source, checked};
 use crate::transport::host::{authority, parse_host};
 

@@ -14,8 +14,8 @@ use std::time::Duration;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use crate::common::clock::{UtcMillis, parse_rfc3339};
-use crate::common::own_thread;
+use crate::primitives::clock::{UtcMillis, parse_rfc3339};
+use crate::primitives::own_thread;
 use crate::sys::descriptor::Descriptor;
 use crate::sys::file::{remove_if_exists, sync_directory};
 use crate::sys::file_lock::FileLock;

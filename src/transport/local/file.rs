@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::common::clock::Clock;
+use crate::primitives::clock::Clock;
 use crate::sys::descriptor::Descriptor;
 use crate::sys::file::{FileSystem, sync_parents};
 use crate::sys::file_id::FileId;

@@ -11,8 +11,8 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::common::checksum::crc32c;
-use crate::common::ids::InstanceId;
+use crate::primitives::checksum::crc32c;
+use crate::primitives::ids::InstanceId;
 use crate::sys::file_id::FileId;
 use crate::sys::file_lock::FileLock;
 use crate::transport::local::{LOCK_MODE_MAX, RecordId, copy_access};

@@ -20,7 +20,7 @@ pub(crate) use archive::Rotation;
 use file::LogFile;
 use stream::Stream;
 
-use crate::common::ids::InstanceId;
+use crate::primitives::ids::InstanceId;
 use crate::sys::file_id::FileId;
 use crate::sys::standard_stream::PinnedStream;
 

@@ -2,7 +2,7 @@
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use logdrive::{Code, Config, Error};
-use logdrive_bindings::client::{OpenClient, patience};
+use logdrive_bindings::client::{OpenClient, timeout_from_ms};
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
@@ -141,7 +141,7 @@ pub extern "system" fn Java_io_logdrive_Native_flush(
 ) -> jint {
     guard::code(|| {
         let open = handles::client(client)?;
-        open.client.flush(patience(deadline_ms.max(0) as u64)).map_err(|error| error.code())
+        open.client.flush(timeout_from_ms(deadline_ms.max(0) as u64)).map_err(|error| error.code())
     })
 }
 
@@ -166,7 +166,7 @@ pub extern "system" fn Java_io_logdrive_Native_close(
 ) -> jint {
     guard::code(|| {
         let open = handles::client(client)?;
-        let deadline = u64::try_from(deadline_ms).map_or(open.close_deadline, patience);
+        let deadline = u64::try_from(deadline_ms).map_or(open.close_deadline, timeout_from_ms);
         open.client.close(deadline).map(drop).map_err(|error| error.code())
     })
 }

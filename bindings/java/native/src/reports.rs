@@ -2,7 +2,7 @@
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jlong};
 use logdrive::{Client, Code, Error, Severity};
-use logdrive_bindings::client::patience;
+use logdrive_bindings::client::timeout_from_ms;
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
@@ -97,7 +97,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_flushChecked(
     guard::value(std::ptr::null_mut(), || {
         // SAFETY: promised by the caller.
         reply(unsafe { Environment::new(environment) }, client, |client, reply| {
-            let outcome = client.flush_checked(patience(deadline_ms.max(0) as u64));
+            let outcome = client.flush_checked(timeout_from_ms(deadline_ms.max(0) as u64));
             let code = outcome.as_ref().map_or_else(Error::code, |_| Code::Ok);
             let report = outcome.unwrap_or_default();
             reply.long(code as u64).long(report.dropped).long(report.refused);

@@ -5,10 +5,10 @@ use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::common::clock::Clock;
-use crate::common::ids::Moment;
 use crate::config::Settings;
 use crate::outputs::session::Opening;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
 use crate::sender::credentials::Keyring;
 use crate::transport::{Poller, Socket, SocketOptions};
 

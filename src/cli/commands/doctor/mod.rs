@@ -17,12 +17,12 @@ use std::time::Duration;
 
 use self::servers::Check;
 use crate::Client;
-use crate::common::clock::Clock;
 use crate::config::{Api, Config, Destination, Settings};
-use crate::pipeline::intake::Silence;
 use crate::pipeline::prepare::{DISK_SPOOL_BYTES, Volume};
+use crate::pipeline::source::EmptySource;
+use crate::primitives::clock::Clock;
 use crate::record::line;
-use crate::slots::{self, Roots};
+use crate::slots::{self, SlotDirs};
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::sys::file::FileSystem;
 use crate::sys::wall_clock;
@@ -30,7 +30,7 @@ use crate::sys::wall_clock;
 use crate::cli::processes::Processes;
 use crate::cli::target::{Defaults, Target};
 use crate::cli::{Outcome, delivery};
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 const DEFAULTS: Defaults = Defaults { name: "doctor", options: "", spool_dir: || None };
 /// The placeholder URL for checks that need no destination.
@@ -113,7 +113,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let target = Target::new(url.unwrap_or(NOWHERE.to_owned()), arguments.set.clone());
     let config = target.config_with_destinations(&DEFAULTS, None)?;
     let mut findings = Findings::default();
-    look_at_clock(&mut findings);
+    check_clock(&mut findings);
     let mut is_stopping = None;
     let additional = config.additional_destinations()?;
     let main = (if additional.is_empty() { "" } else { "main" }, config.main_destination());
@@ -133,7 +133,7 @@ fn check_destination(
     is_stopping: &mut Option<Arc<AtomicBool>>,
 ) -> Result<Findings, Box<dyn Error>> {
     let (settings, mut findings) = (config.settings()?, Findings::default());
-    look_at_places(&mut findings, &settings);
+    check_directories(&mut findings, &settings);
     if let Some(place) = &settings.local.place {
         local::check(&mut findings, place);
     } else if arguments.url.is_some() {
@@ -149,7 +149,7 @@ fn check_destination(
             findings.note("no record was written; add --send to test write permission");
         }
     }
-    look_at_processes(&mut findings, &settings, arguments.url.is_some());
+    check_processes(&mut findings, &settings, arguments.url.is_some());
     let configs = match findings.doubted.is_empty() {
         true => vec![Ok(config)],
         false => findings.doubted.iter().map(|host| config.for_host(host.clone())).collect(),
@@ -191,11 +191,11 @@ fn check_client(
     if !arguments.send {
         config.set("topic.auto_create", "false")?;
     }
-    let Roots { ring, spool, name, .. } = Roots::of(&config.settings()?);
+    let SlotDirs { ring, spool, name, .. } = SlotDirs::of(&config.settings()?);
     let missing: BTreeSet<&Path> =
         ring.ancestors().chain(spool.ancestors()).filter(|dir| !dir.exists()).collect();
-    let opened = Client::start_with(&config, vec![Box::new(Silence)]).map(|client| {
-        look_at_crash_safety(findings, &client.health().problems);
+    let opened = Client::start_with(&config, vec![Box::new(EmptySource)]).map(|client| {
+        check_crash_safety(findings, &client.health().problems);
         if arguments.send {
             send(findings, &client, arguments.within, is_stopping);
         }
@@ -230,7 +230,7 @@ fn describe_request(findings: &mut Findings, settings: &Settings) {
     findings.note(format!("sending {payload} to {path}{query}"));
 }
 
-fn look_at_clock(findings: &mut Findings) {
+fn check_clock(findings: &mut Findings) {
     match wall_clock::is_synchronized() {
         Some(true) => findings.good("clock is NTP-synchronized"),
         Some(false) | None => findings.note(
@@ -241,7 +241,7 @@ fn look_at_clock(findings: &mut Findings) {
 }
 
 /// Checks the ring and spool directories and their free space.
-fn look_at_places(findings: &mut Findings, settings: &Settings) {
+fn check_directories(findings: &mut Findings, settings: &Settings) {
     let rings = settings.ring.dir.clone().unwrap_or_else(slots::default_root);
     let Some(system) = file_system(&rings) else {
         return findings
@@ -312,7 +312,7 @@ fn file_system(dir: &Path) -> Option<FileSystem> {
     dir.ancestors().find_map(|dir| FileSystem::of(dir).ok())
 }
 
-fn look_at_crash_safety(findings: &mut Findings, problems: &[Problem]) {
+fn check_crash_safety(findings: &mut Findings, problems: &[Problem]) {
     let is_hazard = |kind| matches!(kind, ProblemKind::Unsafe | ProblemKind::NoDisk);
     let hazards: Vec<_> = problems.iter().filter(|problem| is_hazard(problem.kind)).collect();
     if hazards.is_empty() {
@@ -322,9 +322,9 @@ fn look_at_crash_safety(findings: &mut Findings, problems: &[Problem]) {
 }
 
 /// Reports what a new connection cannot show, such as another topic that is blocked.
-fn look_at_processes(findings: &mut Findings, settings: &Settings, has_url: bool) {
+fn check_processes(findings: &mut Findings, settings: &Settings, has_url: bool) {
     let destination = has_url.then(|| Destination::of(settings).to_string());
-    for process in Processes::new(settings.ring.dir.as_slice()).look() {
+    for process in Processes::new(settings.ring.dir.as_slice()).refresh() {
         if has_url && process.destination != destination {
             continue;
         }

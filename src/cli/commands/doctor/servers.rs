@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::connection::{Connection, Probe, Result};
 use super::{Findings, POLL_INTERVAL, http, kafka};
-use crate::common::clock::Clock;
 use crate::config::{Api, Discovery, Settings};
+use crate::primitives::clock::Clock;
 use crate::sender::credentials::{CredentialReloader, Keyring};
 use crate::sender::hosts::Hosts;
 use crate::transport::Poller;

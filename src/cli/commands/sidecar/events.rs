@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::common::ids::InstanceId;
-use crate::common::service::{error, info, warn};
+use crate::primitives::ids::InstanceId;
+use crate::primitives::service::{error, info, warn};
 use crate::stats::OTHER_DESTINATION;
 use crate::{Event, Snapshot, inspect, slots};
 

@@ -15,7 +15,7 @@ use super::pipeline::Pipeline;
 use super::plan::{self, ClientPlan, Plan};
 use super::view::{self, PipelineView};
 use crate::cli::{Outcome, delivery, metrics};
-use crate::common::service;
+use crate::primitives::service;
 use crate::sys::mutex::Mutex;
 
 /// How often signals, the configuration file and the pipelines are checked.

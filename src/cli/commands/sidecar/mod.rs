@@ -13,7 +13,7 @@ use std::path::PathBuf;
 
 use crate::cli::Outcome;
 use crate::cli::commands::sidecar::plan::Plan;
-use crate::common::stdio;
+use crate::primitives::stdio;
 use crate::record::line;
 use crate::sidecar::files::config::TailFlags;
 use crate::sidecar::files::preview;

@@ -9,15 +9,15 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::common::clock::Clock;
-use crate::common::ids::Moment;
 use crate::config::{Adopter, Settings};
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
 use crate::slots::{FoundSlot, Owner};
 use crate::{Client, Config, InstanceId, slots};
 
 use crate::cli::commands::sidecar::events;
 use crate::cli::commands::sidecar::plan::ClientPlan;
-use crate::common::service;
+use crate::primitives::service;
 
 /// The interval between scans. An orphan is recovered only if the next scan still finds it, which
 /// gives its program time to restart.

@@ -10,11 +10,11 @@ use super::events;
 use super::plan::{ClientPlan, Destination};
 use super::view::PipelineView;
 use crate::cli::summary::Summary;
-use crate::common::clock::Clock;
-use crate::common::ids::Moment;
-use crate::common::loss::DropReason;
-use crate::common::service;
 use crate::config::{SpoolFull, SpoolSync};
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
+use crate::primitives::loss::DropReason;
+use crate::primitives::service;
 use crate::sidecar::admission::{Queue, RecordLimits, Source};
 use crate::sidecar::files::{Control, Files};
 use crate::sidecar::journal::JournalSource;
@@ -56,7 +56,7 @@ impl Pipeline {
         let is_durable = settings.spool.sync == SpoolSync::Batch;
         let record_bytes_max = usize::try_from(settings.ring.record_bytes_max)?;
         let (source, files) = Files::new(record_bytes_max, is_durable);
-        let (queue, intake) = Queue::new(is_durable);
+        let (queue, queue_source) = Queue::new(is_durable);
         let ((sender, events), shared) = (mpsc::sync_channel(EVENTS_MAX), queue.clone());
         // With `drop_oldest`, a full spool still accepts records.
         let pauses = settings.spool.full != SpoolFull::DropOldest;
@@ -68,7 +68,7 @@ impl Pipeline {
                 events::log(event, None, None);
             }
         });
-        let client = Client::start_with(&config, vec![intake, Box::new(source)])?;
+        let client = Client::start_with(&config, vec![queue_source, Box::new(source)])?;
         let (clock, limits) = (Clock::start(), RecordLimits::of(&settings));
         let mut pipeline = Self {
             name,
@@ -135,8 +135,8 @@ impl Pipeline {
 
     /// Publishes the state of the sources, and logs delays that no event reports.
     fn check_health(&mut self) {
-        if let Some(account) = self.client.account() {
-            account.set_failed_sources(self.view().failed_sources());
+        if let Some(telemetry) = self.client.telemetry() {
+            telemetry.set_failed_sources(self.view().failed_sources());
         }
         let health = self.client.health();
         if health.problems.iter().any(|problem| problem.kind == ProblemKind::Offline) {

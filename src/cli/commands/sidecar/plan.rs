@@ -8,7 +8,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use crate::common::service;
+use crate::primitives::service;
 use crate::sidecar::admission::RecordLimits;
 use crate::sys::file::effective_user;
 use crate::{Config, config};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::Client;
-use crate::cli::figures::{self, Series};
 use crate::cli::metrics::{Kind, Page, Sample};
+use crate::cli::prometheus::{self, Series};
 use crate::sidecar::admission::{Refusal, Source};
 use crate::sidecar::files::{Control, Metrics};
 
@@ -63,9 +63,9 @@ pub(super) fn page(views: &[PipelineView]) -> Page {
         oldest_ms: stats["oldest_ms"].as_u64().unwrap_or_default(),
         problems: health.problems.iter().collect(),
     });
-    let mut page = figures::of_clients(&series.collect::<Vec<_>>());
+    let mut page = prometheus::of_clients(&series.collect::<Vec<_>>());
     let unread = views.iter().map(|one| (one.label(), one.files.unread()));
-    figures::add_unread(&mut page, &unread.collect::<Vec<_>>());
+    prometheus::add_unread(&mut page, &unread.collect::<Vec<_>>());
     add_file_metrics(&mut page, views);
     add_syslog_metrics(&mut page, views);
     let (mut up, mut filtered) = (Vec::new(), Vec::new());

@@ -13,10 +13,10 @@ const SITES_MAX: usize = 5;
 
 /// Returns the lines that describe the process, its losses by reason and its servers.
 pub(crate) fn lines(row: &Row) -> Vec<String> {
-    let (process, figures) = (&row.process, &row.process.figures);
+    let (process, snapshot) = (&row.process, &row.process.snapshot);
     let pid = process.pid.map_or("-".to_owned(), |pid| pid.to_string());
     let destination = process.destination.as_deref().unwrap_or("unknown");
-    let count = |name: &str| units::count(number(figures, name) as f64);
+    let count = |name: &str| units::count(number(snapshot, name) as f64);
     let mut lines = vec![
         format!("{}, PID {pid}, instance {}", process.name, process.instance),
         format!("destination: {destination}"),
@@ -33,22 +33,22 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
     for (title, name) in
         [("refused", "refused"), ("dropped", "dropped"), ("unrecovered spools", "slots_left")]
     {
-        let reasons = figures[name].as_object().into_iter().flatten();
+        let reasons = snapshot[name].as_object().into_iter().flatten();
         let reasons: Vec<String> =
             reasons.map(|(reason, count)| format!("{reason} {count}")).collect();
         if !reasons.is_empty() {
             lines.push(format!("{title}: {}", reasons.join(", ")));
         }
     }
-    if let Some(text) = answers(&figures["answers"]) {
+    if let Some(text) = answers(&snapshot["answers"]) {
         lines.push(text);
     }
     for trouble in ["credentials_failure", "discovery_failure"] {
-        let text = figures[trouble].as_str().unwrap_or_default();
+        let text = snapshot[trouble].as_str().unwrap_or_default();
         lines.extend((!text.is_empty()).then(|| text.to_owned()));
     }
     lines.extend(files(&process.unread));
-    lines.extend(receivers(figures["receivers"].as_array().map_or(&[], Vec::as_slice)));
+    lines.extend(receivers(snapshot["receivers"].as_array().map_or(&[], Vec::as_slice)));
     let mut lines = Vec::from_iter(lines.iter().map(|line| line::plain(line.as_bytes())));
     if !process.sites.is_empty() {
         lines.push(String::new());

@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use crate::cli::processes;
-use crate::common::clock::{Clock, UtcMillis};
+use crate::primitives::clock::{Clock, UtcMillis};
 use crate::stats::json::problems_to_json;
 use crate::stats::problem::ProblemKind;
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ use crate::cli::Outcome;
 use crate::cli::commands::top::row::{Row, Rows};
 use crate::cli::commands::top::table::Order;
 use crate::cli::processes::{Processes, State};
-use crate::common::stdio;
+use crate::primitives::stdio;
 
 /// The time between the two samples that a rate needs. Processes publish once a second.
 const RATE_INTERVAL: Duration = Duration::from_millis(2_100);
@@ -62,9 +62,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         screen::run(rows, filter)?;
         return Ok(Outcome::Good);
     }
-    rows.look();
+    rows.refresh();
     thread::sleep(RATE_INTERVAL);
-    rows.look();
+    rows.refresh();
     let shown = table::select(rows.all(), &filter, Order::default());
     match arguments.json {
         true => stdio::print(&as_json(&shown))?,
@@ -82,7 +82,7 @@ fn as_json(rows: &[&Row]) -> String {
     let processes = rows.iter().map(|Row { process, rates, .. }| {
         let state = match process.state {
             State::Running => "running",
-            State::Left | State::Adopted => "left",
+            State::Orphaned | State::Adopted => "left",
         };
         let offline = process.problems.iter().find(|problem| problem.kind == ProblemKind::Offline);
         let problems: Value =
@@ -101,7 +101,7 @@ fn as_json(rows: &[&Row]) -> String {
             "waiting_bytes": process.waiting.bytes,
             "oldest_ms": process.waiting.oldest_ms,
             "unread": process.unread,
-            "figures": process.figures,
+            "figures": process.snapshot,
             "sites": process.sites,
             "suppressed": process.suppressed,
         })

@@ -48,8 +48,8 @@ impl Rows {
     }
 
     /// Samples all processes and updates their rates.
-    pub(crate) fn look(&mut self) {
-        let processes = self.processes.look();
+    pub(crate) fn refresh(&mut self) {
+        let processes = self.processes.refresh();
         let _gone = self.processes.take_gone(None);
         let before = std::mem::take(&mut self.before);
         // An adopted spool is included in the statistics of the process that adopted it.
@@ -64,13 +64,13 @@ impl Rows {
                 };
                 self.before.insert(process.instance, (counted, rates));
                 let lost = |kind: &str| {
-                    let reasons = process.figures[kind].as_object().into_iter().flatten();
+                    let reasons = process.snapshot[kind].as_object().into_iter().flatten();
                     reasons.filter_map(|(_, count)| count.as_u64()).sum()
                 };
                 Row {
                     rates: rates.filter(|_| process.state == State::Running),
                     refused: lost("refused"),
-                    dropped: lost("dropped") + number(&process.figures, "damaged"),
+                    dropped: lost("dropped") + number(&process.snapshot, "damaged"),
                     process,
                 }
             })
@@ -80,11 +80,11 @@ impl Rows {
 
 impl Counted {
     fn of(process: &Process) -> Self {
-        let figures = &process.figures;
+        let snapshot = &process.snapshot;
         Self {
             at_ms: process.written_ms,
-            accepted: number(figures, "accepted"),
-            delivered: number(figures, "delivered") + number(figures, "adopted_delivered"),
+            accepted: number(snapshot, "accepted"),
+            delivered: number(snapshot, "delivered") + number(snapshot, "adopted_delivered"),
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::InstanceId;
-use crate::common::clock::Clock;
+use crate::primitives::clock::Clock;
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
 use crossterm::style::{Attribute, SetAttribute};
 use crossterm::terminal::ClearType;
@@ -62,12 +62,12 @@ pub(crate) fn run(mut rows: Rows, filter: String) -> io::Result<()> {
     let (stops, clock) = (delivery::stop_flag()?, Clock::start());
     let _terminal = Terminal::take()?;
     let mut view = View { filter, ..View::default() };
-    let mut looked_at = clock.moment();
-    rows.look();
+    let mut refreshed_at = clock.moment();
+    rows.refresh();
     // Relaxed: a signal flag publishes no other data.
     while !stops.load(Ordering::Relaxed) {
         view.show(&rows)?;
-        let left = INTERVAL.saturating_sub(clock.moment().since(looked_at));
+        let left = INTERVAL.saturating_sub(clock.moment().since(refreshed_at));
         if event::poll(left)? {
             // Any other event, such as a resize, only causes a redraw.
             if let Event::Key(key) = event::read()?
@@ -76,8 +76,8 @@ pub(crate) fn run(mut rows: Rows, filter: String) -> io::Result<()> {
                 break;
             }
         } else {
-            looked_at = clock.moment();
-            rows.look();
+            refreshed_at = clock.moment();
+            rows.refresh();
         }
     }
     Ok(())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::common::clock::{Clock, UtcMillis};
+use crate::primitives::clock::{Clock, UtcMillis};
 use crate::record::line;
 use crate::stats::problem::{Problem, ProblemKind};
 
@@ -170,7 +170,7 @@ fn behind(row: &Row, now_ms: u64) -> (String, f64) {
 }
 
 fn spool(row: &Row, _now_ms: u64) -> (String, f64) {
-    match number(&row.process.figures, "spool_bytes_max") {
+    match number(&row.process.snapshot, "spool_bytes_max") {
         0 => ("-".to_owned(), -1.0),
         bytes_max => {
             let percent = row.process.waiting.bytes as f64 * 100.0 / bytes_max as f64;

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::pin::pin;
 
 use crate::client::to_value::{ToValue, ValueWriter};
-use crate::common::names::is_reserved;
+use crate::primitives::names::is_reserved;
 use crate::record::context::ContextBuf;
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::ring::registry::scope;

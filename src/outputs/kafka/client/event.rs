@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::common::sort::Sort;
 use crate::outputs::kafka::client::error::SessionError;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{ApiKey, metadata, produce};
+use crate::primitives::sort::Sort;
 
 /// An event that a session reports to its driver.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use super::simulation::*;
 use fastrand::Rng;
 
-use crate::common::ids::{EndpointId, Moment};
+use crate::primitives::ids::{EndpointId, Moment};
 use crate::sender::load_balancer::server::ServerState;
 use crate::sender::load_balancer::{Action, Endpoint, LoadBalancer, Options, Target};
 

@@ -1,7 +1,7 @@
 //! Receivers that die, freeze and return.
 
 use super::simulation::*;
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sender::load_balancer::server::ServerState;
 use crate::sender::load_balancer::{Action, Batch, CloseReason, LaneState, Options};
 

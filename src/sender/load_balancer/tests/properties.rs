@@ -6,7 +6,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::simulation::address;
-use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::sender::load_balancer::{Action, Batch, Endpoint, LoadBalancer, Options};
 
 #[derive(Clone, Debug)]

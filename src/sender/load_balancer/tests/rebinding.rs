@@ -1,7 +1,7 @@
 //! Lanes move on, drained, a few at a time, and newcomers get their share.
 
 use super::simulation::*;
-use crate::common::ids::EndpointId;
+use crate::primitives::ids::EndpointId;
 use crate::sender::load_balancer::Options;
 
 const PERIOD: u64 = 20;

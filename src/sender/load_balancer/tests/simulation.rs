@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::common::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::sender::load_balancer::{Action, Batch, CloseReason, Endpoint, LoadBalancer, Options};
 
 pub(super) struct Receiver {

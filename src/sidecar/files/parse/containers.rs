@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use memchr::memchr_iter;
 
-use crate::common::clock;
+use crate::primitives::clock;
 use crate::sidecar::files::parse::json::{Members, Value};
 use crate::sidecar::files::parse::lines::without_line_ending;
 use crate::sidecar::files::parse::multiline::{Multiline, Trace};

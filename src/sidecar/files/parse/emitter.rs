@@ -2,7 +2,7 @@
 
 use std::{iter, mem};
 
-use crate::common::names::{RESOURCE_NAME, is_reserved};
+use crate::primitives::names::{RESOURCE_NAME, is_reserved};
 use crate::record::value::{self, FieldsBuf, Kind};
 use crate::record::{Record, Severity, Structured};
 use crate::sidecar::files::parse::json::{Member, Members, Value};

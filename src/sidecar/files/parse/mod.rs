@@ -8,7 +8,7 @@ use std::time::Duration;
 use encoding_rs::Encoding;
 use memchr::memrchr;
 
-use crate::common::ids::{Moment, StreamId};
+use crate::primitives::ids::{Moment, StreamId};
 use crate::record::Severity;
 use crate::sidecar::files::Now;
 use crate::sidecar::filter::Filter;

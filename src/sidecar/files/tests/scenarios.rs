@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt, symlink};
 
 use super::*;
-use crate::common::checksum::crc32c;
+use crate::primitives::checksum::crc32c;
 use crate::sys::file_id::FileId;
 
 fn lines(numbers: Range<u32>) -> String {

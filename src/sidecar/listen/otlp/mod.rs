@@ -11,8 +11,8 @@ mod value;
 pub(super) mod wire;
 
 use crate::Severity;
-use crate::common::names::{RESOURCE_NAME, SENDER_RESOURCE_NAME};
 use crate::outputs::otlp::relay::{self, Wire};
+use crate::primitives::names::{RESOURCE_NAME, SENDER_RESOURCE_NAME};
 use crate::record::value::{FieldsBuf, Kind, Value};
 use crate::sidecar::admission::{Attribute, Message, Model};
 use crate::sidecar::files::severity_of;

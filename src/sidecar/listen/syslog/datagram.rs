@@ -13,7 +13,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::Encoder;
 use super::framing::Frame;
-use crate::common::loss::DropReason;
+use crate::primitives::loss::DropReason;
 use crate::sidecar::admission::{Origin, Records};
 use crate::sidecar::listen::listener::Listener;
 

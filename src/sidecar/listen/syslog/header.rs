@@ -7,7 +7,7 @@ use std::iter;
 
 use chrono::{DateTime, Local, SecondsFormat};
 
-use crate::common::names::SYSLOG_HEADER;
+use crate::primitives::names::SYSLOG_HEADER;
 use crate::sidecar::admission::Attribute;
 use crate::sidecar::time::{PreviousTime, RawTimestamp, SECOND, Zone, skip_spaces};
 

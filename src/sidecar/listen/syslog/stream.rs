@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::Encoder;
 use super::framing::{Deframer, Incomplete};
-use crate::common::loss::DropReason;
+use crate::primitives::loss::DropReason;
 use crate::sidecar::admission::{Origin, Records, Refusal};
 use crate::sidecar::listen::budget::Reservation;
 use crate::sidecar::listen::listener::{Listener, Stream, TLS_RECORD};

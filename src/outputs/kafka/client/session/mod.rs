@@ -10,7 +10,6 @@ use std::time::Duration;
 use zeroize::Zeroize;
 
 use crate::batch::HEADER_BYTES;
-use crate::common::ids::Moment;
 use crate::outputs::kafka::client::error::{CommandError, SessionError};
 use crate::outputs::kafka::client::event::{ClusterView, Event, Outcome, Produced};
 use crate::outputs::kafka::client::session::batches::Batches;
@@ -25,6 +24,7 @@ use crate::outputs::kafka::wire::{
 };
 use crate::outputs::sasl::{Exchange, Step};
 use crate::outputs::transmit::Transmit;
+use crate::primitives::ids::Moment;
 
 mod batches;
 mod sasl;

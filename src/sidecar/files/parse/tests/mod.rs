@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::common::clock::{UtcNanos, parse_rfc3339};
+use crate::primitives::clock::{UtcNanos, parse_rfc3339};
 use crate::record::value::Value;
 use crate::record::{Record, Structured};
 use crate::sidecar::files::tests::rules_of;

@@ -19,10 +19,10 @@ use std::sync::{Arc, MutexGuard};
 use std::thread::ThreadId;
 use std::time::Duration;
 
-use crate::common::event::{Event, EventCallback};
-use crate::common::loss::Loss;
-use crate::common::own_thread;
-use crate::links::supervise;
+use crate::coordination::supervise;
+use crate::primitives::event::{Event, EventCallback};
+use crate::primitives::loss::Loss;
+use crate::primitives::own_thread;
 use crate::stats::Counters;
 use crate::sys::mutex::{Condvar, Mutex};
 
@@ -31,15 +31,15 @@ const QUEUE_EVENTS_MAX: usize = 1024;
 /// Pause after each burst of calls.
 const BURST_INTERVAL: Duration = Duration::from_millis(100);
 /// How long closing waits for a running callback, even after the deadline has passed.
-const CALL_PATIENCE_MIN: Duration = Duration::from_secs(1);
+const CALLBACK_WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// A cheaply cloned handle to the event queue. It does nothing if no callback is registered.
 #[derive(Clone)]
 pub(crate) struct Notifier {
-    shared: Option<Arc<Shared>>,
+    shared: Option<Arc<EventQueue>>,
 }
 
-struct Shared {
+struct EventQueue {
     state: Mutex<State>,
     changed: Condvar,
     callback: EventCallback,
@@ -90,7 +90,7 @@ impl Notifier {
     pub(crate) fn new(callback: Option<EventCallback>, counters: Arc<Counters>) -> Self {
         let shared = callback.map(|callback| {
             let (state, changed) = (Mutex::default(), Condvar::default());
-            Arc::new(Shared { state, changed, callback, counters })
+            Arc::new(EventQueue { state, changed, callback, counters })
         });
         Self { shared }
     }
@@ -126,24 +126,24 @@ impl Notifier {
         self.queue(Queued::Loss(loss));
     }
 
-    fn queue(&self, news: Queued) {
+    fn queue(&self, item: Queued) {
         let Some(shared) = &self.shared else { return };
         let mut state = shared.state.lock();
-        if state.queue.iter_mut().any(|queued| queued.merge(&news)) {
+        if state.queue.iter_mut().any(|queued| queued.merge(&item)) {
             return;
         }
         if state.is_cut || state.queue.len() == QUEUE_EVENTS_MAX {
             shared.counters.events.lost.add(1);
             return;
         }
-        state.queue.push_back(news);
+        state.queue.push_back(item);
         drop(state);
         shared.changed.notify_all();
     }
 
     /// Delivers queued events until `deadline` and discards the rest.
     ///
-    /// It then waits up to [`CALL_PATIENCE_MIN`] for a running callback. If the callback itself is
+    /// It then waits up to [`CALLBACK_WAIT_MIN`] for a running callback. If the callback itself is
     /// the caller, it returns immediately.
     pub(crate) fn stop(&self, deadline: Duration) {
         let Some(shared) = &self.shared else { return };
@@ -157,12 +157,12 @@ impl Notifier {
         shared.counters.events.lost.add(state.queue.len() as u64);
         state.queue.clear();
         if state.calling.is_some_and(|thread| thread != std::thread::current().id()) {
-            drop(shared.wait(state, CALL_PATIENCE_MIN, |state| state.calling.is_some()));
+            drop(shared.wait(state, CALLBACK_WAIT_MIN, |state| state.calling.is_some()));
         }
     }
 }
 
-impl Shared {
+impl EventQueue {
     fn run(&self) {
         // Records that the callback logs must be treated as the application's, not as logdrive's.
         own_thread::mark(false);
@@ -196,9 +196,9 @@ impl Shared {
 
     fn begin_call(&self) -> Option<Event> {
         let mut state = self.state.lock();
-        let news = state.queue.pop_front()?;
+        let item = state.queue.pop_front()?;
         state.calling = Some(std::thread::current().id());
-        Some(news.into_event())
+        Some(item.into_event())
     }
 
     fn end_call(&self) {
@@ -219,8 +219,8 @@ impl Shared {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::ids::InstanceId;
-    use crate::common::loss::{Cause, DropReason};
+    use crate::primitives::ids::InstanceId;
+    use crate::primitives::loss::{Cause, DropReason};
     use std::sync::mpsc;
 
     const PATIENCE: Duration = Duration::from_secs(60);
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn events_come_in_order_losses_that_touch_as_one_and_all_of_them_before_stop_returns() {
-        let (sender, told) = mpsc::channel();
+        let (sender, report_numbers) = mpsc::channel();
         let (notifier, counters) = notifier(move |event| sender.send(event.clone()).unwrap());
         let lose = |records, reason| {
             let cause = Cause::Dropped(reason);
@@ -247,14 +247,17 @@ mod tests {
         lose(5..10, DropReason::Quota);
         notifier.start().unwrap();
         notifier.stop(PATIENCE);
-        let told: Vec<_> = told.try_iter().collect();
+        let report_numbers: Vec<_> = report_numbers.try_iter().collect();
         let loss = |first_record, count, cause| Event::Loss {
             instance: INSTANCE,
             first_record,
             count,
             cause,
         };
-        assert_eq!(told, [loss(5, 15, "quota"), Event::SpoolFull, loss(20, 1, "rejected")]);
+        assert_eq!(
+            report_numbers,
+            [loss(5, 15, "quota"), Event::SpoolFull, loss(20, 1, "rejected")]
+        );
         assert_eq!(counters.events.lost.value(), 0);
     }
 
@@ -298,7 +301,7 @@ mod tests {
 
     #[test]
     fn a_callback_that_panics_is_counted_and_called_again() {
-        let (sender, told) = mpsc::channel();
+        let (sender, report_numbers) = mpsc::channel();
         let (notifier, counters) = notifier(move |event| {
             sender.send(()).unwrap();
             assert_eq!(*event, Event::SpoolHasRoom, "on purpose");
@@ -307,7 +310,7 @@ mod tests {
         notifier.notify(Event::SpoolFull);
         notifier.notify(Event::SpoolHasRoom);
         notifier.stop(PATIENCE);
-        assert_eq!(told.try_iter().count(), 2);
+        assert_eq!(report_numbers.try_iter().count(), 2);
         assert_eq!((counters.events.panics.value(), counters.batch.panics.value()), (1, 0));
     }
 

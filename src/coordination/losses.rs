@@ -13,9 +13,9 @@
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 
-use crate::common::ids::{InstanceId, StreamId};
-use crate::common::loss;
-use crate::common::loss::{Cause, Loss};
+use crate::primitives::ids::{InstanceId, StreamId};
+use crate::primitives::loss;
+use crate::primitives::loss::{Cause, Loss};
 use crate::record::{Record, Severity};
 use crate::ring::Slice;
 
@@ -33,10 +33,10 @@ const CAUSES_MAX: usize = 1 << 14;
 
 /// Whether a lost range has been reported.
 #[derive(Debug, PartialEq, Eq)]
-enum News {
-    Untold,
+enum ReportState {
+    Pending,
     /// The report's own record number lies within `by`.
-    Told {
+    Reported {
         by: Range<u64>,
         /// The last batch of the commit that contains the report, once it is in the spool.
         batch: Option<u64>,
@@ -47,7 +47,7 @@ enum News {
 #[derive(Debug)]
 pub(crate) struct Losses {
     own: InstanceId,
-    ranges: Vec<(Loss, News)>,
+    ranges: Vec<(Loss, ReportState)>,
     /// Maps the start of each of the client's own lost ranges to its end and cause. The ranges do
     /// not overlap.
     causes: BTreeMap<u64, (u64, Cause)>,
@@ -72,28 +72,30 @@ impl Losses {
             return false;
         }
         if is_own {
-            self.note_cause(&loss);
+            self.record_cause(&loss);
             let lost = &loss.records;
-            let is_lost = |told: &Range<u64>| told.start < lost.end && lost.start < told.end;
-            for (_, news) in &mut self.ranges {
-                if matches!(news, News::Told { by, .. } if is_lost(by)) {
-                    *news = News::Untold;
+            let is_lost = |report_numbers: &Range<u64>| {
+                report_numbers.start < lost.end && lost.start < report_numbers.end
+            };
+            for (_, report) in &mut self.ranges {
+                if matches!(report, ReportState::Reported { by, .. } if is_lost(by)) {
+                    *report = ReportState::Pending;
                 }
             }
         }
         self.ranges.retain(|(known, _)| !loss.merge(known));
-        let is_alike = |(known, _): &(Loss, News)| (known.instance == self.own) == is_own;
+        let is_alike = |(known, _): &(Loss, ReportState)| (known.instance == self.own) == is_own;
         let ranges_max = if is_own { RANGES_MAX } else { ORPHAN_RANGES_MAX };
         if self.ranges.iter().filter(|it| is_alike(it)).count() == ranges_max
             && let Some(oldest) = self.ranges.iter().position(is_alike)
         {
             self.ranges.remove(oldest);
         }
-        self.ranges.push((loss, News::Untold));
+        self.ranges.push((loss, ReportState::Pending));
         true
     }
 
-    fn note_cause(&mut self, loss: &Loss) {
+    fn record_cause(&mut self, loss: &Loss) {
         let Range { start: first, mut end } = loss.records;
         while let Some((&within, &(its_end, _))) = self.causes.range(first..end).next() {
             self.causes.remove(&within);
@@ -127,31 +129,31 @@ impl Losses {
     }
 
     /// Returns whether any range still has to be reported.
-    pub(crate) fn is_news(&self) -> bool {
-        self.ranges.iter().any(|(_, news)| *news == News::Untold)
+    pub(crate) fn has_unreported(&self) -> bool {
+        self.ranges.iter().any(|(_, report)| *report == ReportState::Pending)
     }
 
     /// Returns whether so many ranges are unreported that some may soon be forgotten.
     pub(crate) fn is_crowded(&self) -> bool {
-        let news = self.ranges.iter().filter(|(_, news)| *news == News::Untold);
-        news.count() >= RANGES_MAX / 2
+        let report = self.ranges.iter().filter(|(_, report)| *report == ReportState::Pending);
+        report.count() >= RANGES_MAX / 2
     }
 
     /// Whether the report of another instance's loss is still to be delivered.
     ///
     /// The caller must already have added the losses among the batches up to `resolved`.
     pub(crate) fn has_pending_orphans(&self, resolved: Option<u64>) -> bool {
-        let is_safe = |news: &News| match news {
-            News::Told { batch, .. } => batch.is_some() && *batch <= resolved,
-            News::Untold => false,
+        let is_safe = |report: &ReportState| match report {
+            ReportState::Reported { batch, .. } => batch.is_some() && *batch <= resolved,
+            ReportState::Pending => false,
         };
-        self.ranges.iter().any(|(loss, news)| loss.instance != self.own && !is_safe(news))
+        self.ranges.iter().any(|(loss, report)| loss.instance != self.own && !is_safe(report))
     }
 
     /// Records that all reports so far are committed, in batches up to `last_batch`.
-    pub(crate) fn note_stored(&mut self, last_batch: Option<u64>) {
-        for (_, news) in &mut self.ranges {
-            if let News::Told { batch, .. } = news {
+    pub(crate) fn on_reports_stored(&mut self, last_batch: Option<u64>) {
+        for (_, report) in &mut self.ranges {
+            if let ReportState::Reported { batch, .. } = report {
                 *batch = batch.or(last_batch);
             }
         }
@@ -168,11 +170,11 @@ impl Losses {
         ticks: u64,
         first_number: RangeInclusive<u64>,
     ) -> u32 {
-        let told = *first_number.start()..first_number.end() + RANGES_MAX as u64;
+        let report_numbers = *first_number.start()..first_number.end() + RANGES_MAX as u64;
         let mut reports = BTreeMap::<_, (u64, u64, Vec<u8>)>::new();
-        let untold = self.ranges.iter_mut().filter(|(_, news)| *news == News::Untold);
-        for (loss, news) in untold.take(RANGES_MAX) {
-            *news = News::Told { by: told.clone(), batch: None };
+        let pending = self.ranges.iter_mut().filter(|(_, report)| *report == ReportState::Pending);
+        for (loss, report) in pending.take(RANGES_MAX) {
+            *report = ReportState::Reported { by: report_numbers.clone(), batch: None };
             let (first, count, value) =
                 reports.entry((loss.instance, loss.cause)).or_insert((u64::MAX, 0, Vec::new()));
             *first = loss.records.start.min(*first);
@@ -200,7 +202,7 @@ impl Losses {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::loss::DropReason;
+    use crate::primitives::loss::DropReason;
     use crate::record::RecordView;
 
     fn loss(first_record: u64, count: u64) -> Loss {
@@ -235,7 +237,7 @@ mod tests {
         losses.add(loss(0, 10));
         losses.add(loss(20, 5));
         assert_eq!(reported(&mut losses), [(0, 10), (20, 5)]);
-        assert!(!losses.is_news());
+        assert!(!losses.has_unreported());
         assert_eq!(reported(&mut losses), []);
         losses.add(loss(10, 10));
         assert_eq!(reported(&mut losses), [(0, 25)]);
@@ -252,7 +254,7 @@ mod tests {
         assert!(losses.has_pending_orphans(Some(5)));
         assert_eq!(reported(&mut losses), [(7, 1)]);
         assert!(losses.has_pending_orphans(Some(5)), "in a group that a crash would take");
-        losses.note_stored(Some(5));
+        losses.on_reports_stored(Some(5));
         assert!(losses.has_pending_orphans(Some(4)), "still in the spool");
         assert!(!losses.has_pending_orphans(Some(5)));
         assert!(!losses.add(Loss { instance: dead, ..loss(7, 1) }), "it is known");
@@ -278,8 +280,11 @@ mod tests {
         losses.add(Loss { instance: InstanceId([2; 16]), ..damage(1_050, 1) });
         assert_eq!(reported(&mut losses), [(1_050, 1)], "numbers of another instance");
         losses.add(damage(behind - 1, 1));
-        let told = reported(&mut losses);
-        assert!(told.contains(&(0, 10)) && told.contains(&(7, 1)), "{told:?}");
+        let report_numbers = reported(&mut losses);
+        assert!(
+            report_numbers.contains(&(0, 10)) && report_numbers.contains(&(7, 1)),
+            "{report_numbers:?}"
+        );
     }
 
     #[test]

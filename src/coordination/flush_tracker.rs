@@ -21,7 +21,7 @@ pub(crate) type Watcher = Box<dyn Fn() + Send + Sync>;
 
 /// The progress of flush requests and batches, shared by callers, the batcher and the sender.
 #[derive(Default)]
-pub(crate) struct Gate {
+pub(crate) struct FlushTracker {
     requested: AtomicU64,
     state: Mutex<State>,
     changed: Condvar,
@@ -44,13 +44,14 @@ struct State {
     unresolved: BTreeSet<u64>,
 }
 
-impl Gate {
+impl FlushTracker {
     /// Creates a tracker that calls `watcher` on the sender thread whenever batches are resolved.
     pub(crate) fn watched_by(watcher: Watcher) -> Self {
         Self { watcher: Some(watcher), ..Self::default() }
     }
 
-    /// Asks the batcher to seal everything accepted so far. Returns the ID for [`Gate::wait`].
+    /// Asks the batcher to seal everything accepted so far. Returns the ID for
+    /// [`FlushTracker::wait`].
     pub(crate) fn request(&self) -> u64 {
         // AcqRel: pairs with `requested`, so the batcher sees the caller's earlier records.
         self.requested.fetch_add(1, Ordering::AcqRel) + 1
@@ -115,18 +116,18 @@ impl Gate {
         };
         // A batch lost to spool damage is never read. It counts as resolved once `taken` passes it,
         // so that also wakes the watcher.
-        let mut is_news = state.taken < taken;
+        let mut has_progress = state.taken < taken;
         state.taken = state.taken.max(taken);
         for (batch, is_unresolved) in changes {
             if is_unresolved {
                 state.unresolved.insert(batch);
             } else {
                 state.unresolved.remove(&batch);
-                is_news = true;
+                has_progress = true;
             }
         }
         drop(state);
-        if is_news {
+        if has_progress {
             watcher();
         }
     }
@@ -168,67 +169,71 @@ impl Gate {
 mod tests {
     use super::*;
 
-    fn resolve(gate: &Gate, batch: u64) {
-        gate.resolve(Some(batch), Some(batch), [(batch, false)].into_iter());
+    fn resolve(flush_tracker: &FlushTracker, batch: u64) {
+        flush_tracker.resolve(Some(batch), Some(batch), [(batch, false)].into_iter());
     }
 
     #[test]
     fn a_flush_ends_when_it_is_served_and_resolved() {
-        let gate = Gate::default();
-        let request = gate.request();
-        assert!(!gate.wait(request, Duration::ZERO), "not served");
-        gate.serve(request, Some(7));
-        assert!(!gate.wait(request, Duration::ZERO), "not resolved");
-        resolve(&gate, 6);
-        assert!(!gate.wait(request, Duration::ZERO), "batch 7 is not resolved");
-        resolve(&gate, 7);
-        assert!(gate.wait(request, Duration::ZERO));
-        let nothing_new = gate.request();
-        gate.serve(nothing_new, Some(7));
-        assert!(gate.wait(nothing_new, Duration::ZERO));
+        let flush_tracker = FlushTracker::default();
+        let request = flush_tracker.request();
+        assert!(!flush_tracker.wait(request, Duration::ZERO), "not served");
+        flush_tracker.serve(request, Some(7));
+        assert!(!flush_tracker.wait(request, Duration::ZERO), "not resolved");
+        resolve(&flush_tracker, 6);
+        assert!(!flush_tracker.wait(request, Duration::ZERO), "batch 7 is not resolved");
+        resolve(&flush_tracker, 7);
+        assert!(flush_tracker.wait(request, Duration::ZERO));
+        let nothing_new = flush_tracker.request();
+        flush_tracker.serve(nothing_new, Some(7));
+        assert!(flush_tracker.wait(nothing_new, Duration::ZERO));
     }
 
     #[test]
     fn a_watcher_is_told_of_each_batch_whatever_became_of_those_before_it() {
         let calls = std::sync::Arc::new(AtomicU64::new(0));
         let seen = calls.clone();
-        let gate = Gate::watched_by(Box::new(move || {
+        let flush_tracker = FlushTracker::watched_by(Box::new(move || {
             seen.fetch_add(1, Ordering::Relaxed);
         }));
-        let resolved = || (0..10).filter(|batch| gate.is_resolved(*batch)).collect::<Vec<_>>();
-        assert!(!gate.wait_through(0, Duration::ZERO), "the first batch has number 0");
-        gate.resolve(None, Some(0), [(0, true)].into_iter());
+        let resolved =
+            || (0..10).filter(|batch| flush_tracker.is_resolved(*batch)).collect::<Vec<_>>();
+        assert!(!flush_tracker.wait_through(0, Duration::ZERO), "the first batch has number 0");
+        flush_tracker.resolve(None, Some(0), [(0, true)].into_iter());
         assert_eq!((resolved(), calls.load(Ordering::Relaxed)), (vec![], 1));
         // 2 was lost on our disk, so it was never read.
-        gate.resolve(None, Some(4), [(1, true), (3, true), (4, false)].into_iter());
+        flush_tracker.resolve(None, Some(4), [(1, true), (3, true), (4, false)].into_iter());
         assert_eq!((resolved(), calls.load(Ordering::Relaxed)), (vec![2, 4], 2));
-        gate.resolve(None, Some(4), [(1, false)].into_iter());
+        flush_tracker.resolve(None, Some(4), [(1, false)].into_iter());
         assert_eq!((resolved(), calls.load(Ordering::Relaxed)), (vec![1, 2, 4], 3));
-        gate.resolve(None, Some(4), [].into_iter());
+        flush_tracker.resolve(None, Some(4), [].into_iter());
         assert_eq!(calls.load(Ordering::Relaxed), 3, "no news");
-        assert!(!gate.wait_through(0, Duration::ZERO), "0 is where it was");
-        gate.resolve(Some(4), Some(4), [(0, false), (3, false)].into_iter());
-        assert!(gate.wait_through(4, Duration::ZERO) && !gate.wait_through(5, Duration::ZERO));
+        assert!(!flush_tracker.wait_through(0, Duration::ZERO), "0 is where it was");
+        flush_tracker.resolve(Some(4), Some(4), [(0, false), (3, false)].into_iter());
+        assert!(
+            flush_tracker.wait_through(4, Duration::ZERO)
+                && !flush_tracker.wait_through(5, Duration::ZERO)
+        );
         assert_eq!(resolved(), [0, 1, 2, 3, 4]);
     }
 
     #[test]
     fn a_flush_waits_neither_for_later_requests_nor_for_a_closed_gate() {
-        let gate = Gate::default();
-        let (first, second) = (gate.request(), gate.request());
-        gate.serve(first, Some(1));
-        gate.serve(second, Some(2));
-        resolve(&gate, 1);
-        assert!(gate.wait(first, Duration::ZERO));
-        gate.close(false);
-        assert!(!gate.wait(second, Duration::MAX));
+        let flush_tracker = FlushTracker::default();
+        let (first, second) = (flush_tracker.request(), flush_tracker.request());
+        flush_tracker.serve(first, Some(1));
+        flush_tracker.serve(second, Some(2));
+        resolve(&flush_tracker, 1);
+        assert!(flush_tracker.wait(first, Duration::ZERO));
+        flush_tracker.close(false);
+        assert!(!flush_tracker.wait(second, Duration::MAX));
     }
 
     #[test]
     fn a_flush_before_the_first_record_needs_no_batch() {
-        let gate = Gate::default();
-        let request = gate.request();
-        gate.serve(request, None);
-        assert!(gate.wait(request, Duration::ZERO));
+        let flush_tracker = FlushTracker::default();
+        let request = flush_tracker.request();
+        flush_tracker.serve(request, None);
+        assert!(flush_tracker.wait(request, Duration::ZERO));
     }
 }

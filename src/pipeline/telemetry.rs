@@ -4,18 +4,18 @@ use std::io;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use crate::common::ids::Moment;
-use crate::common::warning::WarningKind;
 use crate::config::Settings;
-use crate::pipeline::assembly::Shared;
+use crate::pipeline::assembly::DestinationContext;
 use crate::pipeline::control::{Controlled, Follower};
-use crate::pipeline::intake::Unread;
-use crate::pipeline::promises;
+use crate::pipeline::durability;
+use crate::pipeline::source::Unread;
 use crate::pipeline::warnings::Warnings;
+use crate::primitives::ids::Moment;
+use crate::primitives::warning::WarningKind;
 use crate::record::json;
 use crate::record::volume::{SiteCount, SiteCounts};
 use crate::ring::{Arena, Refusal, Registry};
-use crate::slots::{FiguresWriter, Roots};
+use crate::slots::{SlotDirs, StatsFileWriter};
 use crate::spool;
 use crate::stats::json::problems_to_json;
 use crate::stats::monitor::Check;
@@ -30,8 +30,8 @@ const SITES_BYTES_MAX: usize = 24 << 10;
 
 /// The statistics and warnings of one destination.
 #[derive(Clone)]
-pub(crate) struct Account {
-    pub(super) shared: Shared,
+pub(crate) struct Telemetry {
+    pub(super) shared: DestinationContext,
     /// The original arena. Use [`Arena::current`], since it may have been replaced.
     pub(super) arena: Arc<Arena>,
     spool: (spool::StoreKind, Arc<spool::DiskStatus>),
@@ -42,10 +42,10 @@ pub(crate) struct Account {
     pub(super) controlled: Arc<OnceLock<Weak<dyn Controlled>>>,
 }
 
-impl Account {
+impl Telemetry {
     /// `writer` identifies the destination's spool.
     pub(crate) fn new(
-        shared: &Shared,
+        shared: &DestinationContext,
         arena: &Arc<Arena>,
         writer: &spool::Writer,
         warnings: Arc<Warnings>,
@@ -57,7 +57,7 @@ impl Account {
             arena: arena.clone(),
             spool: (writer.store(), writer.condition()),
             spool_bytes_max: writer.quota_bytes(),
-            place_is_passing: promises::is_passing(&shared.settings, file::effective_user()),
+            place_is_passing: durability::is_ephemeral(&shared.settings, file::effective_user()),
         }
     }
 
@@ -65,8 +65,8 @@ impl Account {
     /// if any was lost for another reason, or if its outcome is forgotten.
     #[cfg(feature = "cli")]
     pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
-        use crate::common::loss::{Cause, DropReason};
-        let losses = self.shared.handover.losses();
+        use crate::primitives::loss::{Cause, DropReason};
+        let losses = self.shared.mailbox.losses();
         let counts = numbers.iter().map(|number| match losses.cause_of(*number) {
             None => losses.remembers(*number).then_some(0),
             Some(Cause::Dropped(DropReason::Rejected | DropReason::TooLarge)) => Some(1),
@@ -159,12 +159,12 @@ impl Account {
 
 /// Performs the main loop's once-a-second duties: it writes the statistics file, issues warnings
 /// and polls the control file.
-pub(crate) struct Notice {
-    account: Account,
+pub(crate) struct StatsPublisher {
+    telemetry: Telemetry,
     /// This process's token from `sys::process`. It has only digits and spaces, so JSON needs no
     /// escaping.
     owner: String,
-    writer: FiguresWriter,
+    writer: StatsFileWriter,
     written_at: Option<Moment>,
     /// Weak, because the registry owns the threads.
     registry: Weak<Registry>,
@@ -173,18 +173,18 @@ pub(crate) struct Notice {
     follower: Option<Follower>,
 }
 
-impl Notice {
-    /// The statistics file is written under `roots`.
+impl StatsPublisher {
+    /// The statistics file is written under `slot_dirs`.
     pub(crate) fn new(
-        account: Account,
-        roots: &Roots,
+        telemetry: Telemetry,
+        slot_dirs: &SlotDirs,
         registry: Weak<Registry>,
         sites: Arc<SiteCounts>,
     ) -> Self {
-        let follower = account.settings().follows_control().then(|| Follower::new(roots));
-        let writer = FiguresWriter::new(roots, account.shared.instance);
+        let follower = telemetry.settings().follows_control().then(|| Follower::new(slot_dirs));
+        let writer = StatsFileWriter::new(slot_dirs, telemetry.shared.instance);
         Self {
-            account,
+            telemetry,
             owner: process::token(),
             writer,
             written_at: None,
@@ -194,40 +194,40 @@ impl Notice {
         }
     }
 
-    /// Switches to the directories in `roots` after the slot has moved.
-    pub(crate) fn move_to(&mut self, roots: &Roots) {
-        self.writer = FiguresWriter::new(roots, self.account.shared.instance);
-        self.follower.iter_mut().for_each(|follower| follower.move_to(roots));
+    /// Switches to the directories in `slot_dirs` after the slot has moved.
+    pub(crate) fn move_to(&mut self, slot_dirs: &SlotDirs) {
+        self.writer = StatsFileWriter::new(slot_dirs, self.telemetry.shared.instance);
+        self.follower.iter_mut().for_each(|follower| follower.move_to(slot_dirs));
     }
 
     /// Ends the rate limit's window, polls the control file, issues warnings and writes the
     /// statistics, if each is due.
-    pub(crate) fn tend(&mut self, unread: impl FnOnce() -> Option<Unread>) {
-        self.registry.upgrade().inspect(|registry| registry.tend_rate_limit());
-        let now = self.account.shared.clock.moment();
+    pub(crate) fn maintain(&mut self, unread: impl FnOnce() -> Option<Unread>) {
+        self.registry.upgrade().inspect(|registry| registry.maintain_rate_limit());
+        let now = self.telemetry.shared.clock.moment();
         if self.written_at.is_none_or(|at| now.since(at) >= INTERVAL) {
             self.written_at = Some(now);
             self.follow_control();
-            self.account.warn(Check::Periodic);
+            self.telemetry.warn(Check::Periodic);
             self.write(unread());
         }
     }
 
     fn controlled(&self) -> Option<Arc<dyn Controlled>> {
-        self.account.controlled.get()?.upgrade()
+        self.telemetry.controlled.get()?.upgrade()
     }
 
     fn follow_control(&mut self) {
         if let Some(client) = self.controlled()
             && let Some(warning) = self.follower.as_mut().and_then(|it| it.poll(&*client))
         {
-            self.account.warnings.add(WarningKind::Configuration, warning);
+            self.telemetry.warnings.add(WarningKind::Configuration, warning);
         }
     }
 
     /// Writes the statistics file now. `unread` is a sidecar's input backlog, if known.
     pub(crate) fn write(&mut self, unread: Option<Unread>) {
-        let (mut health, unread) = (self.account.health(), unread.map(as_json));
+        let (mut health, unread) = (self.telemetry.health(), unread.map(as_json));
         let unread = unread.as_deref().unwrap_or("null");
         if let Err(error) = self.writer.write(&self.text(&health, unread))
             && error.kind() == io::ErrorKind::FileTooLarge
@@ -240,8 +240,8 @@ impl Notice {
     }
 
     fn text(&self, health: &Health, unread: &str) -> String {
-        let now_ms = self.account.shared.clock.wall_nanos() / 1_000_000;
-        let (owner, figures) = (&self.owner, health.stats.to_json());
+        let now_ms = self.telemetry.shared.clock.wall_nanos() / 1_000_000;
+        let (owner, stats) = (&self.owner, health.stats.to_json());
         let problems = problems_to_json(&health.problems);
         let control = match (&self.follower, self.controlled()) {
             (None, _) => "false".to_owned(),
@@ -251,7 +251,7 @@ impl Notice {
         let suppressed = self.registry.upgrade().map_or(0, |registry| registry.suppressed());
         let sites = sites_as_json(&self.sites.busiest(SITES_MAX));
         format!(
-            "{{\"owner\":\"{owner}\",\"written_ms\":{now_ms},\"figures\":{figures},\
+            "{{\"owner\":\"{owner}\",\"written_ms\":{now_ms},\"figures\":{stats},\
              \"problems\":{problems},\"unread\":{unread},\"control\":{control},\
              \"sites\":{sites},\"suppressed\":{suppressed}}}"
         )

@@ -4,10 +4,10 @@
 //! Each file covers one subject, and `supervise` restarts a thread after a panic. Nothing here
 //! depends on the batcher or the sender, so both can use it.
 
-pub(crate) mod gate;
-pub(crate) mod handover;
+pub(crate) mod flush_tracker;
 pub(crate) mod losses;
+pub(crate) mod mailbox;
 pub(crate) mod notifier;
-pub(crate) mod placement;
 pub(crate) mod supervise;
 pub(crate) mod topic_loads;
+pub(crate) mod topic_metadata;

@@ -1,15 +1,15 @@
 //! Emits an event each time the spool's crash safety is reduced, with the cause and the fix.
 //!
 //! The spool detects disk errors itself, and this module only reports them. The corresponding
-//! events for the arena come from `intake::rings`.
+//! events for the arena come from `source::rings`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::common::event::Event;
 use crate::config::Settings;
-use crate::links::notifier::Notifier;
-use crate::pipeline::assembly::Shared;
+use crate::coordination::notifier::Notifier;
+use crate::pipeline::assembly::DestinationContext;
+use crate::primitives::event::Event;
 use crate::slots;
 use crate::slots::Slot;
 use crate::spool::DiskStatus;
@@ -19,24 +19,24 @@ use crate::sys::file;
 const DYNAMIC_USERS: std::ops::RangeInclusive<u32> = 61_184..=65_519;
 
 /// Watches one spool for reduced crash safety.
-pub(crate) struct Promises {
+pub(crate) struct DurabilityWarnings {
     notifier: Notifier,
     spool: Arc<DiskStatus>,
     spool_root: PathBuf,
     /// How many fallbacks to memory have been reported.
-    troubles_told: u64,
+    fallbacks_reported: u64,
 }
 
-impl Promises {
+impl DurabilityWarnings {
     /// Emits an event immediately if systemd will delete the slot when the service stops.
-    pub(crate) fn new(shared: &Shared, spool: &Arc<DiskStatus>, slot: &Slot) -> Self {
+    pub(crate) fn new(shared: &DestinationContext, spool: &Arc<DiskStatus>, slot: &Slot) -> Self {
         let (spool, spool_root) = (Arc::clone(spool), root_of(slot.spool_dir()));
         let notifier = shared.notifier.clone();
-        let promises = Self { notifier, spool, spool_root, troubles_told: 0 };
-        if is_passing(&shared.settings, file::effective_user()) {
-            promises.tell_passing_place();
+        let durability = Self { notifier, spool, spool_root, fallbacks_reported: 0 };
+        if is_ephemeral(&shared.settings, file::effective_user()) {
+            durability.warn_ephemeral_dir();
         }
-        promises
+        durability
     }
 
     /// Updates the directory that the messages name.
@@ -45,21 +45,21 @@ impl Promises {
     }
 
     /// Emits an event if the spool has fallen back to memory since the last call.
-    pub(crate) fn look(&mut self) {
-        let troubles = self.spool.memory_entries();
-        if troubles == self.troubles_told {
+    pub(crate) fn poll(&mut self) {
+        let fallbacks = self.spool.memory_entries();
+        if fallbacks == self.fallbacks_reported {
             return;
         }
-        self.troubles_told = troubles;
+        self.fallbacks_reported = fallbacks;
         let (why, root) = (self.spool.why_memory_mode(), self.spool_root.display());
-        self.tell(format!(
+        self.warn(format!(
             "cannot write the spool in {root}: {why}; records are buffered in memory and will \
              not survive kill -9; free space there or set spool.dir to a persistent directory"
         ));
     }
 
-    fn tell_passing_place(&self) {
-        self.tell(format!(
+    fn warn_ephemeral_dir(&self) {
+        self.warn(format!(
             "undelivered records are lost when this service stops, because systemd deletes the \
              files of dynamic user {} in /dev/shm; set StateDirectory= in the unit and point \
              spool.dir into it",
@@ -67,13 +67,13 @@ impl Promises {
         ));
     }
 
-    fn tell(&self, text: String) {
+    fn warn(&self, text: String) {
         self.notifier.notify(Event::PromiseWeaker { text });
     }
 }
 
 /// Returns whether `user` is a systemd dynamic user whose default directories are deleted with it.
-pub(crate) fn is_passing(settings: &Settings, user: u32) -> bool {
+pub(crate) fn is_ephemeral(settings: &Settings, user: u32) -> bool {
     let is_default = settings.spool.dir.is_none() && settings.ring.dir.is_none();
     is_default && DYNAMIC_USERS.contains(&user)
 }
@@ -89,12 +89,12 @@ mod tests {
 
     #[test]
     fn the_default_place_of_a_dynamic_user_does_not_last() {
-        let is_passing = |options: &str, user| {
+        let is_ephemeral = |options: &str, user| {
             let config = Config::from_url(&format!("kafka://host/topic{options}")).unwrap();
-            super::is_passing(&config.settings().unwrap(), user)
+            super::is_ephemeral(&config.settings().unwrap(), user)
         };
-        assert!(is_passing("", 61_184) && is_passing("", 65_519));
-        assert!(!is_passing("", 1_000) && !is_passing("", 65_534));
-        assert!(!is_passing("?spool.dir=/var/lib/app", 61_184));
+        assert!(is_ephemeral("", 61_184) && is_ephemeral("", 65_519));
+        assert!(!is_ephemeral("", 1_000) && !is_ephemeral("", 65_534));
+        assert!(!is_ephemeral("?spool.dir=/var/lib/app", 61_184));
     }
 }

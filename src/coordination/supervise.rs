@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::own_thread;
+use crate::primitives::own_thread;
 use crate::stats::Counters;
 use crate::sys::mutex::Mutex;
 use crate::sys::signals;

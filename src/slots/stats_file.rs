@@ -16,15 +16,15 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use crate::common::checksum::crc32c;
-use crate::common::ids::InstanceId;
-use crate::slots::Roots;
+use crate::primitives::checksum::crc32c;
+use crate::primitives::ids::InstanceId;
+use crate::slots::SlotDirs;
 use crate::sys::descriptor::Descriptor;
 use crate::sys::file;
 use crate::sys::file::open_private;
 
 /// A subdirectory of the application directory, with one file per slot.
-pub(super) const FIGURES_DIR: &str = "@figures";
+pub(super) const STATS_DIR: &str = "@figures";
 /// Holds the files of exited processes. `logdrive metrics` creates it in the ring root.
 pub(crate) const ENDED_DIR: &str = "@ended";
 /// The maximum number of files in [`ENDED_DIR`], about 2 MiB in all.
@@ -36,16 +36,20 @@ const TEXT_BYTES_MAX: usize = HALF_BYTES as usize - HEAD_BYTES;
 
 /// Writes this process's statistics file.
 #[derive(Debug)]
-pub(crate) struct FiguresWriter {
+pub(crate) struct StatsFileWriter {
     path: PathBuf,
     file: Option<Descriptor<File>>,
     writes: u64,
 }
 
-impl FiguresWriter {
+impl StatsFileWriter {
     /// The file is created by the first write.
-    pub(crate) fn new(roots: &Roots, instance: InstanceId) -> Self {
-        Self { path: path_of(&roots.ring.join(&roots.name), instance), file: None, writes: 0 }
+    pub(crate) fn new(slot_dirs: &SlotDirs, instance: InstanceId) -> Self {
+        Self {
+            path: path_of(&slot_dirs.ring.join(&slot_dirs.name), instance),
+            file: None,
+            writes: 0,
+        }
     }
 
     /// Replaces the text, and recreates the file if it was deleted. On error, readers keep seeing
@@ -71,9 +75,9 @@ impl FiguresWriter {
 
 /// Reads another process's statistics file. Its content is untrusted.
 #[derive(Debug)]
-pub(crate) struct FiguresReader(File);
+pub(crate) struct StatsFileReader(File);
 
-impl FiguresReader {
+impl StatsFileReader {
     /// Opens the file of the slot with `ring_dir`. It stays readable after it is removed.
     ///
     /// Fails with `NotFound` if the process has not published statistics yet.
@@ -135,7 +139,7 @@ fn ended_path(application_dir: &Path, instance: InstanceId) -> Option<PathBuf> {
 }
 
 fn path_of(application_dir: &Path, instance: InstanceId) -> PathBuf {
-    application_dir.join(FIGURES_DIR).join(instance.to_string())
+    application_dir.join(STATS_DIR).join(instance.to_string())
 }
 
 fn create(path: &Path) -> io::Result<File> {
@@ -165,13 +169,13 @@ mod tests {
     #[test]
     fn the_newest_whole_text_is_read_also_when_the_file_is_gone() {
         let dir = tempfile::tempdir().unwrap();
-        let roots = Roots::new(Some(dir.path()), None, "test");
-        let slot = roots.create().unwrap();
-        let (instance, ring_dir) = (slot.instance(), roots.ring_dir(slot.instance()));
-        let mut writer = FiguresWriter::new(&roots, instance);
-        assert!(FiguresReader::open(&ring_dir, instance).is_err());
+        let slot_dirs = SlotDirs::new(Some(dir.path()), None, "test");
+        let slot = slot_dirs.create().unwrap();
+        let (instance, ring_dir) = (slot.instance(), slot_dirs.ring_dir(slot.instance()));
+        let mut writer = StatsFileWriter::new(&slot_dirs, instance);
+        assert!(StatsFileReader::open(&ring_dir, instance).is_err());
         writer.write("one").unwrap();
-        let reader = FiguresReader::open(&ring_dir, instance).unwrap();
+        let reader = StatsFileReader::open(&ring_dir, instance).unwrap();
         assert_eq!((reader.read().as_deref(), reader.is_removed()), (Some("one"), false));
         writer.write("two, longer").unwrap();
         writer.write("3").unwrap();

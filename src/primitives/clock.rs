@@ -8,7 +8,7 @@
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 use crate::sys::set_once::SetOnce;
 use crate::sys::tsc;
 

@@ -8,43 +8,44 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use crate::common::checksum;
-use crate::slots::Roots;
-use crate::slots::files::LOOKED_PREFIX;
+use crate::primitives::checksum;
+use crate::slots::SlotDirs;
+use crate::slots::files::SCAN_MARK_PREFIX;
 
 /// Decides whether this process performs the next periodic scan.
-pub(crate) struct Lookout {
+pub(crate) struct ScanThrottle {
     mark: PathBuf,
     /// The marker's modification time at the previous check.
     seen: Option<SystemTime>,
 }
 
-impl Lookout {
+impl ScanThrottle {
     /// Returns a throttle shared by all processes with the same directories and adoption rules.
-    pub(crate) fn new(roots: &Roots) -> Self {
-        let key =
-            checksum::crc32c(format!("{} {:?}", roots.spool.display(), roots.adopter).as_bytes());
-        let mark = roots.folder(&roots.ring).join(format!("{LOOKED_PREFIX}{key:08x}"));
+    pub(crate) fn new(slot_dirs: &SlotDirs) -> Self {
+        let key = checksum::crc32c(
+            format!("{} {:?}", slot_dirs.spool.display(), slot_dirs.adopter).as_bytes(),
+        );
+        let mark = slot_dirs.folder(&slot_dirs.ring).join(format!("{SCAN_MARK_PREFIX}{key:08x}"));
         Self { mark, seen: None }
     }
 
     /// Returns true if no other process has scanned since the last call. Call it once per interval.
     pub(crate) fn is_our_turn(&mut self) -> bool {
-        let looked_at = self.looked_at();
-        let is_news = looked_at.is_some() && looked_at != self.seen;
-        self.seen = looked_at;
-        !is_news
+        let scanned_at = self.scanned_at();
+        let has_changed = scanned_at.is_some() && scanned_at != self.seen;
+        self.seen = scanned_at;
+        !has_changed
     }
 
     /// Records a scan, so that the other processes skip their next one.
-    pub(crate) fn note(&mut self) {
+    pub(crate) fn record_scan(&mut self) {
         // If the write fails, the others merely scan too. The content is not empty, so that the
         // file system updates the modification time.
         let _others_scan_too = fs::write(&self.mark, "looked\n");
-        self.seen = self.looked_at();
+        self.seen = self.scanned_at();
     }
 
-    fn looked_at(&self) -> Option<SystemTime> {
+    fn scanned_at(&self) -> Option<SystemTime> {
         fs::metadata(&self.mark).and_then(|mark| mark.modified()).ok()
     }
 }
@@ -57,19 +58,19 @@ mod tests {
     #[test]
     fn one_of_many_looks_and_when_it_is_gone_another_does() {
         let dir = tempfile::tempdir().unwrap();
-        let roots = Roots::new(Some(dir.path()), None, "test");
-        let _slot = roots.create().unwrap();
-        let mut all: Vec<Lookout> = (0..5).map(|_| Lookout::new(&roots)).collect();
+        let slot_dirs = SlotDirs::new(Some(dir.path()), None, "test");
+        let _slot = slot_dirs.create().unwrap();
+        let mut all: Vec<ScanThrottle> = (0..5).map(|_| ScanThrottle::new(&slot_dirs)).collect();
         let mut now = SystemTime::UNIX_EPOCH;
-        let mut round = |all: &mut [Lookout]| -> Vec<bool> {
-            let turn = |one: &mut Lookout| {
+        let mut round = |all: &mut [ScanThrottle]| -> Vec<bool> {
+            let turn = |one: &mut ScanThrottle| {
                 let is_ours = one.is_our_turn();
                 if is_ours {
-                    one.note();
+                    one.record_scan();
                     // The system's clock may stand still for so short a time.
                     now += std::time::Duration::from_secs(1);
                     fs::File::open(&one.mark).unwrap().set_modified(now).unwrap();
-                    one.seen = one.looked_at();
+                    one.seen = one.scanned_at();
                 }
                 is_ours
             };

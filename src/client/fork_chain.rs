@@ -15,14 +15,14 @@ use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
 use crate::client::flush::Flushes;
-use crate::common::clock::Clock;
-use crate::common::error::Code;
-use crate::common::ids::StreamId;
 use crate::config::Settings;
 use crate::pipeline;
 use crate::pipeline::control::Controlled;
-use crate::pipeline::intake::Intake;
+use crate::pipeline::source::RecordSource;
 use crate::pipeline::{Pipeline, StartError, exit};
+use crate::primitives::clock::Clock;
+use crate::primitives::error::Code;
+use crate::primitives::ids::StreamId;
 use crate::ring::{Arena, Refusal, Registry};
 use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
@@ -32,15 +32,15 @@ use crate::sys::{cancel, fork};
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How long after one thread of a child begins to start its pipeline the others wait for it. The
 /// wait must end, because the caller may be a signal handler that has interrupted that thread.
-const START_PATIENCE: Duration = Duration::from_millis(500);
+const START_TIMEOUT: Duration = Duration::from_millis(500);
 const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// Marks a node that was replaced by [`Lineage::renew`]. No process has this generation.
+/// Marks a node that was replaced by [`ForkChain::renew`]. No process has this generation.
 const RETIRED: u64 = 0;
 
 /// A client's state in one process. The fields that every log call reads come first.
 #[repr(C)]
-pub(crate) struct Node {
+pub(crate) struct ProcessState {
     generation: AtomicU64,
     registry: Arc<Registry>,
     /// `None` for a `memory://` client.
@@ -52,7 +52,7 @@ pub(crate) struct Node {
 /// The link to the next node, which a forked child creates with its first record.
 #[derive(Default)]
 struct Child {
-    node: SetOnce<Node>,
+    process: SetOnce<ProcessState>,
     /// The generation of the process that is starting the node. A value inherited from another
     /// process is ignored.
     started_by: AtomicU64,
@@ -66,20 +66,20 @@ struct Child {
 
 /// The pipelines of a client in this process and its ancestors. Hot fields come first.
 #[repr(C)]
-pub(crate) struct Lineage {
+pub(crate) struct ForkChain {
     clock: Clock,
-    first: Node,
+    first: ProcessState,
     settings: Arc<Settings>,
     is_closed: AtomicBool,
     controlled: Option<Weak<dyn Controlled>>,
 }
 
-impl Node {
+impl ProcessState {
     fn start(
         settings: &Arc<Settings>,
         clock: Clock,
         topics: &[String],
-        others: Vec<Box<dyn Intake>>,
+        others: Vec<Box<dyn RecordSource>>,
     ) -> Result<Self, StartError> {
         let pipeline = Pipeline::start(settings.clone(), clock, others)?;
         let registry = pipeline.registry().clone();
@@ -104,7 +104,7 @@ impl Node {
 
     #[inline(always)]
     fn generation(&self) -> u64 {
-        // Acquire: pairs with the store in `Lineage::renew`, so a retired node has its successor.
+        // Acquire: pairs with the store in `ForkChain::renew`, so a retired node has its successor.
         self.generation.load(Ordering::Acquire)
     }
 
@@ -135,14 +135,14 @@ impl Node {
 
     /// The client is closing, or a binding has given up its own exit flush.
     pub(super) fn skip_exit_flush(&self) {
-        self.registry.arena().recorder().note_end();
+        self.registry.arena().recorder().mark_ended();
         self.pipeline.iter().for_each(exit::unregister);
     }
 
     /// A binding has completed the exit flush, so only closing is left.
-    pub(super) fn note_exit_flushed(&self) {
-        self.registry.arena().recorder().note_end();
-        self.pipeline.iter().for_each(exit::note_flushed);
+    pub(super) fn mark_exit_flushed(&self) {
+        self.registry.arena().recorder().mark_ended();
+        self.pipeline.iter().for_each(exit::mark_flushed);
     }
 
     /// Locks the pipeline, if there is one. Do not block while holding the lock.
@@ -151,22 +151,23 @@ impl Node {
     }
 }
 
-impl Lineage {
+impl ForkChain {
     /// Fails if a configured directory can never be used. A forked child skips this check, since
     /// delivering from memory is better than not at all.
-    pub(crate) fn check_places(settings: &Settings) -> Result<(), StartError> {
-        pipeline::check_places(settings)
+    pub(crate) fn check_dirs(settings: &Settings) -> Result<(), StartError> {
+        pipeline::check_dirs(settings)
     }
 
     /// Starts this process's pipeline. The URL's topic is the first stream, and `others` are
     /// sources besides the rings.
     pub(crate) fn start(
         settings: Arc<Settings>,
-        others: Vec<Box<dyn Intake>>,
+        others: Vec<Box<dyn RecordSource>>,
     ) -> Result<Self, StartError> {
         crate::sys::stderr::occupy_closed_streams();
         let clock = Clock::start();
-        let first = Node::start(&settings, clock, std::slice::from_ref(&settings.topic), others)?;
+        let first =
+            ProcessState::start(&settings, clock, std::slice::from_ref(&settings.topic), others)?;
         Ok(Self { first, clock, settings, is_closed: AtomicBool::new(false), controlled: None })
     }
 
@@ -177,7 +178,7 @@ impl Lineage {
     ) -> Result<(Self, Arc<Arena>), StartError> {
         let arena = Arc::new(pipeline::private_arena(&settings)?);
         let _first = arena.add_stream(&settings.topic);
-        let first = Node::over(Arc::new(Registry::new(arena.clone())), None);
+        let first = ProcessState::over(Arc::new(Registry::new(arena.clone())), None);
         let is_closed = AtomicBool::new(false);
         Ok((Self { first, clock: Clock::start(), settings, is_closed, controlled: None }, arena))
     }
@@ -189,8 +190,8 @@ impl Lineage {
         self
     }
 
-    fn hand_control_to(&self, node: &Node) {
-        if let (Some(client), Some(pipeline)) = (&self.controlled, node.pipeline()) {
+    fn hand_control_to(&self, process: &ProcessState) {
+        if let (Some(client), Some(pipeline)) = (&self.controlled, process.pipeline()) {
             pipeline.control(client.clone());
         }
     }
@@ -213,7 +214,7 @@ impl Lineage {
 
     /// This process's node, if it was not forked since the client was opened.
     #[inline(always)]
-    pub(crate) fn first_node(&self) -> Option<&Node> {
+    pub(crate) fn first_process(&self) -> Option<&ProcessState> {
         (self.first.generation() == fork::generation()).then_some(&self.first)
     }
 
@@ -223,12 +224,12 @@ impl Lineage {
     /// Returns `None` and counts a refusal if starting fails, or if another thread takes too long
     /// to do it.
     #[inline(always)]
-    pub(crate) fn node_for_record(&self) -> Option<&Node> {
-        self.first_node().or_else(|| self.node_of_child(fork::generation()))
+    pub(crate) fn process_for_record(&self) -> Option<&ProcessState> {
+        self.first_process().or_else(|| self.child_process(fork::generation()))
     }
 
     /// This process's node; `None` in a forked child that has not logged.
-    pub(crate) fn node(&self) -> Option<&Node> {
+    pub(crate) fn process(&self) -> Option<&ProcessState> {
         self.last_of(fork::generation()).ok()
     }
 
@@ -236,7 +237,7 @@ impl Lineage {
     pub(crate) fn stop(&self, deadline: Duration) -> bool {
         // Release: pairs with the load in `start_child`, so a child forked later starts nothing.
         self.is_closed.store(true, Ordering::Release);
-        self.node().is_none_or(|node| node.stop(deadline))
+        self.process().is_none_or(|process| process.stop(deadline))
     }
 
     /// Replaces this process's pipeline with one that has a new instance ID.
@@ -247,12 +248,14 @@ impl Lineage {
             return Err(Code::Closed);
         }
         // A forked child that has not logged has no identity yet.
-        let Some(old) = self.node().filter(|node| node.pipeline.is_some()) else { return Ok(()) };
+        let Some(old) = self.process().filter(|process| process.pipeline.is_some()) else {
+            return Ok(());
+        };
         let _held = cancel::hold_off();
         let new = self.start_child(old, fork::generation()).ok_or(Code::Starting)?;
         // Streams that were added meanwhile keep their IDs.
         old.registry.arena().streams().iter().for_each(|topic| _ = new.stream(topic));
-        // Release: pairs with `Node::generation`.
+        // Release: pairs with `ProcessState::generation`.
         old.generation.store(RETIRED, Ordering::Release);
         let deadline = self.settings.client.close_deadline;
         let _rest_is_recovered = old.stop(deadline);
@@ -264,55 +267,59 @@ impl Lineage {
     }
 
     /// Records refused in this process, if it has no node.
-    pub(crate) fn refused_without_node(&self) -> u64 {
+    pub(crate) fn refused_without_process(&self) -> u64 {
         let parent = self.last_of(fork::generation()).err();
         // Relaxed: a statistic.
         parent.map_or(0, |parent| parent.child.refused.load(Ordering::Relaxed))
     }
 
     /// Returns the node of process `generation`, or else the last node as the error.
-    fn last_of(&self, generation: u64) -> Result<&Node, &Node> {
-        let mut node = &self.first;
-        while node.generation() != generation {
-            node = node.child.node.get().ok_or(node)?;
+    fn last_of(&self, generation: u64) -> Result<&ProcessState, &ProcessState> {
+        let mut process = &self.first;
+        while process.generation() != generation {
+            process = process.child.process.get().ok_or(process)?;
         }
-        Ok(node)
+        Ok(process)
     }
 
     #[cold]
-    fn node_of_child(&self, generation: u64) -> Option<&Node> {
+    fn child_process(&self, generation: u64) -> Option<&ProcessState> {
         let parent = match self.last_of(generation) {
-            Ok(node) => return Some(node),
+            Ok(process) => return Some(process),
             Err(parent) => parent,
         };
         let _held = cancel::hold_off();
         let child = &parent.child;
-        let node =
+        let process =
             self.start_child(parent, generation).or_else(|| self.await_child(child, generation));
         // AcqRel: of this addition and the starting thread's swap, the later one sees the other's
         // effects, so no count stays behind.
-        child.refused.fetch_add(node.is_none().into(), Ordering::AcqRel);
-        if let Some(started) = child.node.get() {
+        child.refused.fetch_add(process.is_none().into(), Ordering::AcqRel);
+        if let Some(started) = child.process.get() {
             // AcqRel: as above.
             let refused = child.refused.swap(0, Ordering::AcqRel);
             let arena = started.registry.arena();
             (0..refused).for_each(|_| arena.count_refused_without_ring(Refusal::Starting));
         }
-        node
+        process
     }
 
     /// Waits for the node that another thread is starting.
-    fn await_child<'a>(&self, child: &'a Child, generation: u64) -> Option<&'a Node> {
+    fn await_child<'a>(&self, child: &'a Child, generation: u64) -> Option<&'a ProcessState> {
         // Acquire: pairs with the writes in `start_child`. Relaxed: published by them.
         while child.started_by.load(Ordering::Acquire) == generation
             && self.clock.moment().0 < child.awaited_until.load(Ordering::Relaxed)
         {
             std::thread::sleep(START_POLL_INTERVAL);
         }
-        child.node.get()
+        child.process.get()
     }
 
-    fn start_child<'a>(&self, parent: &'a Node, generation: u64) -> Option<&'a Node> {
+    fn start_child<'a>(
+        &self,
+        parent: &'a ProcessState,
+        generation: u64,
+    ) -> Option<&'a ProcessState> {
         let child = &parent.child;
         let now = self.clock.moment();
         // Relaxed: only this process's threads compete, and the node itself is published by `set`.
@@ -324,31 +331,35 @@ impl Lineage {
             return None;
         }
         // Relaxed: published by the exchange.
-        child.awaited_until.store(now.after(START_PATIENCE).0, Ordering::Relaxed);
+        child.awaited_until.store(now.after(START_TIMEOUT).0, Ordering::Relaxed);
         // AcqRel/Relaxed: pairs with the release below; one thread at a time starts the node.
         child
             .started_by
             .compare_exchange(busy_with, generation, Ordering::AcqRel, Ordering::Relaxed)
             .ok()?;
         // Another thread may have finished starting the node since the caller checked.
-        if let Some(node) = child.node.get() {
+        if let Some(process) = child.process.get() {
             child.started_by.store(0, Ordering::Release);
-            return Some(node);
+            return Some(process);
         }
         // Read without a lock, from our copy of the parent's memory.
         let topics = parent.registry.arena().streams();
-        let started =
-            match Node::start(&self.settings.for_successor(), self.clock, &topics, Vec::new()) {
-                Ok(node) => {
-                    self.hand_control_to(&node);
-                    child.node.set(Box::new(node)).ok()
-                }
-                Err(_refused) => {
-                    // Relaxed: a hint.
-                    child.retry_at.store(now.after(RETRY_AFTER).0, Ordering::Relaxed);
-                    None
-                }
-            };
+        let started = match ProcessState::start(
+            &self.settings.for_successor(),
+            self.clock,
+            &topics,
+            Vec::new(),
+        ) {
+            Ok(process) => {
+                self.hand_control_to(&process);
+                child.process.set(Box::new(process)).ok()
+            }
+            Err(_refused) => {
+                // Relaxed: a hint.
+                child.retry_at.store(now.after(RETRY_AFTER).0, Ordering::Relaxed);
+                None
+            }
+        };
         // Release: pairs with the exchange above.
         child.started_by.store(0, Ordering::Release);
         started

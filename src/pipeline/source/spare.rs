@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::ids::Moment;
+use crate::primitives::ids::Moment;
 
 /// Memory is returned after it has been unused for one to two windows.
 const WINDOW: Duration = Duration::from_secs(10);

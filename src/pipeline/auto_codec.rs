@@ -13,19 +13,19 @@ const STORED_BYTES_MAX: u64 = 4 << 20;
 
 /// Tracks whether the batcher or the network limits throughput.
 #[derive(Debug)]
-pub(crate) struct Bottleneck {
+pub(crate) struct AutoCodec {
     compression: Compression,
     /// The number of consecutive drains that left records behind.
     full_slices: u32,
 }
 
-impl Bottleneck {
+impl AutoCodec {
     pub(crate) fn new(compression: Compression) -> Self {
         Self { compression, full_slices: 0 }
     }
 
     /// Records a drain. `more` is true if it left records behind.
-    pub(crate) fn note_drained(&mut self, more: bool) {
+    pub(crate) fn on_drained(&mut self, more: bool) {
         self.full_slices = if more { self.full_slices.saturating_add(1) } else { 0 };
     }
 
@@ -42,24 +42,24 @@ mod tests {
     use super::*;
     use crate::batch::Codec;
 
-    fn behind(compression: Compression) -> Bottleneck {
-        let mut bottleneck = Bottleneck::new(compression);
-        (0..FULL_SLICES_MIN).for_each(|_| bottleneck.note_drained(true));
-        bottleneck
+    fn behind(compression: Compression) -> AutoCodec {
+        let mut auto_codec = AutoCodec::new(compression);
+        (0..FULL_SLICES_MIN).for_each(|_| auto_codec.on_drained(true));
+        auto_codec
     }
 
     #[test]
     fn what_waits_for_the_processor_alone_is_not_compressed() {
-        let mut bottleneck = behind(Compression::Auto);
-        assert!(!bottleneck.wants_compression(|| 0));
-        assert!(bottleneck.wants_compression(|| STORED_BYTES_MAX + 1), "the network is behind too");
-        bottleneck.note_drained(false);
-        assert!(bottleneck.wants_compression(|| 0), "nothing waits");
+        let mut auto_codec = behind(Compression::Auto);
+        assert!(!auto_codec.wants_compression(|| 0));
+        assert!(auto_codec.wants_compression(|| STORED_BYTES_MAX + 1), "the network is behind too");
+        auto_codec.on_drained(false);
+        assert!(auto_codec.wants_compression(|| 0), "nothing waits");
     }
 
     #[test]
     fn a_codec_that_was_chosen_is_kept() {
-        let bottleneck = behind(Compression::Always(Codec::Zstd));
-        assert!(bottleneck.wants_compression(|| unreachable!("nobody needs to know")));
+        let auto_codec = behind(Compression::Always(Codec::Zstd));
+        assert!(auto_codec.wants_compression(|| unreachable!("nobody needs to know")));
     }
 }

@@ -10,14 +10,14 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use std::{fs, io, thread};
 
-use crate::common::clock::{Calibration, Clock};
-use crate::common::event::Event;
-use crate::common::ids::{Moment, SourcePosition};
-use crate::links::handover::Moved;
-use crate::pipeline::assembly::Shared;
-use crate::pipeline::intake::Intake;
-use crate::pipeline::intake::spare::{MARGIN_CHUNKS_MAX, RecentPeak};
+use crate::coordination::mailbox::SlotLocation;
+use crate::pipeline::assembly::DestinationContext;
 use crate::pipeline::prepare;
+use crate::pipeline::source::RecordSource;
+use crate::pipeline::source::spare::{MARGIN_CHUNKS_MAX, RecentPeak};
+use crate::primitives::clock::{Calibration, Clock};
+use crate::primitives::event::Event;
+use crate::primitives::ids::{Moment, SourcePosition};
 use crate::record::Severity;
 use crate::ring::consumer::Limits;
 use crate::ring::{Arena, Consumer, Slice, StreamSet};
@@ -28,7 +28,7 @@ use crate::sys::mutex::Mutex;
 use crate::{ring, slots};
 
 /// The interval between updates of the arena's time anchor and checks of its file.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The limit on arena replacements per client. Each old arena keeps its address range until the
 /// client is dropped.
 const REPLACEMENTS_MAX: u32 = 64;
@@ -41,7 +41,7 @@ pub(crate) struct Rings {
 
 /// The rings' state for one destination.
 struct Destination {
-    shared: Shared,
+    shared: DestinationContext,
     /// The arena's path in the destination's slot.
     path: PathBuf,
     /// Record numbers below this are used.
@@ -67,7 +67,7 @@ struct State {
     clock: Clock,
     calibration: Calibration,
     /// `None` before the first check of an arena.
-    looked_at: Option<Moment>,
+    checked_at: Option<Moment>,
 }
 
 impl Rings {
@@ -77,7 +77,7 @@ impl Rings {
         arena: Arc<Arena>,
         options: ring::Options,
         clock: Clock,
-        destinations: Vec<(Shared, PathBuf)>,
+        destinations: Vec<(DestinationContext, PathBuf)>,
     ) -> Vec<Self> {
         let count = destinations.len();
         let destinations = destinations.into_iter().map(|(shared, path)| Destination {
@@ -98,7 +98,7 @@ impl Rings {
             peak: RecentPeak::default(),
             clock,
             calibration: clock.calibrate(),
-            looked_at: None,
+            checked_at: None,
         };
         state.link(state.arena());
         let state = Arc::new(Mutex::new(state));
@@ -148,8 +148,10 @@ impl State {
             // If the file cannot be removed, the next arena uses private memory.
             let _gone = fs::remove_file(path);
         }
-        let (routes, bytes) = (self.arena().routes(), self.arena().recorder().buffer_bytes());
-        let private = |_| Arena::create_for(routes, bytes, &self.options, Mapping::anonymous);
+        let (destination_infos, bytes) =
+            (self.arena().destination_infos(), self.arena().recorder().buffer_bytes());
+        let private =
+            |_| Arena::create_for(destination_infos, bytes, &self.options, Mapping::anonymous);
         match self.create_successor(&self.destinations[0].path).or_else(private) {
             Ok(next) => {
                 self.begin_arena(&next);
@@ -167,7 +169,7 @@ impl State {
         let is_nameless = |it: &&Destination| self.arena().has_lost_its_name(&it.path);
         let nameless = Vec::from_iter(self.destinations.iter().filter(is_nameless));
         for Destination { shared, .. } in &nameless {
-            shared.handover.want_place();
+            shared.mailbox.request_slot_repair();
             shared.sender.wake();
         }
         if nameless.is_empty() || self.link(self.arena()) {
@@ -185,7 +187,7 @@ impl State {
     }
 
     fn create_successor(&self, path: &Path) -> io::Result<Arena> {
-        let parts = (self.arena().routes(), self.arena().recorder().buffer_bytes());
+        let parts = (self.arena().destination_infos(), self.arena().recorder().buffer_bytes());
         prepare::create_arena(path, parts, &self.options, self.is_sparse, Arena::allocate_directory)
     }
 
@@ -206,7 +208,7 @@ impl State {
             // The sender must store its resolved watermark in the new arena.
             destination.shared.sender.wake();
         }
-        self.looked_at = None;
+        self.checked_at = None;
     }
 
     fn store_time_anchor(&mut self) {
@@ -215,7 +217,7 @@ impl State {
         self.arena().store_time_anchor([ticks, wall_nanos, nanos_per_tick]);
     }
 
-    fn tell_private_memory(&self) {
+    fn warn_private_memory(&self) {
         if self.arena().is_private() {
             let Destination { path, shared, .. } = &self.destinations[0];
             let slot_dir = path.parent().unwrap_or(path);
@@ -240,16 +242,16 @@ impl State {
         self.consumer.reclaim_closed();
         self.apply_limits();
         self.resize(now);
-        self.arena().recorder().note_alive(self.clock.ticks());
-        if self.looked_at.is_none_or(|at| now.since(at) >= LOOK_INTERVAL) {
-            if self.looked_at.replace(now).is_none() {
-                self.tell_private_memory();
+        self.arena().recorder().store_heartbeat(self.clock.ticks());
+        if self.checked_at.is_none_or(|at| now.since(at) >= CHECK_INTERVAL) {
+            if self.checked_at.replace(now).is_none() {
+                self.warn_private_memory();
             }
             self.store_time_anchor();
             self.arena().recorder().allow_dumps();
             self.replace_nameless_arena();
             let path = &self.destinations[0].path;
-            let is_limited = self.arena().is_sparse() && prepare::is_left_to_others(path);
+            let is_limited = self.arena().is_sparse() && prepare::must_stop_growing(path);
             self.arena().allow_growth(!is_limited);
         }
     }
@@ -264,7 +266,7 @@ fn private_memory_text(root: &Path) -> String {
     )
 }
 
-impl Intake for Rings {
+impl RecordSource for Rings {
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
         let State { consumer, destinations, .. } = &mut *self.lock();
         if std::mem::take(&mut destinations[self.destination].is_asleep)
@@ -314,7 +316,7 @@ impl Intake for Rings {
         self.lock().arena().used_share()
     }
 
-    fn tend(&mut self, now: Moment, limited: StreamSet, from: Severity) {
+    fn maintain(&mut self, now: Moment, limited: StreamSet, from: Severity) {
         let mut state = self.lock();
         state.destinations[self.destination].limit = (limited, from);
         state.maintain(now);
@@ -328,7 +330,7 @@ impl Intake for Rings {
         consumer.arena().set_consumer_sleeps(true, own.free_before)
     }
 
-    fn move_to(&mut self, moved: &Moved) {
+    fn move_to(&mut self, moved: &SlotLocation) {
         self.lock().destinations[self.destination].path.clone_from(&moved.arena_path);
     }
 }

@@ -2,8 +2,8 @@
 
 use sd_notify::NotifyState;
 
-use crate::common::clock::{Clock, UtcMillis};
-use crate::common::stdio;
+use crate::primitives::clock::{Clock, UtcMillis};
+use crate::primitives::stdio;
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use crate::common::ids::{STREAMS_MAX, StreamId};
 use crate::outputs::kafka::murmur2::murmur2;
+use crate::primitives::ids::{STREAMS_MAX, StreamId};
 use crate::sys::mutex::Mutex;
 
 /// The partition value of a batch that may go to any partition.
@@ -19,46 +19,46 @@ const TOPICS_MAX: usize = 1024;
 
 /// The partition count and batch size limit of each topic.
 #[derive(Debug)]
-pub(crate) struct Placement {
+pub(crate) struct TopicMetadata {
     /// Whether records are partitioned by key, which is the case for Kafka.
-    places_keys: bool,
-    by_topic: Mutex<BTreeMap<String, Known>>,
+    partitions_by_key: bool,
+    by_topic: Mutex<BTreeMap<String, TopicEntry>>,
     /// The partition count of each stream, or 0 if unknown.
     by_stream: [AtomicU32; STREAMS_MAX],
     /// The batch size limit of each stream.
     bytes_by_stream: [AtomicU32; STREAMS_MAX],
     /// Whether `by_topic` has changed since it was last copied to the per-stream arrays.
-    has_news: AtomicBool,
+    has_changed: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Known {
+struct TopicEntry {
     /// 0 if unknown.
     partition_count: u32,
     batch_bytes_max: u32,
 }
 
-impl Placement {
-    /// `places_keys` says whether records are partitioned by key.
-    pub(crate) fn new(places_keys: bool) -> Self {
+impl TopicMetadata {
+    /// `partitions_by_key` says whether records are partitioned by key.
+    pub(crate) fn new(partitions_by_key: bool) -> Self {
         Self {
-            places_keys,
+            partitions_by_key,
             by_topic: Mutex::new(BTreeMap::new()),
             by_stream: [const { AtomicU32::new(0) }; STREAMS_MAX],
             bytes_by_stream: [const { AtomicU32::new(u32::MAX) }; STREAMS_MAX],
-            has_news: AtomicBool::new(false),
+            has_changed: AtomicBool::new(false),
         }
     }
 
-    /// Returns and clears the flag that says that [`Placement::spread`] must be called.
-    pub(crate) fn take_news(&self) -> bool {
+    /// Returns and clears the flag that says that [`TopicMetadata::update_streams`] must be called.
+    pub(crate) fn take_changed(&self) -> bool {
         // AcqRel: pairs with `learn`. The lock orders the values themselves.
-        self.has_news.swap(false, Ordering::AcqRel)
+        self.has_changed.swap(false, Ordering::AcqRel)
     }
 
     /// Returns whether records are partitioned by key.
-    pub(crate) fn places_keys(&self) -> bool {
-        self.places_keys
+    pub(crate) fn partitions_by_key(&self) -> bool {
+        self.partitions_by_key
     }
 
     /// Sets the topic's partition count.
@@ -78,7 +78,7 @@ impl Placement {
         self.by_topic.lock().get(topic).map_or(u32::MAX, |known| known.batch_bytes_max) as usize
     }
 
-    /// Like [`Placement::batch_bytes_max`], but by stream and without a lock, for the encoder.
+    /// Like [`TopicMetadata::batch_bytes_max`], but by stream and without a lock, for the encoder.
     pub(crate) fn stream_bytes_max(&self, stream: StreamId) -> usize {
         // Relaxed: only a hint. An oversized batch is split when it is rejected.
         let bytes = self.bytes_by_stream.get(usize::from(stream.0));
@@ -88,12 +88,12 @@ impl Placement {
     /// Forgets the size limits, since the topics may accept larger batches by now.
     pub(crate) fn forget_limits(&self) {
         self.by_topic.lock().values_mut().for_each(|known| known.batch_bytes_max = u32::MAX);
-        // Release: pairs with `take_news`.
-        self.has_news.store(true, Ordering::Release);
+        // Release: pairs with `take_changed`.
+        self.has_changed.store(true, Ordering::Release);
     }
 
     /// Copies the metadata to the per-stream arrays. `topics` has the topic of each stream.
-    pub(crate) fn spread(&self, topics: &[String]) {
+    pub(crate) fn update_streams(&self, topics: &[String]) {
         let by_topic = self.by_topic.lock();
         for (stream, topic) in topics.iter().enumerate().take(STREAMS_MAX) {
             let Some(known) = by_topic.get(topic) else { continue };
@@ -103,26 +103,26 @@ impl Placement {
         }
     }
 
-    fn learn(&self, topic: &str, note: impl FnOnce(&mut Known)) {
+    fn learn(&self, topic: &str, update: impl FnOnce(&mut TopicEntry)) {
         let mut by_topic = self.by_topic.lock();
-        let unknown = Known { partition_count: 0, batch_bytes_max: u32::MAX };
+        let unknown = TopicEntry { partition_count: 0, batch_bytes_max: u32::MAX };
         let before = by_topic.get(topic).copied();
         if before.is_none() && by_topic.len() >= TOPICS_MAX {
             return;
         }
         let mut known = before.unwrap_or(unknown);
-        note(&mut known);
+        update(&mut known);
         if before != Some(known) {
             by_topic.insert(topic.to_owned(), known);
-            // Release: pairs with `take_news`.
-            self.has_news.store(true, Ordering::Release);
+            // Release: pairs with `take_changed`.
+            self.has_changed.store(true, Ordering::Release);
         }
     }
 
     /// The current partition count of each stream. A slice uses one snapshot, so that all records
     /// of a key sort alike.
     pub(crate) fn partition_counts(&self) -> [Option<NonZeroU32>; STREAMS_MAX] {
-        // Relaxed: as in `spread`.
+        // Relaxed: as in `update_streams`.
         self.by_stream.each_ref().map(|count| NonZeroU32::new(count.load(Ordering::Relaxed)))
     }
 }
@@ -166,16 +166,16 @@ mod tests {
     #[test]
     fn a_learned_limit_reaches_the_encoder_and_is_never_below_half_of_the_true_one() {
         let topics = ["other".to_owned(), "topic".to_owned()];
-        let placement = Placement::new(false);
-        placement.learn_refused_bytes("topic", 100_001);
-        placement.learn_refused_bytes("topic", 300_000);
-        assert!(placement.take_news());
-        placement.spread(&topics);
-        assert_eq!(placement.batch_bytes_max("topic"), 50_000);
-        assert_eq!(placement.stream_bytes_max(StreamId(1)), 50_000);
-        assert_eq!(placement.stream_bytes_max(StreamId(0)), u32::MAX as usize);
-        placement.forget_limits();
-        placement.spread(&topics);
-        assert_eq!(placement.stream_bytes_max(StreamId(1)), u32::MAX as usize);
+        let topic_metadata = TopicMetadata::new(false);
+        topic_metadata.learn_refused_bytes("topic", 100_001);
+        topic_metadata.learn_refused_bytes("topic", 300_000);
+        assert!(topic_metadata.take_changed());
+        topic_metadata.update_streams(&topics);
+        assert_eq!(topic_metadata.batch_bytes_max("topic"), 50_000);
+        assert_eq!(topic_metadata.stream_bytes_max(StreamId(1)), 50_000);
+        assert_eq!(topic_metadata.stream_bytes_max(StreamId(0)), u32::MAX as usize);
+        topic_metadata.forget_limits();
+        topic_metadata.update_streams(&topics);
+        assert_eq!(topic_metadata.stream_bytes_max(StreamId(1)), u32::MAX as usize);
     }
 }

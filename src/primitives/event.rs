@@ -4,7 +4,7 @@ use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
-use crate::common::ids::InstanceId;
+use crate::primitives::ids::InstanceId;
 
 /// A notification from the client's background threads.
 ///

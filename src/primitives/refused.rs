@@ -5,8 +5,8 @@
 
 use std::fmt;
 
-use crate::common::ids::InstanceId;
-use crate::common::loss::{Cause, HEADER_BYTES, Loss};
+use crate::primitives::ids::InstanceId;
+use crate::primitives::loss::{Cause, HEADER_BYTES, Loss};
 
 /// The header whose value is a [`Refused`] as text.
 pub(crate) const HEADER_NAME: &str = "logdrive.refused";

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::common::event::Callback;
+use crate::primitives::event::Callback;
 
 /// Ends the `last_failure` of a server that has acknowledged records with a web page.
 pub(crate) const WEB_PAGE_WARNING: &str = "the response is a web page, so records that count as \

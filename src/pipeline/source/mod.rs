@@ -1,4 +1,4 @@
-//! The [`Intake`] trait for sources of records, and its implementation for the rings.
+//! The [`RecordSource`] trait for sources of records, and its implementation for the rings.
 //!
 //! The batcher always drains, commits and releases in that order (I3). A group may hold records of
 //! several sources, and stores the read position of each. After a crash, a source resumes from the
@@ -10,29 +10,32 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::common::clock::Clock;
-use crate::common::ids::{Moment, SourcePosition, StreamId};
-use crate::links::handover::Moved;
+use crate::coordination::mailbox::SlotLocation;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::{Moment, SourcePosition, StreamId};
 use crate::record::Severity;
 use crate::ring::consumer::Limits;
 use crate::ring::{Slice, StreamSet};
 use crate::slots::Slot;
 use crate::stats::Counters;
 
-mod rings;
 #[cfg(feature = "cli")]
-mod silence;
+mod empty;
+mod rings;
 mod spare;
 
-pub(crate) use rings::Rings;
 #[cfg(feature = "cli")]
-pub(crate) use silence::Silence;
+pub(crate) use empty::EmptySource;
+pub(crate) use rings::Rings;
 
 /// Returns the sources of a process: its rings, followed by those of a sidecar.
 ///
 /// Stored positions identify a source by its `ids::SourceId`, so those IDs must never be reused.
-pub(crate) fn sources(rings: Rings, others: Vec<Box<dyn Intake>>) -> Vec<Box<dyn Intake>> {
-    std::iter::once(Box::new(rings) as Box<dyn Intake>).chain(others).collect()
+pub(crate) fn with_rings(
+    rings: Rings,
+    others: Vec<Box<dyn RecordSource>>,
+) -> Vec<Box<dyn RecordSource>> {
+    std::iter::once(Box::new(rings) as Box<dyn RecordSource>).chain(others).collect()
 }
 
 /// Input that a source has not read yet and that is safe where it is.
@@ -50,7 +53,7 @@ pub(crate) struct Unread {
 ///
 /// Only `drain`, `seal` and `release` are required. Most other methods serve sources that buffer
 /// accepted records, which can fill up and which a flush must wait for.
-pub(crate) trait Intake: Send {
+pub(crate) trait RecordSource: Send {
     /// Called once before all other methods, with the destination's slot and clock.
     fn begin(&mut self, _slot: &Slot, _clock: Clock) {}
 
@@ -65,7 +68,7 @@ pub(crate) trait Intake: Send {
     fn seal(&mut self, slice: &mut Slice);
 
     /// Provides the stream and record numbers of each batch of a group, before its release.
-    fn note_numbers(&mut self, _batches: &mut dyn Iterator<Item = (StreamId, Range<u64>)>) {}
+    fn on_numbers_assigned(&mut self, _batches: &mut dyn Iterator<Item = (StreamId, Range<u64>)>) {}
 
     /// Frees the records of a committed group.
     ///
@@ -95,7 +98,7 @@ pub(crate) trait Intake: Send {
     ///
     /// While the spool is nearly full, the `limited` streams must accept only severity `from` and
     /// above.
-    fn tend(&mut self, _now: Moment, _limited: StreamSet, _from: Severity) {}
+    fn maintain(&mut self, _now: Moment, _limited: StreamSet, _from: Severity) {}
 
     /// Returns the external input that is still unread, or `None` for in-memory sources.
     fn unread(&self) -> Option<Unread> {
@@ -110,5 +113,5 @@ pub(crate) trait Intake: Send {
     }
 
     /// Called after the slot has moved to other directories.
-    fn move_to(&mut self, _moved: &Moved) {}
+    fn move_to(&mut self, _moved: &SlotLocation) {}
 }

@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use crate::common::ids::InstanceId;
-use crate::common::sort::Sort;
 use crate::config::{Adopter, Destination, Settings};
+use crate::primitives::ids::InstanceId;
+use crate::primitives::sort::Sort;
 use crate::slots::control::CONTROL_FILE;
 use crate::slots::files::{
-    ARENA_FILE, DAMAGED_ARENA_FILE, DESTINATION_FILE, NOBODY, POSITIONS_FILE, SLOT_FILE, SLOTS_DIR,
-    SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir, client_mark, holds_slot_files,
-    instances_in, is_empty_but_for_the_lock, read_destination, read_names, remove_emptied,
-    remove_unused, sync_destination, write_slot_file,
+    ARENA_FILE, DAMAGED_ARENA_FILE, DESTINATION_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE,
+    SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir, client_mark,
+    holds_slot_files, instances_in, is_empty_but_for_the_lock, read_destination, read_names,
+    remove_emptied, remove_unused, sync_destination, write_slot_file,
 };
 use crate::slots::slot::{UNFINISHED_EXTENSION, unfinished_extension};
 use crate::slots::{Slot, SlotError, inherited};
@@ -45,7 +45,7 @@ const RING_FILES: [&str; 7] = [
 
 /// The directories that hold the slots of one application name.
 #[derive(Clone, Debug)]
-pub(crate) struct Roots {
+pub(crate) struct SlotDirs {
     /// Directory of arenas; on tmpfs unless the user chose otherwise.
     pub ring: PathBuf,
     /// Directory of spools; the same as `ring` unless `spool.dir` is set.
@@ -58,11 +58,11 @@ pub(crate) struct Roots {
     /// True for the current layout, in which slots are under `@slots` and record their destination.
     /// False for the first release's layout.
     pub(super) is_addressed: bool,
-    /// The client's name, if these are the roots of one of several destinations.
+    /// The client's name, if these directories belong to one of several destinations.
     pub(super) client: Option<String>,
 }
 
-impl Roots {
+impl SlotDirs {
     /// A directory of `None` selects the default.
     pub(crate) fn new(ring_dir: Option<&Path>, spool_dir: Option<&Path>, name: &str) -> Self {
         // The host may change its working directory later, so paths are made absolute if possible.
@@ -75,9 +75,9 @@ impl Roots {
     /// Returns the directories of a client with `settings`.
     pub(crate) fn of(settings: &Settings) -> Self {
         let (ring, spool) = (&settings.ring, &settings.spool);
-        let roots = Self::new(ring.dir.as_deref(), spool.dir.as_deref(), &settings.client.name);
+        let slot_dirs = Self::new(ring.dir.as_deref(), spool.dir.as_deref(), &settings.client.name);
         let client = settings.role.as_ref().map(|role| role.client.clone());
-        Self { client, ..roots }.of_adopter(Adopter::new(settings))
+        Self { client, ..slot_dirs }.of_adopter(Adopter::new(settings))
     }
 
     /// Sets the destination and the rule for which orphans to adopt.
@@ -90,21 +90,21 @@ impl Roots {
     /// If `spool.dir` is set, the ring root is searched too. It holds the slots of processes that
     /// ran without `spool.dir` or found the disk full. Each location is followed by its equivalent
     /// in the first release's layout.
-    pub(crate) fn searched(&self) -> Vec<Roots> {
-        let beside_rings = Roots { spool: self.ring.clone(), ..self.clone() };
+    pub(crate) fn searched(&self) -> Vec<SlotDirs> {
+        let beside_rings = SlotDirs { spool: self.ring.clone(), ..self.clone() };
         let others = (self.ring != self.spool).then_some(beside_rings);
         let all = std::iter::once(self.clone()).chain(others);
-        all.flat_map(|roots| [roots.clone(), roots.of_first_release()]).collect()
+        all.flat_map(|slot_dirs| [slot_dirs.clone(), slot_dirs.of_first_release()]).collect()
     }
 
-    pub(super) fn of_first_release(&self) -> Roots {
-        Roots { is_addressed: false, ..self.clone() }
+    pub(super) fn of_first_release(&self) -> SlotDirs {
+        SlotDirs { is_addressed: false, ..self.clone() }
     }
 
     /// Creates and locks a slot with a new random ID.
     ///
     /// Failing to create a directory, as on a full or read-only disk, is not an error, because the
-    /// host must still start. [`Slot::tend`] tries again later.
+    /// host must still start. [`Slot::maintain`] tries again later.
     pub(crate) fn create(&self) -> Result<Slot, SlotError> {
         self.create_for(self.adopter.as_ref().map(|adopter| adopter.destination()))
     }
@@ -132,14 +132,14 @@ impl Roots {
         Ok(self.try_create(random_instance()?, destination).0)
     }
 
-    /// Like [`Roots::create`], but with the destination and ring root of `other`, so that its arena
-    /// can be renamed into the new slot.
+    /// Like [`SlotDirs::create`], but with the destination and ring root of `other`, so that its
+    /// arena can be renamed into the new slot.
     pub(crate) fn create_beside_rings_of(&self, other: &Slot) -> Result<Slot, SlotError> {
         let ring = application_dir(&other.ring_dir).parent().unwrap_or(&self.ring);
-        let roots = Roots { ring: ring.to_owned(), ..self.clone() };
+        let slot_dirs = SlotDirs { ring: ring.to_owned(), ..self.clone() };
         match &other.destination {
-            Some(destination) => roots.create_for(Some(destination)),
-            None => roots.create(),
+            Some(destination) => slot_dirs.create_for(Some(destination)),
+            None => slot_dirs.create(),
         }
     }
 
@@ -219,7 +219,7 @@ impl Roots {
     }
 
     /// Lists the application's orphans. Locks are checked first, since that rules out most slots.
-    pub(crate) fn left_slots(&self) -> Vec<InstanceId> {
+    pub(crate) fn orphans(&self) -> Vec<InstanceId> {
         let is_free = |dir: &Path| !SlotLock::probe(dir).unwrap_or(false);
         let mut instances = self.instances_where(is_free);
         instances.retain(|instance| self.may_be_adopted(*instance));
@@ -227,12 +227,13 @@ impl Roots {
     }
 
     /// Returns whether any [searched](Self::searched) location has an orphan for this client.
-    pub(crate) fn has_left_slots(&self) -> bool {
-        self.searched().iter().any(|roots| {
-            let is_ours = |instance| roots.may_be_adopted(instance) && roots.is_ours(instance);
-            let mut listed = instances_in(&roots.folder(&roots.spool)).into_iter();
-            listed.any(|instance| roots.is_unlocked_slot(instance) && is_ours(instance))
-                || roots.lost_rings().into_iter().any(is_ours)
+    pub(crate) fn has_orphans(&self) -> bool {
+        self.searched().iter().any(|slot_dirs| {
+            let is_ours =
+                |instance| slot_dirs.may_be_adopted(instance) && slot_dirs.is_ours(instance);
+            let mut listed = instances_in(&slot_dirs.folder(&slot_dirs.spool)).into_iter();
+            listed.any(|instance| slot_dirs.is_unlocked_slot(instance) && is_ours(instance))
+                || slot_dirs.lost_rings().into_iter().any(is_ours)
         })
     }
 
@@ -332,10 +333,10 @@ impl Roots {
     ///
     /// The new slot stays in the ring directory, since the spool's disk may be full.
     pub(crate) fn make_slots_of_lost_rings(&self) {
-        for roots in [self.clone(), self.of_first_release()] {
-            for instance in roots.lost_rings() {
+        for slot_dirs in [self.clone(), self.of_first_release()] {
+            for instance in slot_dirs.lost_rings() {
                 // The next scan retries after a failure.
-                let _kept = roots.make_slot_of_rings(instance);
+                let _kept = slot_dirs.make_slot_of_rings(instance);
             }
         }
     }
@@ -347,7 +348,7 @@ impl Roots {
             // The owner created the spool after the first check and then died.
             return Ok(());
         }
-        write_slot_file(dir, dir, NOBODY)?;
+        write_slot_file(dir, dir, NO_OWNER)?;
         // This file is removed last, so that one of the two always makes the rings discoverable.
         remove_if_exists(&dir.join(SPOOL_DIR_FILE))
     }
@@ -404,10 +405,10 @@ impl Roots {
 
     /// Returns the total size of the spool files in our destination's other slots.
     pub(crate) fn bytes_beside(&self, own: InstanceId) -> u64 {
-        let bytes_in = |roots: Roots| -> u64 {
-            let others = instances_in(&roots.folder(&roots.spool)).into_iter();
-            let others = others.filter(|instance| *instance != own && roots.is_ours(*instance));
-            others.map(|instance| spool::occupied_bytes(&roots.spool_dir(instance))).sum()
+        let bytes_in = |slot_dirs: SlotDirs| -> u64 {
+            let others = instances_in(&slot_dirs.folder(&slot_dirs.spool)).into_iter();
+            let others = others.filter(|instance| *instance != own && slot_dirs.is_ours(*instance));
+            others.map(|instance| spool::occupied_bytes(&slot_dirs.spool_dir(instance))).sum()
         };
         [self.clone(), self.of_first_release()].into_iter().map(bytes_in).sum()
     }
@@ -554,7 +555,7 @@ mod tests {
         let user = file::effective_user();
         let root = |user| own_root_in(dir.path(), user, "12346");
         assert_eq!(root(user), dir.path().join(format!("logdrive-{user}")));
-        // To another user ours is somebody else's.
+        // Another user must not use our directory.
         let other = user + 1;
         fs::create_dir(dir.path().join(format!("logdrive-{other}"))).unwrap();
         assert_eq!(root(other), dir.path().join(format!("logdrive-{other}-12346")));

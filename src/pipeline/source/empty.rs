@@ -1,15 +1,15 @@
 //! A source without records. Adding it makes a client start its threads and connect before anything
 //! is logged.
 
-use crate::common::ids::SourcePosition;
-use crate::pipeline::intake::Intake;
+use crate::pipeline::source::RecordSource;
+use crate::primitives::ids::SourcePosition;
 use crate::ring::Slice;
 use crate::ring::consumer::Limits;
 
 /// A source that never yields a record.
-pub(crate) struct Silence;
+pub(crate) struct EmptySource;
 
-impl Intake for Silence {
+impl RecordSource for EmptySource {
     fn drain(&mut self, _slice: &mut Slice, _limits: Limits) -> bool {
         false
     }

@@ -7,14 +7,14 @@
 
 use std::time::Duration;
 
-use crate::common::event::Event;
-use crate::common::ids::{InstanceId, Moment};
 use crate::config::SpoolFull;
-use crate::links::handover::Handover;
-use crate::links::notifier::Notifier;
+use crate::coordination::mailbox::Mailbox;
+use crate::coordination::notifier::Notifier;
 use crate::pipeline::headroom::Headroom;
+use crate::primitives::event::Event;
+use crate::primitives::ids::{InstanceId, Moment};
 use crate::ring::StreamSet;
-use crate::slots::Roots;
+use crate::slots::SlotDirs;
 use crate::spool;
 use crate::spool::CommitError;
 
@@ -39,52 +39,52 @@ const OTHERS_INTERVAL: Duration = Duration::from_millis(100);
 const ROOM_FOR: Duration = Duration::from_secs(1);
 
 /// Applies the backpressure policy of one spool.
-pub(crate) struct Pressure {
+pub(crate) struct Backpressure {
     own: InstanceId,
-    roots: Roots,
+    slot_dirs: SlotDirs,
     policy: SpoolFull,
     notifier: Notifier,
     pause: Duration,
     only_urgent: bool,
     headroom: Headroom,
     /// When the other slots' usage was last measured.
-    looked_at: Moment,
+    checked_at: Moment,
     /// When a commit last found the spool full. Cleared once an event has reported room again.
     full_at: Option<Moment>,
 }
 
-impl Pressure {
-    /// `own` is the client's slot. It shares its quota with the other slots under `roots`.
+impl Backpressure {
+    /// `own` is the client's slot. It shares its quota with the other slots under `slot_dirs`.
     pub(crate) fn new(
         own: InstanceId,
-        roots: Roots,
+        slot_dirs: SlotDirs,
         policy: SpoolFull,
         options: &spool::Options,
         notifier: Notifier,
     ) -> Self {
         Self {
             own,
-            roots,
+            slot_dirs,
             policy,
             notifier,
             pause: PAUSE_MIN,
             only_urgent: false,
             headroom: Headroom::new(options.bytes_max, options.segment_bytes),
-            looked_at: Moment(0),
+            checked_at: Moment(0),
             full_at: None,
         }
     }
 
-    /// Shares the quota with the slots under `roots` from now on.
-    pub(crate) fn move_to(&mut self, roots: Roots) {
-        self.roots = roots;
+    /// Shares the quota with the slots under `slot_dirs` from now on.
+    pub(crate) fn move_to(&mut self, slot_dirs: SlotDirs) {
+        self.slot_dirs = slot_dirs;
     }
 
     /// Records a failed commit and increases the backoff.
-    pub(crate) fn note_refused(&mut self, error: &CommitError, now: Moment) {
+    pub(crate) fn on_commit_failed(&mut self, error: &CommitError, now: Moment) {
         let longest = match error {
             CommitError::Full { .. } => {
-                self.note_full(now);
+                self.on_full(now);
                 PAUSE_FULL_MAX
             }
             CommitError::TooLarge { .. }
@@ -94,13 +94,13 @@ impl Pressure {
         self.pause = (self.pause * 2).min(longest);
     }
 
-    fn note_full(&mut self, now: Moment) {
+    fn on_full(&mut self, now: Moment) {
         if self.full_at.replace(now).is_none() {
             self.notifier.notify(Event::SpoolFull);
         }
     }
 
-    fn note_room(&mut self, now: Moment) {
+    fn on_room(&mut self, now: Moment) {
         if self.full_at.is_some_and(|at| now.since(at) >= ROOM_FOR) {
             self.full_at = None;
             self.notifier.notify(Event::SpoolHasRoom);
@@ -108,7 +108,7 @@ impl Pressure {
     }
 
     /// Resets the backoff after a successful commit.
-    pub(crate) fn note_committed(&mut self) {
+    pub(crate) fn on_committed(&mut self) {
         self.pause = PAUSE_MIN;
     }
 
@@ -126,7 +126,7 @@ impl Pressure {
     ///
     /// Usage is measured only if it can affect the next allocation. The result is then the number
     /// of bytes to evict from orphans, if the policy allows eviction.
-    pub(crate) fn look(
+    pub(crate) fn poll(
         &mut self,
         now: Moment,
         writer: &mut spool::Writer,
@@ -134,17 +134,17 @@ impl Pressure {
     ) -> Option<u64> {
         let mut overdraft_bytes = None;
         if !is_blocked {
-            self.note_room(now);
+            self.on_room(now);
         }
         // A blocked group may need a new segment even if the active one has room. While admission
         // is limited there may be no allocation at all, so a timer detects space that others have
         // freed.
         let is_limited = self.only_urgent || self.headroom.limited() != StreamSet::NONE;
-        let is_due = is_limited && now.since(self.looked_at) >= OTHERS_INTERVAL;
+        let is_due = is_limited && now.since(self.checked_at) >= OTHERS_INTERVAL;
         if is_blocked || is_due || (!self.only_urgent && writer.will_allocate()) {
-            self.looked_at = now;
-            let segment_bytes = self.roots.bytes_beside(self.own);
-            writer.set_other_bytes(segment_bytes + self.roots.orphan_overhead_bytes());
+            self.checked_at = now;
+            let segment_bytes = self.slot_dirs.bytes_beside(self.own);
+            writer.set_other_bytes(segment_bytes + self.slot_dirs.orphan_overhead_bytes());
             // Orphans' arenas will soon be removed, so their size is no reason to evict records.
             overdraft_bytes = self.drops_oldest().then(|| writer.overdraft_bytes(segment_bytes));
         }
@@ -162,19 +162,19 @@ impl Pressure {
     pub(crate) fn limit(
         &mut self,
         writer: &spool::Writer,
-        handover: &Handover,
+        mailbox: &Mailbox,
         topics: impl FnOnce() -> Vec<String>,
     ) -> StreamSet {
         if self.drops_oldest() || !(self.is_tight(writer) || self.only_urgent) {
             self.headroom.clear();
-            handover.set_compaction_wanted(false);
+            mailbox.set_compaction_wanted(false);
             return StreamSet::NONE;
         }
         let topics = topics();
-        let loads = handover.topic_loads();
+        let loads = mailbox.topic_loads();
         let limited = self.headroom.limit(&loads, &topics);
         // While every topic flows, segments are released soon and copying them is wasted.
-        handover.set_compaction_wanted(limited != StreamSet::NONE || loads.has_blocked());
+        mailbox.set_compaction_wanted(limited != StreamSet::NONE || loads.has_blocked());
         if self.only_urgent { StreamSet::ALL } else { limited }
     }
 }
@@ -186,7 +186,7 @@ fn reserve_bytes(writer: &spool::Writer) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::common::event::EventCallback;
+    use crate::primitives::event::EventCallback;
     use std::io;
     use std::sync::{Arc, mpsc};
 
@@ -199,8 +199,8 @@ mod tests {
     #[test]
     fn others_are_looked_at_now_and_then_while_only_the_urgent_are_admitted() {
         let dir = tempfile::tempdir().unwrap();
-        let roots = Roots::new(Some(dir.path()), None, "test");
-        let (own, other) = (roots.create().unwrap(), roots.create().unwrap());
+        let slot_dirs = SlotDirs::new(Some(dir.path()), None, "test");
+        let (own, other) = (slot_dirs.create().unwrap(), slot_dirs.create().unwrap());
         let segment_bytes = 64 << 10;
         let options = spool::Options {
             segment_bytes,
@@ -209,34 +209,40 @@ mod tests {
         };
         let (mut writer, _reader) =
             spool::create(own.spool_dir(), own.instance(), &options).unwrap();
-        let mut pressure = Pressure::new(OWN, roots, SpoolFull::Block, &options, silent());
+        let mut backpressure =
+            Backpressure::new(OWN, slot_dirs, SpoolFull::Block, &options, silent());
         let other_file = other.spool_dir().join("00000000000000000001.seg");
         std::fs::write(&other_file, vec![1; 7 << 16]).unwrap();
         let now = Moment(0).after(Duration::from_secs(60));
-        pressure.look(now, &mut writer, true);
-        assert!(pressure.only_urgent && writer.will_allocate());
+        backpressure.poll(now, &mut writer, true);
+        assert!(backpressure.only_urgent && writer.will_allocate());
         assert_eq!(writer.quota_bytes(), 2 * segment_bytes, "the rest is the other's");
         std::fs::remove_file(&other_file).unwrap();
-        pressure.look(now.after(OTHERS_INTERVAL / 2), &mut writer, false);
+        backpressure.poll(now.after(OTHERS_INTERVAL / 2), &mut writer, false);
         assert_eq!(writer.quota_bytes(), 2 * segment_bytes, "not looked at");
-        pressure.only_urgent = true;
-        pressure.look(now.after(OTHERS_INTERVAL), &mut writer, false);
+        backpressure.only_urgent = true;
+        backpressure.poll(now.after(OTHERS_INTERVAL), &mut writer, false);
         assert_eq!(writer.quota_bytes(), 8 * segment_bytes);
     }
 
     #[test]
     fn pauses_grow_to_their_bound_and_start_anew_after_a_commit() {
-        let roots = Roots::new(None, None, "test");
-        let mut pressure =
-            Pressure::new(OWN, roots, SpoolFull::Block, &spool::Options::default(), silent());
+        let slot_dirs = SlotDirs::new(None, None, "test");
+        let mut backpressure = Backpressure::new(
+            OWN,
+            slot_dirs,
+            SpoolFull::Block,
+            &spool::Options::default(),
+            silent(),
+        );
         let full = CommitError::Full { used_bytes: 1, bytes_max: 1 };
-        (0..20).for_each(|_| pressure.note_refused(&full, Moment(0)));
-        assert_eq!(pressure.pause(), PAUSE_FULL_MAX);
+        (0..20).for_each(|_| backpressure.on_commit_failed(&full, Moment(0)));
+        assert_eq!(backpressure.pause(), PAUSE_FULL_MAX);
         let error = || CommitError::Io { action: "test", source: io::Error::other("no") };
-        (0..20).for_each(|_| pressure.note_refused(&error(), Moment(0)));
-        assert_eq!(pressure.pause(), PAUSE_ERROR_MAX);
-        pressure.note_committed();
-        assert_eq!(pressure.pause(), PAUSE_MIN);
+        (0..20).for_each(|_| backpressure.on_commit_failed(&error(), Moment(0)));
+        assert_eq!(backpressure.pause(), PAUSE_ERROR_MAX);
+        backpressure.on_committed();
+        assert_eq!(backpressure.pause(), PAUSE_MIN);
     }
 
     #[test]
@@ -244,19 +250,20 @@ mod tests {
         let (sender, told) = mpsc::channel();
         let callback = EventCallback::new(move |event| sender.send(event.clone()).unwrap());
         let notifier = Notifier::new(Some(callback), Arc::default());
-        let roots = Roots::new(None, None, "test");
+        let slot_dirs = SlotDirs::new(None, None, "test");
         let (policy, options) = (SpoolFull::DropOldest, spool::Options::default());
-        let mut pressure = Pressure::new(OWN, roots, policy, &options, notifier.clone());
+        let mut backpressure =
+            Backpressure::new(OWN, slot_dirs, policy, &options, notifier.clone());
         let start = Moment(1_000_000_000);
-        pressure.note_room(start);
+        backpressure.on_room(start);
         for turn in 0..10 {
             let now = start.after(ROOM_FOR / 2 * turn);
-            pressure.note_full(now);
-            pressure.note_room(now.after(ROOM_FOR / 4));
+            backpressure.on_full(now);
+            backpressure.on_room(now.after(ROOM_FOR / 4));
         }
         let last = start.after(ROOM_FOR / 2 * 9);
-        pressure.note_room(last.after(ROOM_FOR));
-        pressure.note_room(last.after(ROOM_FOR * 2));
+        backpressure.on_room(last.after(ROOM_FOR));
+        backpressure.on_room(last.after(ROOM_FOR * 2));
         notifier.start().unwrap();
         notifier.stop(Duration::from_secs(60));
         assert_eq!(told.try_iter().collect::<Vec<_>>(), [Event::SpoolFull, Event::SpoolHasRoom]);

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use crate::common::ids::InstanceId;
+use crate::primitives::ids::InstanceId;
 
 /// Name of the header of a record that reports a loss.
 pub(crate) const HEADER_NAME: &str = "logdrive.loss";

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::common::clock::Clock;
-use crate::common::loss::DropReason;
 use crate::pipeline;
-use crate::pipeline::intake::Unread;
+use crate::pipeline::source::Unread;
+use crate::primitives::clock::Clock;
+use crate::primitives::loss::DropReason;
 use crate::receiver::{Refusal, Stats};
 use crate::stats::ANSWER_SECONDS;
 use crate::stats::problem::{Problem, ProblemKind};
@@ -115,8 +115,8 @@ const OF_RECEIVERS: &[(Kind, Fold, &str, &str, &str)] = &[
 ];
 
 /// Returns a numeric or boolean statistic, or 0 if it is missing.
-fn number(figures: &Value, name: &str) -> f64 {
-    let value = &figures[name];
+fn number(snapshot: &Value, name: &str) -> f64 {
+    let value = &snapshot[name];
     value.as_f64().or_else(|| value.as_bool().map(|flag| f64::from(u8::from(flag)))).unwrap_or(0.0)
 }
 

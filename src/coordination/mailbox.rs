@@ -11,16 +11,16 @@ use std::thread::{self, Thread};
 
 use thiserror::Error;
 
-use crate::common::ids::InstanceId;
-use crate::common::loss::{Cause, Loss};
-use crate::links::losses::Losses;
-use crate::links::topic_loads::TopicLoads;
-use crate::slots::{Roots, Slot};
+use crate::coordination::losses::Losses;
+use crate::coordination::topic_loads::TopicLoads;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::loss::{Cause, Loss};
+use crate::slots::{Slot, SlotDirs};
 use crate::spool;
 use crate::sys::mutex::Mutex;
 
 /// An open spool to be delivered, with the slot that contains it.
-pub(crate) struct Source {
+pub(crate) struct SpoolHandle {
     pub reader: spool::Reader,
     /// Needed to remove the spool. `None` for the client's own spool while the batcher runs.
     pub writer: Option<spool::Writer>,
@@ -28,7 +28,7 @@ pub(crate) struct Source {
     pub slot: Slot,
 }
 
-impl Source {
+impl SpoolHandle {
     /// Takes the losses that indexing has found, and the number of corrupt ranges.
     pub(crate) fn take_losses(&mut self) -> (Vec<Loss>, u64) {
         let (mut losses, mut damages) = (Vec::from_iter(self.reader.take_adopted_losses()), 0);
@@ -44,7 +44,7 @@ impl Source {
     /// Removes the spool and its slot if every record is resolved, and returns whether it did.
     /// Otherwise they are left for the next process with this name.
     pub(crate) fn remove_drained(self) -> Result<bool, RemoveError> {
-        let Source { mut reader, writer, slot } = self;
+        let SpoolHandle { mut reader, writer, slot } = self;
         let Some(writer) = writer else {
             reader.take_home();
             return Ok(false);
@@ -67,21 +67,21 @@ pub(crate) enum RemoveError {
 }
 
 /// The slot's new location after the process has changed its user.
-pub(crate) struct Moved {
+pub(crate) struct SlotLocation {
     /// The directories in which to search for orphans from now on.
-    pub roots: Roots,
+    pub slot_dirs: SlotDirs,
     /// The path at which to create the new arena.
     pub arena_path: PathBuf,
 }
 
 /// The messages that the background threads of one destination leave for each other.
-pub(crate) struct Handover {
-    adopted: Mutex<Vec<Source>>,
+pub(crate) struct Mailbox {
+    adopted: Mutex<Vec<SpoolHandle>>,
     losses: Mutex<Losses>,
-    space_wanted: AtomicBool,
-    place_wanted: AtomicBool,
+    eviction_requested: AtomicBool,
+    slot_repair_requested: AtomicBool,
     /// The slot's new location, until the batcher takes it.
-    moved: Mutex<Option<Moved>>,
+    moved: Mutex<Option<SlotLocation>>,
     batcher_stops: AtomicBool,
     sender_stops: AtomicBool,
     adoption_done: AtomicBool,
@@ -116,14 +116,14 @@ pub(crate) struct Parking {
     pub(crate) wants_slot: bool,
 }
 
-impl Handover {
+impl Mailbox {
     /// `own` is the ID of the client's own instance, whose losses are tracked separately.
     pub(crate) fn new(own: InstanceId) -> Self {
         Self {
             adopted: Mutex::default(),
             losses: Mutex::new(Losses::new(own)),
-            space_wanted: AtomicBool::new(false),
-            place_wanted: AtomicBool::new(false),
+            eviction_requested: AtomicBool::new(false),
+            slot_repair_requested: AtomicBool::new(false),
             moved: Mutex::default(),
             batcher_stops: AtomicBool::new(false),
             sender_stops: AtomicBool::new(false),
@@ -172,7 +172,7 @@ impl Handover {
     }
 
     /// Hands an adopted spool to the sender.
-    pub(crate) fn give(&self, source: Source) {
+    pub(crate) fn give(&self, source: SpoolHandle) {
         // Relaxed: the count only enforces a limit. The lock publishes the spool.
         self.adopted_slots.fetch_add(1, Ordering::Relaxed);
         self.adopted.lock().push(source);
@@ -185,7 +185,7 @@ impl Handover {
     }
 
     /// Records that an adopted spool was removed or closed, which makes room to adopt another.
-    pub(crate) fn note_adopted_removed(&self) {
+    pub(crate) fn on_adopted_closed(&self) {
         // Relaxed: as in `give`.
         self.adopted_slots.fetch_sub(1, Ordering::Relaxed);
         self.wake_adopter();
@@ -234,46 +234,46 @@ impl Handover {
         self.overdraft_bytes.swap(0, Ordering::Relaxed)
     }
 
-    /// Whether [`Handover::take`] would return a spool.
+    /// Whether [`Mailbox::take`] would return a spool.
     pub(crate) fn has_adopted(&self) -> bool {
         !self.adopted.lock().is_empty()
     }
 
     /// Takes the spools that were adopted since the last call.
-    pub(crate) fn take(&self) -> Vec<Source> {
+    pub(crate) fn take(&self) -> Vec<SpoolHandle> {
         std::mem::take(&mut self.adopted.lock())
     }
 
     /// Asks the sender to evict batches, because the spool is full.
-    pub(crate) fn want_space(&self) {
-        // Release: pairs with `take_space_wanted`.
-        self.space_wanted.store(true, Ordering::Release);
+    pub(crate) fn request_eviction(&self) {
+        // Release: pairs with `take_eviction_request`.
+        self.eviction_requested.store(true, Ordering::Release);
     }
 
     /// Returns and clears the request for eviction.
-    pub(crate) fn take_space_wanted(&self) -> bool {
-        // AcqRel: pairs with `want_space`.
-        self.space_wanted.swap(false, Ordering::AcqRel)
+    pub(crate) fn take_eviction_request(&self) -> bool {
+        // AcqRel: pairs with `request_eviction`.
+        self.eviction_requested.swap(false, Ordering::AcqRel)
     }
 
     /// Asks the sender to recreate the slot's directories, which were deleted or moved.
-    pub(crate) fn want_place(&self) {
-        // Release: pairs with `take_place_wanted`.
-        self.place_wanted.store(true, Ordering::Release);
+    pub(crate) fn request_slot_repair(&self) {
+        // Release: pairs with `take_slot_repair_request`.
+        self.slot_repair_requested.store(true, Ordering::Release);
     }
 
     /// Returns and clears the request to recreate the slot's directories.
-    pub(crate) fn take_place_wanted(&self) -> bool {
-        // AcqRel: pairs with `want_place`.
-        self.place_wanted.swap(false, Ordering::AcqRel)
+    pub(crate) fn take_slot_repair_request(&self) -> bool {
+        // AcqRel: pairs with `request_slot_repair`.
+        self.slot_repair_requested.swap(false, Ordering::AcqRel)
     }
 
-    pub(crate) fn set_moved(&self, moved: Moved) {
+    pub(crate) fn set_moved(&self, moved: SlotLocation) {
         *self.moved.lock() = Some(moved);
     }
 
     /// Returns the slot's new location if it has moved since the last call.
-    pub(crate) fn take_moved(&self) -> Option<Moved> {
+    pub(crate) fn take_moved(&self) -> Option<SlotLocation> {
         self.moved.lock().take()
     }
 
