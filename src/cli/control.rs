@@ -147,6 +147,14 @@ fn rewrite(root: &Path, name: &str, keys: &[&str], added: &[Request]) -> io::Res
     if user != 0 && ![user, 0].contains(&owner) {
         return Err(io::Error::other(format!("it belongs to user {owner}; run as that user")));
     }
+    // Concurrent commands must not lose each other's requests.
+    let deadline = uptime::now() + ANSWER_TIMEOUT;
+    while !directory.try_lock() {
+        if uptime::now() >= deadline {
+            return Err(io::Error::other("another command is changing it; try again"));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
     // A damaged file is replaced.
     let author = if user == 0 { owner } else { user };
     let mut requests = active_requests(&root.join(name), author).unwrap_or_default();

@@ -287,13 +287,14 @@ impl Client {
     /// # Errors
     ///
     /// `DeadlineExceeded` if records remain. The next process with the same `name` delivers them.
-    /// `Io` if an additional destination has dropped records, which the returned statistics of the
-    /// main one would not show.
+    /// `Io` if the client has several destinations and any of them has dropped records. With one,
+    /// the returned statistics show the losses.
     pub fn close(self, deadline: Duration) -> Result<Snapshot, Error> {
         if !self.shared.core.fork_chain().stop(deadline) {
             return Err(self.overdue());
         }
-        for telemetry in self.all_telemetry().iter().skip(1) {
+        let destinations = self.all_telemetry();
+        for telemetry in destinations.iter().filter(|_| destinations.len() > 1) {
             let count = flush::dropped(&telemetry.read());
             if count > 0 {
                 let loss = format!("dropped {}", records(count));

@@ -21,6 +21,8 @@ const TRUNCATED: &[u8] = b"[truncated]";
 const OMITTED_NAME: &[u8] = b"_truncated";
 /// What is left for the other fields.
 const ROOM_BYTES: usize = BYTES_MAX - (FIELD_HEAD_BYTES + OMITTED_NAME.len() + TRUNCATED.len());
+/// The room that outer fields leave for inner ones, if those need it.
+const RESERVED_BYTES: usize = 512;
 
 /// The encoded fields of a context section, in order of precedence.
 #[derive(Clone, Copy, Debug, Default)]
@@ -152,7 +154,7 @@ pub(super) fn merge<'a>(
 }
 
 /// Replaces `out` with the fields of `outer` and `inner`. Each name keeps its first position and
-/// gets its last value.
+/// gets its last value. A span ID is dropped with the trace ID that it belongs to.
 ///
 /// The result respects [`BYTES_MAX`] and [`FIELDS_MAX`]. A value is replaced whole and never cut,
 /// because redaction may not recognize part of a secret.
@@ -161,11 +163,15 @@ fn combine(outer: Fields<'_>, inner: Fields<'_>, out: &mut Vec<u8>) {
     out.reserve((outer.0.len() + inner.0.len()).min(BYTES_MAX));
     let (mut count, mut has_omitted) = (0, false);
     for (name, field) in each(outer).chain(each(inner)) {
-        if has(Fields(out), name) {
+        let replacement = each(inner).filter(|(other, _)| *other == name).last();
+        let is_stale = name == b"span_id" && replacement.is_none() && has(inner, b"trace_id");
+        if is_stale || has(Fields(out), name) {
             continue;
         }
-        let replacement = each(inner).filter(|(other, _)| *other == name).last();
-        let (field, room) = (replacement.map_or(field, |it| it.1), ROOM_BYTES - out.len());
+        // Large outer values must not displace the inner ones, such as a trace ID.
+        let reserved = if replacement.is_none() { inner.0.len().min(RESERVED_BYTES) } else { 0 };
+        let room = ROOM_BYTES.saturating_sub(out.len() + reserved);
+        let field = replacement.map_or(field, |it| it.1);
         let truncated_bytes = FIELD_HEAD_BYTES + name.len() + TRUNCATED.len();
         if count == FIELDS_MAX || name == OMITTED_NAME || field.len().min(truncated_bytes) > room {
             has_omitted = true;

@@ -26,6 +26,11 @@ impl Directory {
         Ok(self.0.metadata()?.uid())
     }
 
+    /// Locks the directory until it is dropped. Returns `false` if another process has the lock.
+    pub(crate) fn try_lock(&self) -> bool {
+        !matches!(self.0.try_lock(), Err(std::fs::TryLockError::WouldBlock))
+    }
+
     /// Opens a subdirectory, which is created with mode 0700 if it is missing.
     pub(crate) fn subdirectory(&self, name: &str) -> io::Result<Self> {
         let name = CString::new(name)?;

@@ -206,6 +206,37 @@ fn sites_are_merged_over_clients_and_escaped() {
 }
 
 #[test]
+fn the_recorder_ships_for_a_fatal_after_an_error_storm_but_never_a_logger_that_is_off() {
+    let shop = Shop(Site::new());
+    let client = shop.open("level=info,wire=off&recorder=debug");
+    for _ in 0..30 {
+        client.debug("context");
+        client.error("failed");
+    }
+    for _ in 0..3 {
+        logdrive::debug!(client.named("wire"), "card {}", 4111);
+        client.named("wire").error("card");
+    }
+    client.debug("the cause");
+    client.fatal("giving up");
+    client.close(wait::PATIENCE).unwrap();
+    let log = shop.log();
+    assert!(log.contains("DEBUG the cause") && !log.contains("card"), "{log}");
+}
+
+#[test]
+fn a_change_fails_while_another_command_holds_the_lock() {
+    let shop = Shop(Site::new());
+    assert_eq!(shop.run("level", &["--reset"]).0, 1, "no process has the name");
+    let _client = shop.open("control=eager");
+    let directory = fs::File::open(shop.control_file().parent().unwrap()).unwrap();
+    directory.lock().unwrap();
+    let (code, output) = shop.run("level", &["debug"]);
+    assert!(code != 0 && output.contains("another command"), "{output}");
+    assert!(!shop.control_file().exists());
+}
+
+#[test]
 fn dump_ships_the_flight_recorder_once_to_the_destinations_that_follow_the_level() {
     let shop = Shop(Site::new());
     assert_eq!(shop.open("").close(wait::PATIENCE).map(|_| shop.run("dump", &[]).0), Ok(1));

@@ -85,6 +85,23 @@ fn one_that_is_down_and_full_affects_no_other_and_its_loss_is_reported() {
 }
 
 #[test]
+fn closing_fails_after_a_loss_of_the_main_destination_too() {
+    let (site, address) = (Site::new(), lasting_address());
+    let (rings, copy) = (site.ring_dir(), file(&site, "copy"));
+    let url = format!(
+        "receivers://{address}/t?ring.dir={}&ring.bytes_max=1MiB&ring.full=block&codec=none\
+         &ring.full_deadline=1m&spool.bytes_max=16MiB&backoff.max=100ms&warnings=false\
+         &destination.copy={copy}?level=fatal",
+        rings.display()
+    );
+    let (client, text) = (Client::open(&url).unwrap(), "x".repeat(8_000));
+    (0..3_000).for_each(|_| client.log(Severity::Warn, &text).unwrap());
+    let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
+    let error = client.close(PATIENCE).unwrap_err().to_string();
+    assert!(error.starts_with("destination main: dropped"), "{error}");
+}
+
+#[test]
 fn the_spool_of_a_removed_destination_is_reported_and_drained_only_by_name() {
     let (site, address) = (Site::new(), lasting_address());
     let options = format!("warnings=false&destination.audit=receivers://{address}/t?redact=pin");

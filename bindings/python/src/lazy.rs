@@ -289,6 +289,7 @@ impl LazyClient {
     pub(crate) fn flush_at_exit(&self, deadline: Duration) -> PyResult<()> {
         let Some(client) = self.client.get().filter(|_| !self.is_closed()) else { return Ok(()) };
         let end = self.clock.moment().after(deadline);
+        client.summarize_suppressed();
         let flushed = self.wait(client, deadline);
         if matches!(flushed, Ok(true)) {
             client.recover_at_exit(end.since(self.clock.moment()).min(self.close_deadline));

@@ -202,6 +202,26 @@ assert client.flush(60)
     receiver.verified()
 
 
+def test_a_short_lived_child_reports_what_the_rate_limit_suppressed(programs, receiver):
+    source = """
+import logdrive, logging, multiprocessing, sys
+
+def work():
+    for number in range(5):
+        logging.error("job %d", number)
+
+logging.getLogger().addHandler(logdrive.Handler(sys.argv[1] + "&site.rate_max=1/s"))
+child = multiprocessing.get_context("fork").Process(target=work)
+child.start()
+child.join()
+"""
+    programs.run(source, receiver.url())
+    messages = receiver.messages()
+    counts = [int(it.split("suppressed ")[1].split()[0]) for it in messages if "suppressed" in it]
+    assert counts
+    assert sum(counts) + len(messages) - len(counts) == 5
+
+
 @pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
 def test_children_of_multiprocessing(programs, receiver, method):
     """With the client as a global, and as an argument, which is pickled where the method needs

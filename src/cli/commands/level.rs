@@ -57,8 +57,12 @@ fn duration(text: &str) -> Result<Duration, &'static str> {
     config::parse_duration(text).filter(is_in_range).ok_or("use 2s to 168h, with a unit")
 }
 
-fn rate(text: &str) -> Result<String, config::ConfigError> {
-    Config::new().set(RATE_MAX, text).map(|()| text.split_whitespace().collect())
+fn rate(text: &str) -> Result<String, String> {
+    if text.trim().starts_with('0') {
+        return Err("use at least 1/s, or off to lift the limit".to_owned());
+    }
+    Config::new().set(RATE_MAX, text).map_err(|error| error.to_string())?;
+    Ok(text.split_whitespace().collect())
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
@@ -71,6 +75,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let requests = Vec::from_iter(values.into_iter().filter_map(|(key, value)| {
         Some(Request { key: key.to_owned(), from, until: from + arguments.duration, value: value? })
     }));
+    let had_changes = arguments.reset && application.requests().is_ok_and(|it| !it.is_empty());
     if arguments.reset {
         application.replace(&[LEVEL, RATE_MAX], &[])?;
     } else if !requests.is_empty() {
@@ -92,7 +97,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let has_failed = has(|answer| matches!(answer, Answer::Refused(_) | Answer::Missing));
     let is_good = match (requests.is_empty(), arguments.reset) {
         (false, _) => !has_failed && has(|answer| *answer == Answer::Confirmed),
-        (true, true) => !has_failed,
+        (true, true) => !has_failed && (had_changes || !answers.is_empty()),
         (true, false) => !answers.is_empty(),
     };
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })

@@ -38,6 +38,7 @@ pub struct Thresholds {
     /// Nothing below this reaches a destination unless the flight recorder ships it.
     shipped: Threshold,
     has_recorder: bool,
+    /// Whether each call must be routed before it is recorded, as when a rule says `off`.
     is_indirect: bool,
 }
 
@@ -327,7 +328,7 @@ impl Levels {
             let shipped = own.min(overridden).min(self.floor);
             let (lowest, has_recorder) = (shipped.min(self.recorder), self.has_recorder());
             let direct = if self.is_indirect || is_limited { Threshold::OFF } else { highest };
-            let is_indirect = self.is_indirect;
+            let is_indirect = self.is_indirect || highest == Threshold::OFF;
             let thresholds =
                 Thresholds { lowest, direct, overridden, shipped, has_recorder, is_indirect };
             // SeqCst: as above.

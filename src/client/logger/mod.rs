@@ -407,6 +407,14 @@ impl Logger {
         self.core.fork_chain.process().map_or(0, |process| process.registry().suppressed())
     }
 
+    /// Logs the summaries of the rate limit now, for a binding whose process exits without closing.
+    #[doc(hidden)]
+    pub fn summarize_suppressed(&self) {
+        if let Some(process) = self.core.fork_chain.process() {
+            process.registry().summarize_suppressed(true);
+        }
+    }
+
     /// Returns the logger's stream, for sources that bypass log calls.
     #[doc(hidden)]
     pub fn stream_id(&self) -> StreamId {

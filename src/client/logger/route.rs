@@ -38,9 +38,11 @@ impl Logger {
     #[inline(always)]
     pub(in crate::client) fn route_site(&self, severity: Severity, id: SiteId) -> Option<Route> {
         let hash = label::mix(0, id.to_bits());
-        let is_enabled = self.core.levels.always_enables(severity)
-            || self.enables(severity, hash, &|| Label::of_id(id).origin);
-        self.route_by_level(severity, is_enabled)
+        let enables = |severity| {
+            self.core.levels.always_enables(severity)
+                || self.enables(severity, hash, &|| Label::of_id(id).origin)
+        };
+        self.route_by_level(severity, enables)
             .filter(|it| it.stream.is_recorded() || self.is_within_rate(hash, &|| Label::of_id(id)))
             .inspect(|route| self.dump_if_error(*route))
     }
@@ -61,7 +63,7 @@ impl Logger {
 
     #[inline(never)]
     fn route_labelled(&self, severity: Severity, label: Label<'_>) -> Option<Route> {
-        self.route_by_level(severity, self.directives_enable(severity, label.origin)).filter(
+        self.route_by_level(severity, |it| self.directives_enable(it, label.origin)).filter(
             |route| {
                 route.stream.is_recorded()
                     || !label.is_site()
@@ -70,15 +72,20 @@ impl Logger {
         )
     }
 
-    /// `is_enabled` says whether the level directives enable the call.
+    /// `enables` says whether the level directives enable a severity for the call's origin.
     #[inline(always)]
-    fn route_by_level(&self, severity: Severity, is_enabled: bool) -> Option<Route> {
-        let stream = match is_enabled {
+    fn route_by_level(
+        &self,
+        severity: Severity,
+        enables: impl Fn(Severity) -> bool,
+    ) -> Option<Route> {
+        let stream = match enables(severity) {
             true => self.stream,
             false if self.core.levels.floor.allows(severity) => {
                 StreamId(self.stream.0 | StreamId::BELOW_LEVEL)
             }
-            false if self.core.levels.recorder.allows(severity) => {
+            // An origin that is off is not recorded either.
+            false if self.core.levels.recorder.allows(severity) && enables(Severity::Fatal) => {
                 StreamId(self.stream.0 | StreamId::RECORDED)
             }
             false => return None,
@@ -94,7 +101,7 @@ impl Logger {
             && self.core.levels.has_recorder()
             && let Some(process) = self.core.fork_chain.process()
         {
-            process.registry().dump_thread();
+            process.registry().dump_thread(severity);
         }
     }
 

@@ -34,12 +34,14 @@ impl Producer {
     }
 
     /// Has the buffer's records shipped once this producer is dropped. Returns `false`, having done
-    /// nothing, if there are none, a claim is open, or the rate limit is reached.
-    pub(in crate::ring) fn dump_on_drop(&mut self) -> bool {
+    /// nothing, if there are none, a claim is open, or the rate limit is reached. A FATAL record
+    /// is exempt from the limit, because it may be the last.
+    pub(in crate::ring) fn dump_on_drop(&mut self, cause: Severity) -> bool {
         let (recorder, is_open) = (self.arena.recorder(), self.open.is_some());
         let Some(recording) = &mut self.recording else { return false };
-        recording.is_dumped =
-            !is_open && recorder.buffer(recording.buffer).has_records() && recorder.take_dump();
+        recording.is_dumped = !is_open
+            && recorder.buffer(recording.buffer).has_records()
+            && (cause == Severity::Fatal || recorder.take_dump());
         recording.is_dumped
     }
 

@@ -131,7 +131,7 @@ fn buffers_are_reused_only_after_their_commit() {
     let mut all = Vec::from_iter(std::iter::from_fn(|| Producer::claim_buffer(arena.clone())));
     assert_eq!(all.len(), BUFFERS_MIN);
     push(&mut all[0], 1);
-    assert!(all.remove(0).dump_on_drop());
+    assert!(all.remove(0).dump_on_drop(crate::Severity::Error));
     let (ticks, positions) = drain(&mut consumer);
     consumer.reclaim_closed();
     assert!(ticks == [1] && Producer::claim_buffer(arena.clone()).is_none());

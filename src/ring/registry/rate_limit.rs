@@ -12,8 +12,12 @@ use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Record, SUPPRESSED_NAME, Severity, Structured};
 use crate::sys::intern::Interner;
 
-/// The number of call sites that can be limited. Further sites are not limited.
+/// The most sites that are limited within two windows. Further ones are not.
 const BUCKETS: usize = 8192;
+/// A site is named only when it exceeds the limit, so that one-off templates use no name.
+const UNNAMED: u32 = 0;
+/// Marks calls that have neither a location nor a template.
+const UNLIMITED: u32 = u32::MAX;
 const WINDOW_NANOS: u64 = 1_000_000_000;
 const PROBES_MAX: usize = 32;
 /// The most bytes of the name of a site in a summary.
@@ -24,13 +28,13 @@ static NAMES: Interner<16_384> = Interner::new();
 
 #[derive(Default)]
 struct Bucket {
-    /// The site's hash, or 0 while the bucket is free. Buckets are never freed.
+    /// 0 while the bucket is free. It is freed after a window without calls.
     key: AtomicU64,
     /// The calls in the current window that were admitted, or a few more.
     calls: AtomicU64,
     /// Suppressed calls that are not yet in a summary.
     unreported: AtomicU64,
-    /// The index in [`NAMES`] plus 1, or 0 if the calls are not limited.
+    /// [`UNNAMED`], [`UNLIMITED`], or the index in [`NAMES`] plus 1.
     name: AtomicU32,
 }
 
@@ -68,34 +72,41 @@ impl RateLimiter {
         let (first, key) = (&self.buckets[(key >> 32) as usize % BUCKETS], key | 1);
         // Relaxed: counters. `NAMES` publishes its own entries.
         let is_first = first.key.load(Ordering::Relaxed) == key;
-        let Some(bucket) = is_first.then_some(first).or_else(|| self.find(key, label)) else {
+        let Some(bucket) = is_first.then_some(first).or_else(|| self.find(key)) else {
             return true;
         };
         // Relaxed: as above.
-        let is_admitted = bucket.name.load(Ordering::Relaxed) == 0
-            || bucket.calls.load(Ordering::Relaxed) < rate_max
-                && bucket.calls.fetch_add(1, Ordering::Relaxed) < rate_max;
-        if !is_admitted {
+        if bucket.calls.load(Ordering::Relaxed) < rate_max
+            && bucket.calls.fetch_add(1, Ordering::Relaxed) < rate_max
+        {
+            return true;
+        }
+        // Relaxed: as above.
+        let mut name = bucket.name.load(Ordering::Relaxed);
+        if name == UNNAMED {
+            name = intern_name(&label());
+            // Relaxed: as above.
+            bucket.name.store(name, Ordering::Relaxed);
+        }
+        if name != UNLIMITED {
             // Relaxed: as above.
             bucket.unreported.fetch_add(1, Ordering::Relaxed);
         }
-        is_admitted
+        name == UNLIMITED
     }
 
+    /// Returns the bucket of `key`, which takes a free one if it has none.
     #[cold]
-    fn find<'a>(&self, key: u64, label: &dyn Fn() -> Label<'a>) -> Option<&Bucket> {
+    fn find(&self, key: u64) -> Option<&Bucket> {
         let probes = (0..PROBES_MAX).map(|at| &self.buckets[((key >> 32) as usize + at) % BUCKETS]);
-        for bucket in probes {
-            let claim = |old: u64| (old == 0).then_some(key);
+        // Relaxed: see `admits`.
+        let is_own = |bucket: &&Bucket| bucket.key.load(Ordering::Relaxed) == key;
+        let take = |bucket: &&Bucket| {
+            let claim = |old: u64| (old == 0 || old == key).then_some(key);
             // Relaxed: see `admits`.
-            match bucket.key.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim) {
-                Ok(_) => bucket.name.store(intern_name(&label()), Ordering::Relaxed),
-                Err(other) if other != key => continue,
-                Err(_) => {}
-            }
-            return Some(bucket);
-        }
-        None
+            bucket.key.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim).is_ok()
+        };
+        probes.clone().find(is_own).or_else(|| probes.clone().find(take))
     }
 
     /// The number of calls that were suppressed so far.
@@ -114,11 +125,17 @@ impl RateLimiter {
     ) {
         for bucket in &self.buckets {
             // Relaxed: see `admits`.
-            let Some(name) = bucket.name.load(Ordering::Relaxed).checked_sub(1) else { continue };
-            bucket.calls.store(0, Ordering::Relaxed);
+            let calls = bucket.calls.swap(0, Ordering::Relaxed);
             let count = bucket.unreported.swap(0, Ordering::Relaxed);
-            if count > 0 {
-                let name = NAMES.get(name as u16).unwrap_or_default();
+            if calls == 0 && count == 0 {
+                // A call that races with this is admitted, or summarized under another name.
+                // Relaxed: see `admits`.
+                bucket.name.store(UNNAMED, Ordering::Relaxed);
+                bucket.key.store(0, Ordering::Relaxed);
+            } else if count > 0 {
+                // Relaxed: see `admits`.
+                let index = u16::try_from(bucket.name.load(Ordering::Relaxed).wrapping_sub(1));
+                let name = index.ok().and_then(|it| NAMES.get(it)).unwrap_or(b"an unnamed site");
                 let is_logged = summarize(name, count, ticks, log);
                 let counter = if is_logged { &self.reported } else { &bucket.unreported };
                 // Relaxed: a counter.
@@ -129,7 +146,11 @@ impl RateLimiter {
 }
 
 /// Returns the value for [`Bucket::name`].
+#[cold]
 fn intern_name(label: &Label<'_>) -> u32 {
+    if !label.is_site() {
+        return UNLIMITED;
+    }
     let mut buffer = [0; NAME_BYTES_MAX];
     let mut rest = &mut buffer[..];
     let (file, mut digits) = (label.origin.file, itoa::Buffer::new());
@@ -143,8 +164,7 @@ fn intern_name(label: &Label<'_>) -> u32 {
     };
     let _truncated = pieces.iter().try_for_each(|piece| rest.write_all(piece));
     let length = NAME_BYTES_MAX - rest.len();
-    let index = label.is_site().then(|| NAMES.intern(&buffer[..length])).flatten();
-    index.map_or(0, |index| u32::from(index) + 1)
+    NAMES.intern(&buffer[..length]).map_or(UNLIMITED - 1, |index| u32::from(index) + 1)
 }
 
 fn summarize(
@@ -174,6 +194,16 @@ mod tests {
         let is_due = |millis: &u64| limiter.is_due(Moment(millis * 1_000_000));
         let times = [999, 1090, 1100, 2000, 5500, 5600, 6000];
         assert_eq!(Vec::from_iter(times.into_iter().filter(is_due)), [1090, 2000, 5500, 6000]);
+    }
+
+    #[test]
+    fn one_off_sites_make_way_for_a_busy_one() {
+        let limiter = RateLimiter::new(Moment(0));
+        let label = || Label { template: b"late", ..Label::default() };
+        let rng = &mut fastrand::Rng::with_seed(1);
+        assert!((0..8 * BUCKETS).all(|_| limiter.admits(1, rng.u64(..), &label)));
+        (0..2).for_each(|_| limiter.end_window(0, &mut |_| unreachable!()));
+        assert_eq!([(); 3].map(|()| limiter.admits(1, 7, &label)), [true, false, false]);
     }
 
     #[test]

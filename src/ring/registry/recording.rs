@@ -5,6 +5,7 @@
 
 use std::sync::atomic::{Ordering, compiler_fence};
 
+use crate::record::Severity;
 use crate::ring::producer::Producer;
 use crate::ring::registry::{Call, Registry, SharedRingUser, THREAD_RINGS, ThreadRing};
 use crate::sys::{cancel, errno};
@@ -49,8 +50,8 @@ impl Registry {
 
     /// Has the records in the calling thread's buffer shipped. Its next call takes another buffer.
     #[cold]
-    pub(crate) fn dump_thread(&self) {
-        self.with_buffer(&mut Producer::dump_on_drop, true);
+    pub(crate) fn dump_thread(&self, cause: Severity) {
+        self.with_buffer(&mut |producer| producer.dump_on_drop(cause), true);
     }
 
     /// Returns the result of `call`, or `false` if the thread has no buffer. With `leaves`, the

@@ -161,6 +161,16 @@ fn trace_ids_are_hexadecimal_and_invalid_ones_are_omitted() {
 }
 
 #[test]
+fn an_inner_trace_replaces_the_outer_span_and_finds_room() {
+    let client = open("format=text");
+    let _large = field("body", "x".repeat(4050)).enter();
+    let _outer = Context::new().with_trace([1; 16], [2; 8]).enter();
+    let _inner = Context::new().with_trace([3; 16], [0; 8]).enter();
+    client.info("");
+    assert_eq!(attributes(&client), [format!("body=[truncated] trace_id={}", "03".repeat(16))]);
+}
+
+#[test]
 fn the_thread_is_added_only_for_clients_that_ask() {
     let (with, without) = (open("record.thread=true"), open("format=text"));
     let id = std::thread::scope(|threads| {
