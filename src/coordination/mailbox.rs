@@ -44,7 +44,11 @@ impl SpoolHandle {
     /// Removes the spool and its slot if every record is resolved, and returns whether it did.
     /// Otherwise they are left for the next process with this name.
     pub(crate) fn remove_drained(self) -> Result<bool, RemoveError> {
-        let SpoolHandle { mut reader, writer, slot } = self;
+        let SpoolHandle { mut reader, writer, mut slot } = self;
+        if !reader.is_drained() && reader.has_missing_files() {
+            slot.maintain();
+            reader.find_lost_names();
+        }
         let Some(writer) = writer else {
             reader.take_home();
             return Ok(false);

@@ -191,7 +191,7 @@ impl Pipeline {
         for name in SlotDirs::of(&main.settings).removed_destinations(&settings) {
             let message = format!(
                 "a destination that is no longer configured may have undelivered records; restore \
-                 it, or run `logdrive drain --name {name}`"
+                 it, or run `logdrive drain DIR --to URL --name {name}`"
             );
             warnings.add(WarningKind::Undelivered, message);
         }

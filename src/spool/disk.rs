@@ -29,6 +29,10 @@ pub(crate) trait Disk: Debug + Send + std::marker::Sync {
     /// Returns the available space on the file system of `path`.
     fn free_bytes(&self, path: &Path) -> io::Result<u64>;
     fn exists(&self, path: &Path) -> io::Result<bool>;
+    /// Whether `path` is known not to exist. Other errors, such as a failing disk, prove nothing.
+    fn is_missing(&self, path: &Path) -> bool {
+        self.exists(path).map_or_else(|it| it.kind() == io::ErrorKind::NotADirectory, |it| !it)
+    }
     /// Renames `from`, replacing any file at `to`.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     fn remove(&self, path: &Path) -> io::Result<()>;

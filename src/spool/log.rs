@@ -555,11 +555,7 @@ impl SegmentLog {
         if is_settled || status.is_memory_mode() || !self.directory.exists() {
             return;
         }
-        if !self.directory.has(LEDGER_FILE) {
-            // The writer takes a missing ledger as a sign that the files were removed.
-            let stored = self.store_ledger(&self.ledger.clone());
-            self.record_error("store the ledger in", stored);
-        }
+        self.restore_ledger();
         if !self.tracked.iter().any(needs_relocation) && status.memory_bytes() == 0 {
             self.handled_failures = failures;
             let released_through =
@@ -577,10 +573,27 @@ impl SegmentLog {
         }
     }
 
+    /// The writer takes a missing ledger as a sign that the files were removed.
+    fn restore_ledger(&mut self) {
+        if !self.directory.has(LEDGER_FILE) {
+            let stored = self.store_ledger(&self.ledger.clone());
+            self.record_error("store the ledger in", stored);
+        }
+    }
+
+    /// Whether the file of an open segment was removed while its records are still needed.
+    pub(super) fn is_file_missing(&self, tracked: &SegmentState) -> bool {
+        let segment = tracked.segment().filter(|_| !tracked.is_releasable());
+        segment.is_some_and(|segment| segment.is_file_missing(&*self.directory.disk))
+    }
+
     /// Copies every segment that needs a new file. The writer must be gone.
     pub(super) fn relocate_all(&mut self) {
         self.receive();
         self.release();
+        if self.tracked.iter().any(needs_relocation) && self.directory.exists() {
+            self.restore_ledger();
+        }
         for at in 0..self.tracked.len() {
             if needs_relocation(&self.tracked[at]) {
                 self.relocate(at);

@@ -980,6 +980,12 @@ impl Reader {
         self.log.find_lost_names();
     }
 
+    /// Whether files with unresolved records were removed, and have not been replaced yet.
+    pub(crate) fn has_missing_files(&mut self) -> bool {
+        self.log.receive();
+        self.log.tracked.iter().any(|tracked| self.log.is_file_missing(tracked))
+    }
+
     /// Continues in `dir` because the old directory is no longer accessible.
     pub fn move_to(&mut self, dir: &Path, why: &str) {
         self.log.move_to(dir, why);
@@ -989,9 +995,10 @@ impl Reader {
     /// records that remain only in memory. Call it last, after dropping the writer.
     pub fn take_home(&mut self) {
         self.log.relocate_all();
-        if self.log.shared.disk_status().memory_bytes() > 0 {
+        if self.log.shared.disk_status().memory_bytes() > 0 || self.has_missing_files() {
             while self.index() {}
-            let lost = self.log.tracked.iter().filter(|tracked| tracked.is_memory_only());
+            let lost = self.log.tracked.iter();
+            let lost = lost.filter(|it| it.is_memory_only() || self.log.is_file_missing(it));
             let lost = lost.map(|it| it.unresolved.records.saturating_sub(it.partial.records()));
             self.log.shared.disk_status().set_lost_at_close(lost.sum());
         }

@@ -196,10 +196,13 @@ impl Segment {
 
     /// Marks the segment for relocation if its file was removed, since recovery could not find it.
     pub(crate) fn check_file_exists(&self, disk: &dyn Disk) {
-        let newest = self.newest_copy();
-        if newest.path.as_ref().is_some_and(|path| matches!(disk.exists(path), Ok(false))) {
-            newest.mark_failed();
+        if self.is_file_missing(disk) {
+            self.mark_failed();
         }
+    }
+
+    pub(crate) fn is_file_missing(&self, disk: &dyn Disk) -> bool {
+        self.newest_copy().path.as_ref().is_some_and(|path| disk.is_missing(path))
     }
 
     /// Marks the segment for relocation. Its mapping stays readable.

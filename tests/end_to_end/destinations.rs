@@ -85,6 +85,17 @@ fn one_that_is_down_and_full_affects_no_other_and_its_loss_is_reported() {
 }
 
 #[test]
+fn a_logger_that_is_off_reaches_no_destination() {
+    let site = Site::new();
+    let options = format!("level=warn,wire=off&destination.b={}?level=info", file(&site, "b"));
+    let client = Client::open(&url(&site, &options)).unwrap();
+    client.named("wire").error("secret");
+    client.info("public");
+    client.close(PATIENCE).unwrap();
+    assert_eq!(lines(&site, "b"), ["INFO public"]);
+}
+
+#[test]
 fn closing_fails_after_a_loss_of_the_main_destination_too() {
     let (site, address) = (Site::new(), lasting_address());
     let (rings, copy) = (site.ring_dir(), file(&site, "copy"));
@@ -112,7 +123,7 @@ fn the_spool_of_a_removed_destination_is_reported_and_drained_only_by_name() {
     let (client, warnings) = open_with_warnings(&url(&site, ""));
     client.close(PATIENCE).unwrap();
     let warning = warnings.try_recv().unwrap();
-    assert!(warning.message.ends_with("`logdrive drain --name shop-audit`"), "{warning}");
+    assert!(warning.message.ends_with("--name shop-audit`"), "{warning}");
     let (dirs, to) = ([site.ring_dir()], file(&site, "drained"));
     let rings = format!("ring.dir={}", site.memory_file("other").display());
     assert_eq!(site::run("drain", &dirs, &["--to", &to, "--set", &rings]).0, Some(1));

@@ -44,6 +44,30 @@ fn a_state_directory_that_is_removed_in_use_is_made_anew_with_all_that_waits() {
 }
 
 #[test]
+fn deleted_segments_are_restored_while_running_and_at_close() {
+    for closes_at_once in [false, true] {
+        let (site, address) = (Site::new(), lasting_address());
+        let url = site.url(&[address], "name=cleaned&warnings=false");
+        let client = Client::open(&url).unwrap();
+        client.info("kept");
+        wait::until("it is in a file", || client.stats().sender.stored_bytes > 0);
+        let segments = || {
+            let files = site.files_left().into_iter();
+            Vec::from_iter(files.filter(|path| path.extension().is_some_and(|it| it == "seg")))
+        };
+        segments().iter().for_each(|path| fs::remove_file(path).unwrap());
+        if !closes_at_once {
+            wait::until("it is restored", || client.stats().spool_segments_rehomed > 0);
+        }
+        assert!(client.close(std::time::Duration::ZERO).is_err());
+        let dirs = [site.receiver_dir(0)];
+        let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
+        site.drain(&url);
+        assert_same_lines(&cat_lines(&dirs), &[b"kept".to_vec()]);
+    }
+}
+
+#[test]
 fn the_application_is_told_when_less_survives_and_the_figures_when_it_is_over() {
     let site = Site::new();
     let (sender, told) = mpsc::channel();

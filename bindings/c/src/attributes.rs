@@ -11,6 +11,9 @@ use logdrive_core::{Code, Context, Logger, Severity};
 
 use crate::{arguments, codes};
 
+/// A longer name of a context field is cut.
+const CONTEXT_NAME_BYTES_MAX: u64 = 1024;
+
 /// A key-value pair of a record. Zero-initialize it, or use the constructors in logdrive_macros.h.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -129,7 +132,10 @@ impl Passed {
             // SAFETY: promised by the caller.
             unsafe {
                 let attribute = self.get(at)?;
-                attribute.write(name(attribute.name, attribute.name_length)?, true, &mut fields)?;
+                // A name may come from a request, so a bad one is repaired.
+                let length = attribute.name_length.min(CONTEXT_NAME_BYTES_MAX) as usize;
+                let name = String::from_utf8_lossy(arguments::bytes(attribute.name, length)?);
+                attribute.write(if name.is_empty() { "_" } else { &name }, true, &mut fields)?;
             }
         }
         Ok(Context::from_fields(fields.fields()))

@@ -40,6 +40,8 @@ pub(crate) struct Child {
     handle: usize,
     /// The handle of the client.
     pub(crate) client: usize,
+    /// The handle of its stream's own logger.
+    pub(crate) root: usize,
     pub(crate) logger: Logger,
 }
 
@@ -57,7 +59,7 @@ pub(crate) fn exists(handle: usize) -> bool {
     slot(handle).handle.load(Ordering::Relaxed) == handle
 }
 
-pub(crate) fn add(client: usize, logger: Logger) -> Result<usize, Code> {
+pub(crate) fn add(client: usize, root: usize, logger: Logger) -> Result<usize, Code> {
     for _ in 0..SLOTS.len() {
         // Relaxed: only uniqueness matters.
         let serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
@@ -65,7 +67,7 @@ pub(crate) fn add(client: usize, logger: Logger) -> Result<usize, Code> {
         let slot = slot(handle);
         // Acquire: pairs with `remove`, which has emptied the slot.
         if slot.handle.compare_exchange(0, handle, Ordering::Acquire, Ordering::Relaxed).is_ok() {
-            slot.child.store(Some(Arc::new(Child { handle, client, logger })));
+            slot.child.store(Some(Arc::new(Child { handle, client, root, logger })));
             return Ok(handle);
         }
     }

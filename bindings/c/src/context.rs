@@ -13,7 +13,8 @@ use crate::handles::{self, LoggerHandle};
 ///
 /// Its records have the attribute `logger`. Names nest: "pool" below "db" is "db.pool". The child
 /// is valid until logdrive_logger_free or until the client is closed, even if its parent is freed.
-/// On failure, `*child` is NULL; LOGDRIVE_IO means that LOGDRIVE_CHILD_LOGGERS_MAX exist.
+/// On failure, `*child` is the stream's own logger, so that its records lack the context but are
+/// not lost. LOGDRIVE_IO means that LOGDRIVE_CHILD_LOGGERS_MAX exist.
 ///
 /// # Safety
 /// `name` is NUL-terminated; `child` is writable.
@@ -26,9 +27,10 @@ pub unsafe extern "C" fn logdrive_logger_named(
     guard::blocking(|| {
         // SAFETY: promised by the caller.
         unsafe {
-            arguments::store(child, std::ptr::null_mut())?;
-            let name = arguments::c_text(name, "name").map_err(|error| error.code())?;
-            arguments::store(child, handles::add_child(parent, &|logger| logger.named(name))?)
+            arguments::store(child, handles::root_of(parent))?;
+            let name = arguments::c_bytes(name, "name").map_err(|error| error.code())?;
+            let name = String::from_utf8_lossy(name);
+            arguments::store(child, handles::add_child(parent, &|logger| logger.named(&name))?)
         }
     })
 }
@@ -50,7 +52,7 @@ pub unsafe extern "C" fn logdrive_logger_with(
     guard::blocking(|| {
         // SAFETY: promised by the caller.
         unsafe {
-            arguments::store(child, std::ptr::null_mut())?;
+            arguments::store(child, handles::root_of(parent))?;
             let context = Passed::members(attributes, count as u64).to_context()?;
             arguments::store(child, handles::add_child(parent, &|logger| logger.with(&context))?)
         }

@@ -226,11 +226,21 @@ pub(crate) fn add_child(
     parent: *const LoggerHandle,
     derive: &dyn Fn(&Logger) -> Logger,
 ) -> Result<*mut LoggerHandle, Code> {
+    let root = root_of(parent).addr();
     let (client, parent) = find_logger(&Table::now(), parent.addr())?;
-    let handle = children::add(client, derive(&parent))?;
+    let handle = children::add(client, root, derive(&parent))?;
     // A concurrent close may have missed the child.
     Table::now().find(client).inspect_err(|_| _ = children::remove(handle))?;
     Ok(std::ptr::without_provenance_mut(handle))
+}
+
+/// Returns the stream's logger that a child logger derives from, or else the handle itself.
+pub(crate) fn root_of(handle: *const LoggerHandle) -> *mut LoggerHandle {
+    let root = match children::is_child(handle.addr()) {
+        true => children::get(handle.addr()).map_or(0, |child| child.root),
+        false => handle.addr(),
+    };
+    std::ptr::without_provenance_mut(root)
 }
 
 pub(crate) fn remove_child(handle: *const LoggerHandle) -> Result<(), Code> {

@@ -81,11 +81,12 @@ impl Logger {
     ) -> Option<Route> {
         let stream = match enables(severity) {
             true => self.stream,
+            // An origin that is off reaches neither another destination nor the recorder.
+            false if !enables(Severity::Fatal) => return None,
             false if self.core.levels.floor.allows(severity) => {
                 StreamId(self.stream.0 | StreamId::BELOW_LEVEL)
             }
-            // An origin that is off is not recorded either.
-            false if self.core.levels.recorder.allows(severity) && enables(Severity::Fatal) => {
+            false if self.core.levels.recorder.allows(severity) => {
                 StreamId(self.stream.0 | StreamId::RECORDED)
             }
             false => return None,

@@ -18,7 +18,7 @@ use crate::spool::disk::Directory;
 use crate::spool::disk_status::DiskStatus;
 use crate::spool::format::{Address, DATA_START};
 use crate::spool::ledger::LEDGER_FILE;
-use crate::spool::segment::{Activated, FreeSegment};
+use crate::spool::segment::{Activated, FreeSegment, segment_name};
 use crate::spool::shared::SharedState;
 use crate::spool::store::StoreKind;
 use crate::spool::types::{CommitError, Committed, Group, Headroom, Options, SpoolError, Sync};
@@ -164,9 +164,12 @@ impl Writer {
 
     /// Whether its files were removed or moved, so that recovery would not find them.
     pub fn has_lost_its_files(&self) -> bool {
-        let ledger = self.directory.path.join(LEDGER_FILE);
-        let is_memory_mode = self.shared.disk_status().is_memory_mode();
-        !is_memory_mode && matches!(self.directory.disk.exists(&ledger), Ok(false))
+        let is_missing =
+            |name: &str| self.directory.disk.is_missing(&self.directory.path.join(name));
+        let active = self.active.as_ref().filter(|it| !it.is_memory && !it.has_failed());
+        !self.shared.disk_status().is_memory_mode()
+            && (is_missing(LEDGER_FILE)
+                || active.is_some_and(|it| is_missing(&segment_name(it.number))))
     }
 
     pub(super) fn directory(&self) -> &Directory {

@@ -30,7 +30,10 @@ static void check_handles(void) {
   CHECK_CODE(logdrive_stream(other, NULL, &root), LOGDRIVE_OK);
   CHECK_CODE(logdrive_logger_named(root, NULL, &child), LOGDRIVE_INVALID_ARGUMENT);
   CHECK_CODE(logdrive_logger_named(NULL, "a", &child), LOGDRIVE_INVALID_ARGUMENT);
-  CHECK_CODE(logdrive_logger_with(root, &nameless, 1, &child), LOGDRIVE_INVALID_ARGUMENT);
+  CHECK_CODE(logdrive_logger_with(root, &nameless, 1, &child), LOGDRIVE_OK);
+  CHECK_CODE(logdrive_logger_free(child), LOGDRIVE_OK);
+  CHECK_CODE(logdrive_logger_named(root, "caf\xe9", &child), LOGDRIVE_OK);
+  CHECK_CODE(logdrive_logger_free(child), LOGDRIVE_OK);
   CHECK_CODE(logdrive_logger_free(root), LOGDRIVE_INVALID_ARGUMENT);
   CHECK_CODE(logdrive_scope_enter(NULL, 1, &scope), LOGDRIVE_INVALID_ARGUMENT);
   CHECK_CODE(logdrive_scope_exit(scope), LOGDRIVE_OK);
@@ -38,7 +41,8 @@ static void check_handles(void) {
   for (int at = 0; at < LOGDRIVE_CHILD_LOGGERS_MAX; ++at) {
     CHECK_CODE(logdrive_logger_with(root, NULL, 0, &children[at]), LOGDRIVE_OK);
   }
-  CHECK_CODE(logdrive_logger_with(root, NULL, 0, &child), LOGDRIVE_IO);
+  CHECK_CODE(logdrive_logger_with(children[0], NULL, 0, &child), LOGDRIVE_IO);
+  CHECK(child == root);
   CHECK_CODE(logdrive_logger_free(children[5]), LOGDRIVE_OK);
   CHECK_CODE(logdrive_logger_with(root, NULL, 0, &child), LOGDRIVE_OK);
   CHECK_CODE(logdrive_logger_free(children[5]), LOGDRIVE_CLOSED);
