@@ -114,6 +114,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         own = getattr(self, "_own", None)
         if own is not None and not own.closed:
             _exit.wait(functools.partial(self._close_client, own), self.flush_timeout)
+            _levels.update()
         super().close()
 
     def _flush_target(self, timeout: float | None) -> bool:
