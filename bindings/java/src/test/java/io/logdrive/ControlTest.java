@@ -102,6 +102,72 @@ class ControlTest {
   }
 
   @Test
+  void logbackRestoresARootThatHasTwoRules() throws Exception {
+    LoggerContext context = new LoggerContext();
+    ch.qos.logback.classic.Logger root = context.getLogger("ROOT");
+    ch.qos.logback.classic.Logger db = context.getLogger("db");
+    root.setLevel(Level.INFO);
+    LogdriveAppender appender = new LogdriveAppender();
+    appender.setContext(context);
+    appender.setUrl(url());
+    appender.start();
+    level("error,ROOT=debug,root=warn,db=trace");
+    Program.await("the levels are set", () -> db.getLevel() == Level.TRACE && root.getLevel() != Level.INFO);
+    Level during = root.getLevel();
+    appender.stop();
+    Receiver.awaitClosers();
+    assertEquals(List.of(Level.DEBUG, Level.INFO), List.of(during, root.getLevel()));
+  }
+
+  @Test
+  void log4jChangesNothingButTheLevels() throws Exception {
+    String file =
+        "<Configuration status='OFF'><MarkerFilter marker='SECRET' onMatch='DENY' onMismatch='NEUTRAL'/><Appenders>"
+            + "<Logdrive name='drive' url='" + url().replace("&", "&amp;")
+            + "'><PatternLayout pattern='%m %X{tenant} [%M]'/></Logdrive></Appenders><Loggers>"
+            + "<Root level='INFO' includeLocation='false'><Property name='tenant'>acme</Property>"
+            + "<AppenderRef ref='drive'/></Root></Loggers></Configuration>";
+    try (org.apache.logging.log4j.core.LoggerContext context = new org.apache.logging.log4j.core.LoggerContext("control")) {
+      context.start(new XmlConfiguration(context, new ConfigurationSource(new ByteArrayInputStream(file.getBytes()))));
+      Object filter = context.getConfiguration().getFilter();
+      org.apache.logging.log4j.Logger db = context.getLogger("db");
+      org.apache.logging.log4j.core.Logger other = context.getLogger("other");
+      other.setLevel(org.apache.logging.log4j.Level.DEBUG);
+      level("warn,db=debug");
+      Program.await("the levels are set", () -> db.isDebugEnabled() && !context.getLogger("web").isInfoEnabled());
+      context.getLogger("db.Later").debug("query {}", 1);
+      db.atDebug().log("built");
+      db.debug(org.apache.logging.log4j.MarkerManager.getMarker("SECRET"), "hidden");
+      boolean isKept = other.isDebugEnabled();
+      level("--reset");
+      Program.await("they are restored", () -> !db.isDebugEnabled() && context.getConfiguration().getFilter() == filter);
+      assertEquals(List.of(true, true), List.of(isKept, other.isDebugEnabled()), "the level that was set in code");
+    }
+    assertEquals(List.of("query 1 acme []", "built acme []"), texts());
+  }
+
+  @Test
+  void julCreatesNoLoggerAndLaterOnesFollow() throws Exception {
+    java.util.logging.Level fine = java.util.logging.Level.FINE;
+    java.util.logging.Logger pool = java.util.logging.Logger.getLogger("later.db.Pool");
+    java.util.logging.Logger quiet = java.util.logging.Logger.getLogger("later.db.Quiet");
+    quiet.setLevel(java.util.logging.Level.SEVERE);
+    java.util.logging.Logger custom = new java.util.logging.Logger("later.db", null) {};
+    LogdriveHandler handler = new LogdriveHandler(url(), Map.of(), null);
+    try {
+      level("later.db=debug");
+      Program.await("the descendant follows", () -> pool.isLoggable(fine));
+      assertTrue(java.util.logging.LogManager.getLogManager().addLogger(custom));
+      Program.await("the new logger follows", () -> custom.isLoggable(fine) && pool.getLevel() == null);
+      assertFalse(quiet.isLoggable(fine));
+    } finally {
+      handler.close();
+    }
+    assertFalse(custom.isLoggable(fine) || pool.isLoggable(fine));
+    Receiver.awaitClosers();
+  }
+
+  @Test
   void closingAHandlerRestoresTheLevels() throws Exception {
     java.util.logging.Logger db = java.util.logging.Logger.getLogger("control.db");
     LogdriveHandler handler = new LogdriveHandler(url(), Map.of(), null);

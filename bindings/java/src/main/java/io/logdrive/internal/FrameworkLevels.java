@@ -1,31 +1,40 @@
 package io.logdrive.internal;
 
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.function.Supplier;
 
-/**
- * Applies the directives of {@code logdrive level} to a framework's loggers, and restores their
- * levels afterwards. Not API.
- */
+/** Passes the directives of {@code logdrive level} from an appender to its framework. Not API. */
 public abstract class FrameworkLevels {
   /** The name that stands for the root logger. */
-  protected static final String ROOT = "";
+  public static final String ROOT = "";
+
+  private static final List<String> LEVELS = Arrays.asList("trace", "debug", "info", "warn", "error", "fatal", "off");
 
   /** By framework context, while it has overrides. Shared, so that appenders save no override. */
   private static final Map<Object, Overrides> ACTIVE = new IdentityHashMap<>();
 
   private final Supplier<?> contextSource;
-  private Object context;
-  private boolean isClosed;
+  private volatile Object context;
+  private volatile boolean isClosed;
+
+  /** The loggers of one framework context. */
+  public interface Loggers {
+    /** Replaces the overrides: trace, debug, info, warn, error, fatal or off, by logger name. */
+    void override(Map<String, String> rules);
+  }
 
   private static final class Overrides {
     final Map<FrameworkLevels, String> directives = new LinkedHashMap<>();
-    final Map<String, Object> original = new HashMap<>();
-    final Map<String, Object> applied = new HashMap<>();
+    final Loggers loggers;
+
+    Overrides(Loggers loggers) {
+      this.loggers = loggers;
+    }
   }
 
   /** The source is asked for the owner of the loggers once there is an override. */
@@ -33,78 +42,76 @@ public abstract class FrameworkLevels {
     this.contextSource = contextSource;
   }
 
-  /** Returns a logger's own level, or null if it inherits one. */
-  protected abstract Object get(Object context, String name);
+  /** Called when a context gets its first override. */
+  protected abstract Loggers loggers(Object context);
 
-  /** Sets a result of {@link #get} or {@link #level}. */
-  protected abstract void set(Object context, String name, Object level);
+  /** Returns a monitor that {@link Loggers} needs and that the framework may hold while it stops an appender. */
+  protected Object outerLock(Object context) {
+    return ACTIVE;
+  }
 
-  /** Converts trace, debug, info, warn, error, fatal or off. */
-  protected abstract Object level(String name);
+  /** Returns the name of a logger's parent, which need not exist. */
+  public static String parent(String name) {
+    return name.substring(0, Math.max(name.lastIndexOf('.'), 0));
+  }
 
   /** Called periodically, so that overrides outlast a reconfiguration. Empty directives revert. */
   final void apply(String directives) {
-    // Outside the lock, because a framework may take its own.
-    Object owner = directives.isEmpty() ? null : contextSource.get();
-    synchronized (ACTIVE) {
-      context = context == null ? owner : context;
-      if (context == null || isClosed) {
-        return;
+    Object owner = context;
+    if (owner == null && !directives.isEmpty()) {
+      // Outside the lock, because a framework may take its own.
+      context = owner = contextSource.get();
+    }
+    if (owner != null) {
+      synchronized (outerLock(owner)) {
+        synchronized (ACTIVE) {
+          update(owner, isClosed ? "" : directives);
+        }
       }
-      Overrides overrides = ACTIVE.computeIfAbsent(context, unused -> new Overrides());
-      if (directives.isEmpty()) {
-        overrides.directives.remove(this);
-      } else {
-        overrides.directives.put(this, directives);
-      }
-      reconcile(overrides);
-      if (overrides.directives.isEmpty()) {
-        ACTIVE.remove(context);
-      }
-      context = directives.isEmpty() ? null : context;
     }
   }
 
   final void close() {
-    synchronized (ACTIVE) {
-      apply("");
-      isClosed = true;
+    isClosed = true;
+    apply("");
+  }
+
+  private void update(Object owner, String directives) {
+    Overrides overrides = ACTIVE.computeIfAbsent(owner, unused -> new Overrides(loggers(owner)));
+    if (directives.isEmpty()) {
+      overrides.directives.remove(this);
+    } else {
+      overrides.directives.put(this, directives);
+    }
+    Map<String, String> rules = new HashMap<>();
+    overrides.directives.values().forEach(text -> rules.putAll(parse(text)));
+    overrides.loggers.override(rules);
+    if (overrides.directives.isEmpty()) {
+      ACTIVE.remove(owner);
+    }
+    if (directives.isEmpty()) {
+      context = null;
     }
   }
 
-  private void reconcile(Overrides overrides) {
-    Map<String, Object> wanted = new HashMap<>();
-    overrides.directives.values().forEach(directives -> parse(directives, wanted));
-    overrides.applied.forEach(
-        (name, applied) -> {
-          if (!Objects.equals(get(context, name), applied)) {
-            // The application has set it since, and that level is the one to restore.
-            overrides.original.remove(name);
-          } else if (!wanted.containsKey(name)) {
-            set(context, name, overrides.original.remove(name));
-          }
-        });
-    overrides.applied.clear();
-    wanted.forEach(
-        (name, level) -> {
-          Object current = get(context, name);
-          if (!overrides.original.containsKey(name)) {
-            overrides.original.put(name, current);
-          }
-          overrides.applied.put(name, level);
-          if (!level.equals(current)) {
-            set(context, name, level);
-          }
-        });
-  }
-
-  /** The core has validated and normalized the text. */
-  private void parse(String directives, Map<String, Object> levels) {
+  /**
+   * The core has validated and normalized the text. Of the default level and a rule for {@code root},
+   * the lower one applies, and the core filters the rest.
+   */
+  private static Map<String, String> parse(String directives) {
+    Map<String, String> rules = new HashMap<>();
     for (String directive : directives.split(",")) {
       int equals = directive.indexOf('=');
-      if (!directive.contains("/") && !directive.contains("*")) {
-        levels.put(equals < 0 ? ROOT : directive.substring(0, equals), level(directive.substring(equals + 1)));
+      String name = equals < 0 ? ROOT : directive.substring(0, equals);
+      if (!name.contains("/") && !name.contains("*")) {
+        String logger = name.equalsIgnoreCase("root") ? ROOT : name;
+        rules.merge(logger, directive.substring(equals + 1), FrameworkLevels::lower);
       }
     }
+    return rules;
+  }
+
+  private static String lower(String first, String second) {
+    return LEVELS.indexOf(first) < LEVELS.indexOf(second) ? first : second;
   }
 }
