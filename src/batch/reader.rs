@@ -239,7 +239,7 @@ fn take_any_length<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordPr
     take_any_length_inline(rest)
 }
 
-/// For keys and values, which are often null or long.
+/// Takes a length-prefixed field. It is inlined for keys and values, which are often null or long.
 #[inline(always)]
 fn take_any_length_inline<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordProblem> {
     let length = varint::read_i32(rest)?;

@@ -409,7 +409,7 @@ impl Client {
         Some(self.process()?.pipeline()?.telemetry())
     }
 
-    /// One per destination, the main one first.
+    /// Returns the telemetry of each destination, the main one first.
     pub(crate) fn all_telemetry(&self) -> Vec<Telemetry> {
         self.process()
             .and_then(|process| Some(process.pipeline()?.all_telemetry()))

@@ -142,7 +142,7 @@ impl Logger {
         }
     }
 
-    /// One copy per number of values, not per call site.
+    /// Logs the values. It is not inlined, so it is compiled once per `N` and not per call site.
     #[inline(never)]
     fn log_array<const N: usize>(
         &self,

@@ -50,7 +50,7 @@ impl FlushTracker {
         Self { watcher: Some(watcher), ..Self::default() }
     }
 
-    /// Asks the batcher to seal everything accepted so far. Returns the ID for
+    /// Asks the batcher to commit everything accepted so far. Returns the ID for
     /// [`FlushTracker::wait`].
     pub(crate) fn request(&self) -> u64 {
         // AcqRel: pairs with `requested`, so the batcher sees the caller's earlier records.

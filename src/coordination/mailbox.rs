@@ -1,4 +1,4 @@
-//! Requests and state that the batcher, sender and recovery threads exchange outside the spool.
+//! Requests and state that the batcher, the sender and orphan adoption exchange outside the spool.
 //!
 //! Everything here is an atomic or is behind a briefly held lock. Threads poll it in their loops.
 
@@ -112,7 +112,7 @@ pub(crate) struct Mailbox {
 pub(crate) struct Parking {
     /// Closed spools, which must not be adopted again until the sender recalls them.
     pub(crate) parked: BTreeSet<InstanceId>,
-    /// Parked spools that the sender needs now, most urgent first.
+    /// Adopted spools that the sender has closed and now needs reopened, most urgent first.
     pub(crate) recalled: Vec<InstanceId>,
     /// Recalled spools that could not be adopted again.
     pub(crate) gone: Vec<InstanceId>,

@@ -18,7 +18,7 @@ pub struct HttpOptions {
 }
 
 impl fmt::Debug for HttpOptions {
-    /// Some services put a token in the path or query.
+    /// Prints no fields, because some services put a token in the path or query.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HttpOptions").finish_non_exhaustive()
     }

@@ -162,7 +162,7 @@ pub trait Session: Send {
     /// has ended.
     fn send(&mut self, now: Moment, batch: Outgoing<'_>) -> bool;
 
-    /// Adds `extra` to the protocol's own timeout, if it has one, for the requests that follow.
+    /// Adds `_extra` to the protocol's own timeout, if it has one, for the requests that follow.
     fn extend_timeout(&mut self, _extra: Duration) {}
 
     /// Queues a heartbeat, whose response arrives as [`Event::Alive`]. Returns false if the session
@@ -178,7 +178,7 @@ pub trait Session: Send {
     /// Handles the timers that are due. Extra calls are harmless.
     fn handle_timeout(&mut self, now: Moment) -> Result<(), Broken>;
 
-    /// Reports that the connection has closed or failed. `is_clean_close` means that the peer had
+    /// Reports that the connection has closed or failed. `_is_clean_close` means that the peer had
     /// received every byte. Returns true if the protocol counts that as a clean close.
     fn handle_end(&mut self, _now: Moment, _is_clean_close: bool) -> bool {
         false
@@ -508,7 +508,7 @@ pub struct Partition {
 pub struct Leader {
     pub id: i32,
     pub epoch: i32,
-    /// Its address, if the response includes it.
+    /// The leader's address, if the response includes it.
     pub broker: Option<Broker>,
 }
 

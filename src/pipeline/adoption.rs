@@ -32,7 +32,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(60);
 /// The polling interval of a thread that does nothing but adoption.
 const IDLE_PAUSE: Duration = Duration::from_millis(50);
 
-/// Finds and seals the orphans of one destination.
+/// Finds the orphans of one destination, commits their ring records to their spools, and passes
+/// those spools to the sender.
 pub(crate) struct Adoption {
     shared: DestinationContext,
     slot_dirs: SlotDirs,

@@ -36,7 +36,8 @@ pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
     /// The values of [`LEVEL`] and [`RATE_MAX`] that are in effect.
     fn effective(&self) -> [String; 2];
 
-    /// Has the flight recorder's records shipped. Returns `false` if there is no recorder.
+    /// Requests delivery of the records in the flight recorder. Returns `false` if there is no
+    /// recorder.
     fn dump(&self) -> bool;
 
     /// Logs a WARN record regardless of the level, and without waiting. Returns whether it fit.

@@ -21,7 +21,8 @@ pub(super) struct Crash {
 }
 
 impl Crash {
-    /// `committed` are the positions in the destination's spool.
+    /// Returns the crash of the arena's owner, unless there was none or it is already reported.
+    /// `committed` are the source positions in the destination's spool.
     pub(super) fn of(
         arena: &Arc<Arena>,
         destination: usize,
@@ -39,7 +40,7 @@ impl Crash {
         if !is_last {
             return;
         }
-        // Without a time, it died before its batcher ran, and the calibration is of now.
+        // A process that died before its batcher ran has left no time, so use the current one.
         let ticks = if self.ticks == 0 { calibration.ticks } else { self.ticks };
         let time = UtcMillis((calibration.wall_nanos_of(ticks) / 1_000_000).cast_signed());
         let (pid, instance) = (self.pid, self.arena.instance());

@@ -29,7 +29,8 @@ use crate::spool::CommitError;
 use crate::transport::host;
 use crate::{batch, record, spool};
 
-/// The limit on a batch's uncompressed size, however well its records compress.
+/// The limit on a batch's uncompressed size, however well its records compress. Recovery also
+/// derives the size of its slices from it.
 pub(crate) const SLICE_BYTES_MAX: usize = 2 << 20;
 /// Compression ratio assumed before the first batch.
 const RATIO_AT_START: f64 = 2.0;

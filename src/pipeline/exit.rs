@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 static OPEN: PerProcess<Mutex<Open>> = PerProcess::new();
-/// Not a `Once`, on which a child that was forked during registration would block.
+/// This is not a `Once`, because a child that was forked during registration would block on it.
 static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 
 #[derive(Default)]

@@ -230,7 +230,7 @@ impl Pipeline {
         !self.branches[0].threads.are_parked()
     }
 
-    /// Asks all destinations to seal what was accepted so far. The caller can wait on the result
+    /// Asks all destinations to commit what was accepted so far. The caller can wait on the result
     /// without holding the pipeline's lock.
     pub(crate) fn request_flush(&self) -> FlushRequest {
         let mut request = FlushRequest::new(self.branches[0].telemetry.shared.clock);

@@ -1,8 +1,9 @@
 //! Seals, evicts and merges orphans while a client opens, if they pile up or space is short.
 //!
-//! Normally the background threads seal and evict. But in a crash loop, or with a fork per job, no
-//! process may live long enough, and each leaves another arena. What fails here is retried and
-//! reported by the background threads.
+//! To *seal* an orphan is to commit its ring records to its spool and remove its arena. Normally
+//! the background threads seal and evict. But in a crash loop, or with a fork per job, no process
+//! may live long enough, and each leaves another arena. What fails here is retried and reported by
+//! the background threads.
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;

@@ -1,4 +1,7 @@
 //! Waits for the delivery of orphaned spools, at close and at exit.
+//!
+//! The recovery itself is elsewhere: `adoption` finds orphans, `adopt` commits their ring records,
+//! and `spool::recovery` checks their files.
 
 use std::time::Duration;
 

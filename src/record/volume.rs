@@ -74,9 +74,9 @@ pub(crate) struct SiteCounts(Mutex<Totals>);
 
 #[derive(Debug, Default)]
 struct Totals {
-    /// By descriptor index.
+    /// The volume of each registered call site, indexed by its descriptor.
     registered: Vec<Volume>,
-    /// By the hash of the label.
+    /// The counts of labelled call sites, by the hash of the label.
     labelled: HashMap<u64, SiteCount>,
     unidentified: Volume,
 }
@@ -114,14 +114,14 @@ impl SiteCounts {
 #[derive(Debug, Default)]
 pub(crate) struct SiteCounter {
     shared: Arc<SiteCounts>,
-    /// By descriptor index.
+    /// The volume of each registered call site, indexed by its descriptor.
     registered: Vec<Volume>,
     /// The indexes with records in this slice.
     touched: Vec<u16>,
     unidentified: Volume,
     /// The records with attributes but no descriptor in this slice.
     seen: u32,
-    /// Those of them since the last sample. The next sample stands for them.
+    /// How many of the `seen` records came after the last sample. The next sample represents them.
     unsampled: u32,
     /// The value of `seen` at the next sample.
     next_sample: u32,

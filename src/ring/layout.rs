@@ -136,7 +136,7 @@ pub(crate) mod recorder {
     /// The state of a buffer that its thread has left for shipping, besides free and live.
     pub(crate) const HANDED_OVER: u64 = 2;
 
-    /// With fewer blocks, the entry would not fit.
+    /// The fewest blocks per buffer. With fewer, the padding would be too small for the entry.
     pub(crate) const BLOCKS_MIN: usize = super::RING_BYTES / super::CHUNK_HEADER_BYTES;
 }
 

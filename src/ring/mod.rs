@@ -9,6 +9,7 @@
 //! nearly all. Records may span chunks. Positions never wrap: position `p` is in the chunk with
 //! ordinal `p / CHUNK_PAYLOAD_BYTES`.
 //!
+//! A *frame* here is one record with a header (in `spool`, the word means one stored batch).
 //! [`Producer`] publishes a frame with one release store of `tail`, and reads no shared state until
 //! its chunk is full. [`Consumer::drain`] copies frames out. After the spool commits them,
 //! [`Consumer::release`] stores `released` and frees whole chunks.

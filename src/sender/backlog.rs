@@ -3,6 +3,9 @@
 //! Routers pull from the queues that they can send, and leave the others alone. A pulled record is
 //! *claimed* until it is resolved or released, and is not offered again. Records of a queue are
 //! offered oldest spool first, unless `spool.order` is `fresh_first`.
+//!
+//! Only `adoption.slots_max` adopted spools are open at a time. The others are *parked* (closed),
+//! and are *recalled* (reopened) when their records are needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -353,7 +356,7 @@ impl Backlog {
         is_coming
     }
 
-    /// Asks the adopter to reopen the oldest `count` parked spools that match `wanted`.
+    /// Asks `pipeline::adoption` to reopen the oldest `count` parked spools that match `wanted`.
     fn recall(&mut self, count: usize, wanted: impl Fn(SpoolId, &Spool) -> bool) {
         let is_parked = |it: &Spool| matches!(it.state, State::Parked { .. });
         let parked = self.spools.iter_mut().filter(|(id, it)| is_parked(it) && wanted(**id, it));

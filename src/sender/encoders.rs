@@ -48,7 +48,7 @@ pub(super) struct Encoders {
 }
 
 impl Encoders {
-    /// `sender` is woken after each job.
+    /// Creates a pool without threads. `sender` is woken after each job.
     pub(super) fn new(threads_max: usize, sender: Waker) -> Self {
         let shared = WorkQueue { queue: Mutex::default(), changed: Condvar::default(), sender };
         Self { shared: Arc::new(shared), threads: Vec::new(), threads_max }

@@ -18,17 +18,19 @@
 //! * A [`router`] then *claims* it and keeps it in a batch that is queued, in flight or backing
 //!   off. The claim ends with a *settlement* (the final outcome), or with a release to the backlog.
 //!
-//! The connection pool holds only the bytes that it is writing. A *lane* is a slot for one
-//! connection, and a *token* identifies one attempt to send a batch. When a connection fails, the
-//! pool returns the tokens of its unanswered attempts to the router.
+//! The connection pool holds only the bytes that it is writing. A *lane* is a connection that keeps
+//! its ID across reconnects, and a *token* identifies one attempt to send a batch. When a
+//! connection fails, the pool returns the tokens of its unanswered attempts to the router.
 //!
 //! # Retries and crashes
 //!
 //! Kafka and logdrive receivers get *numbered* batches, which carry a producer ID and a sequence
 //! number. These are saved in the spool before the first attempt and reused by every retry, so the
-//! server recognizes a duplicate. [`partitioned`] has the rules for Kafka. Other network outputs
-//! have no sequence numbers. Elasticsearch detects duplicates by document ID; elsewhere a retry
-//! after an unknown outcome can duplicate records.
+//! server recognizes a duplicate. A retry can still duplicate records if the numbers could not be
+//! saved before a crash, or if the server refuses them without showing whether it has the batch.
+//! `partitioned/partition.rs` has the rules for Kafka. Other network outputs have no sequence
+//! numbers. Elasticsearch detects duplicates by document ID; elsewhere a retry after an unknown
+//! outcome can duplicate records.
 //!
 //! After a crash, another process adopts the spool and resends the saved batches under their
 //! original numbers.

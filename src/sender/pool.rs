@@ -419,7 +419,7 @@ impl ConnectionPool {
         }
     }
 
-    /// All lanes that may have a connection.
+    /// Returns the IDs of all lanes, including those that are not connected at present.
     pub(crate) fn ids(&self) -> impl Iterator<Item = LaneId> + use<> {
         (0..self.connections.len()).map(|index| LaneId(index as u32))
     }

@@ -25,7 +25,7 @@ pub struct Sequence {
 }
 
 impl Sequence {
-    /// The fields of a batch that is not numbered.
+    /// The values that Kafka expects in a batch without sequence numbers.
     pub(super) const NONE: Self = Self { producer_id: -1, epoch: -1, next: -1 };
 
     pub(super) fn first(producer: Producer) -> Self {
@@ -47,7 +47,7 @@ impl Sequence {
     }
 }
 
-/// Whether new batches are numbered, and under which ID.
+/// Whether new batches get sequence numbers, and under which producer ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Idempotence {
     /// Batches wait for a producer ID.

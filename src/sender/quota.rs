@@ -124,7 +124,7 @@ pub(crate) fn evict_orphan(reader: &mut Reader) {
     reader.release();
 }
 
-/// A sealed segment: its spool, its number and its records.
+/// A segment that takes no more writes: its spool, its number and its records.
 type Segment = (SpoolId, u64, Range<u64>);
 
 #[derive(PartialEq, Eq)]

@@ -129,8 +129,8 @@ pub(crate) fn is_empty_but_for_the_lock(dir: &Path) -> bool {
     fs::read_dir(dir).is_ok_and(|mut entries| entries.all(is_nothing))
 }
 
-/// FUSE and NFS rename a file that is deleted while open, and remove it asynchronously after its
-/// last close.
+/// Whether `name` belongs to a deleted file. FUSE and NFS rename a file that is deleted while open,
+/// and remove it asynchronously after its last close.
 fn is_pending_delete(name: &OsStr) -> bool {
     name.to_str().is_some_and(|name| name.starts_with(".fuse_hidden") || name.starts_with(".nfs"))
 }

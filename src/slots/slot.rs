@@ -127,7 +127,8 @@ impl Slot {
         Ok(())
     }
 
-    /// Called once `slot_dir` exists, which keeps other processes from removing the mark.
+    /// Creates the client's marker file. `slot_dir` must exist already, because that keeps other
+    /// processes from removing the marker.
     fn mark_client(&self, slot_dir: &Path) -> io::Result<()> {
         let Some((folder, client)) = slot_dir.parent().zip(self.client.as_ref()) else {
             return Ok(());

@@ -42,7 +42,8 @@ impl SourcesDir {
         is_made(&self.application_dir.join(SLOTS_DIR).join(instance.to_string()))
     }
 
-    /// Returns the positions saved from a slot, or `None` if it has not been adopted yet.
+    /// Returns the sidecar's read positions that were saved when the slot of `instance` was
+    /// adopted, or `None` if it has not been adopted yet.
     pub(crate) fn kept(&self, instance: InstanceId) -> io::Result<Option<Vec<SourcePosition>>> {
         match read_bounded(&self.path().join(instance.to_string()), POSITIONS_BYTES_MAX) {
             Ok(text) => Ok(Some(text.lines().filter_map(parse).collect())),

@@ -1,4 +1,5 @@
-//! Compaction: replaces consecutive sealed segments by one file with their unresolved frames.
+//! Compaction: replaces consecutive segments that take no more writes by one file with their
+//! unresolved frames.
 //!
 //! The copy is written under a temporary name, synced, and renamed over the first segment. Its
 //! header names the last segment that it replaces, so recovery removes any that a crash has left.
@@ -140,7 +141,7 @@ pub(super) struct CompactedFile {
 }
 
 impl CompactedFile {
-    /// `first_record` is the first record of the segments that the file replaces.
+    /// Starts an empty copy of the segments whose records begin at `first_record`.
     pub(super) fn new(file: Box<dyn DiskFile>, address: Address, first_record: u64) -> Self {
         let summary = Summary { first_record, ..Summary::default() };
         Self { file, address, end: DATA_START, summary }

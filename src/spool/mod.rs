@@ -1,10 +1,13 @@
 //! A persistent queue of sealed batches, in segment files. [`Writer`] appends and [`Reader`]
 //! consumes.
 //!
-//! A *frame* is one stored batch. A *group* is a set of frames that is committed atomically,
-//! together with the ring positions that it consumed. A record is *resolved* once its outcome is
-//! stored. A segment whose records are all resolved is *released*: its counts move to the *ledger*,
-//! and its file can be reused.
+//! A *frame* is one stored batch (in `ring`, the word means one record). A *group* is a set of
+//! frames that is committed atomically, together with the ring positions that it consumed. A record
+//! is *resolved* once its outcome is stored. A segment whose records are all resolved is
+//! *released*: its counts move to the *ledger*, and its file can be reused.
+//!
+//! Sequence numbers are saved before a batch is sent: in the *send log* for Kafka, and in the
+//! frame's *send state* for logdrive receivers.
 //!
 //! ```text
 //!  batcher                                              sender
@@ -14,7 +17,7 @@
 //!  Writer::publish -----------------------------------> Reader::index      adds frames to queues
 //!                                                       Reader::find, Reader::load
 //!                                                       Reader::bind or save_batch, then send
-//!                                                       Reader::resolve    acknowledged, dropped
+//!                                                       Reader::resolve_records
 //!  Writer::prepare <-- free segments <-- ledger <-- released --'
 //! ```
 //!
@@ -28,7 +31,7 @@
 //! | While a group is copied | Ignores the partial group. Its records are still in the rings. |
 //! | Before `committed` is raised | Finds the complete group and treats it as committed. |
 //! | Before the rings store their positions | Takes the positions from the group. |
-//! | While a send state is written | Uses the other of the frame's two slots. |
+//! | While a send state is written | Uses the other of its two copies in the frame. |
 //! | After a send log entry is saved | Resends the batch with the same sequence numbers. |
 //! | After that entry is marked delivered | Resolves the rest of the batch's records. |
 //! | After a frame is resolved | Skips the frame because of its state word. |

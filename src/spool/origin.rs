@@ -54,7 +54,7 @@ impl Origin {
     }
 }
 
-/// Never returns 0, which means unknown.
+/// Hashes `name` into the bits of `mask`. The result is never 0, which means unknown.
 fn hash(name: &[u8], mask: u32) -> u16 {
     (checksum::crc32c(name) & mask).max(1) as u16
 }

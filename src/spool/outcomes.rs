@@ -29,7 +29,7 @@ pub(crate) struct Outcomes {
 }
 
 impl Outcomes {
-    /// All `records` are unresolved.
+    /// Creates a table in which all `records` are unresolved.
     pub(super) fn new(records: Range<u64>) -> Self {
         Self::of(records.start, vec![STATE_STORED; (records.end - records.start) as usize])
     }

@@ -339,7 +339,7 @@ struct FileInfo {
 }
 
 impl FileInfo {
-    /// The last segment that the file replaces, if it is compacted.
+    /// If the file is a compacted copy of several segments, returns the number of the last one.
     fn last_segment(&self) -> Option<u64> {
         Some(self.header.ok()?.compacted?.last_segment)
     }

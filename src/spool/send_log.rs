@@ -59,10 +59,12 @@ pub(crate) struct SavedBatch {
     pub(crate) epoch: i16,
     pub(crate) base_sequence: i32,
     pub(crate) origin: Origin,
-    /// The codec and the timestamps, as in [`SplitProgress`](super::SplitProgress).
+    /// How the codec and timestamps were changed for sending. `sender::batch::Encoding` defines
+    /// this field and `time_ms`.
     pub(crate) rewrite: u16,
     pub(crate) time_ms: i64,
-    /// The lowest offset that it can get if all earlier batches of its producer are stored.
+    /// The lowest Kafka offset that the batch can get if all earlier batches of its producer are
+    /// stored. An acknowledgement with a lower offset therefore does not prove that they are.
     pub(crate) offset_min: i64,
     pub(crate) evidence: Evidence,
     /// Set if a crash interrupted the resolution of its records.
@@ -190,9 +192,9 @@ pub(crate) struct SendLog {
     /// When the spool was created, in milliseconds since 1970; unknown for earlier releases.
     pub(super) created_ms: Option<i64>,
     entries: BTreeMap<EntryId, Vec<u8>>,
-    /// Unused entry slots, by size. A slot keeps its size, which is a power of two.
+    /// Unused entries, by capacity. An entry keeps its capacity, which is a power of two.
     free: BTreeMap<usize, Vec<EntryId>>,
-    /// The total size of all slots.
+    /// The total capacity of all entries, used or not.
     used_bytes: usize,
 }
 
@@ -233,7 +235,7 @@ impl SendLog {
         self.entries.iter().try_for_each(|(id, entry)| file.write_all_at(entry, id.0 as u64))
     }
 
-    /// Allocates a slot for a new batch.
+    /// Allocates an entry for a new batch.
     pub(super) fn allocate(&mut self, batch: &SavedBatch) -> EntryId {
         let bytes = (HEAD_BYTES + batch.records.len() * RANGE_BYTES).next_power_of_two();
         self.free.get_mut(&bytes).and_then(Vec::pop).unwrap_or_else(|| {
@@ -242,8 +244,8 @@ impl SendLog {
         })
     }
 
-    /// Writes a batch. An entry that exists keeps its records, so that only its first 64 bytes
-    /// change, and a kill cannot tear it.
+    /// Writes a batch's entry. An update must not change the record ranges. Only the first 64 bytes
+    /// then differ, so a kill cannot leave the entry half written.
     pub(super) fn store(
         &mut self,
         file: Option<&dyn DiskFile>,
@@ -257,7 +259,7 @@ impl SendLog {
         file.map_or(Ok(()), |file| file.write_all_at(entry, id.0 as u64))
     }
 
-    /// Marks a batch as delivered, or erases it. The next allocation may reuse its slot, so the
+    /// Marks a batch as delivered, or erases it. The next allocation may reuse its entry, so the
     /// records of a delivered batch must be resolved before that.
     pub(super) fn remove(
         &mut self,

@@ -31,7 +31,7 @@ use crate::sys::mutex::Mutex;
 pub enum StoreKind {
     /// Through a mapping.
     Mapped,
-    /// By `pwrite`.
+    /// With `pwrite` calls, which report a failure as an error instead of a signal.
     File,
 }
 

@@ -143,7 +143,7 @@ pub struct SendState {
     pub base_sequence: i32,
     /// The partition the batch goes to.
     pub partition: i32,
-    /// CRC of the batch as sent, with the producer fields filled in.
+    /// A field of the file format for the CRC of the batch as sent. The sender leaves it 0.
     pub batch_crc: u32,
     /// The cluster and topic in which the producer ID is valid.
     pub origin: Origin,
@@ -164,7 +164,9 @@ pub struct SplitProgress {
     pub count: u32,
     /// How many of the records before this part were rejected.
     pub rejected: u32,
-    /// The codec and timestamp changes, in the sender's encoding; 0 means none.
+    /// The codec and timestamp changes (see `sender::batch::Encoding`); 0 means none.
+    /// `spool::outcomes` also stores a flag here, which turns `time_ms` into a bitmap of unresolved
+    /// records.
     pub rewrite: u16,
     /// The time for rewritten timestamps, in milliseconds since 1970.
     pub time_ms: i64,

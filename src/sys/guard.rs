@@ -39,7 +39,7 @@ const FREE: Entry = Entry {
 static TABLE: [Entry; ENTRIES_MAX] = [FREE; ENTRIES_MAX];
 /// Entries from this index on were never used, which bounds the handler's search.
 static USED: AtomicUsize = AtomicUsize::new(0);
-/// Not a `Once`, on which a child that was forked during the call would block forever.
+/// This is not a `Once`, because a child that was forked during the call would block on it.
 static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
 /// The previous SIGBUS action. Empty until our handler is installed.
 static PREVIOUS: SetOnce<libc::sigaction> = SetOnce::new();

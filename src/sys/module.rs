@@ -6,7 +6,7 @@
 use std::mem::MaybeUninit;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Not a `Once`, on which a child that was forked during the call would block.
+/// This is not a `Once`, because a child that was forked during the call would block on it.
 static IS_PINNED: AtomicBool = AtomicBool::new(false);
 
 /// Makes `dlclose` leave this code in place. Takes the dynamic loader's lock on the first call.

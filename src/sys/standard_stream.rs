@@ -18,7 +18,7 @@ const DUPLICATES_MAX: usize = 64;
 /// The duplicates that a forked child must close. An entry has a fingerprint in its high half and
 /// the descriptor in its low half, or is 0.
 static DUPLICATES: [AtomicU64; DUPLICATES_MAX] = [const { AtomicU64::new(0) }; DUPLICATES_MAX];
-/// Not a `Once`, on which a child that was forked during registration would block.
+/// This is not a `Once`, because a child that was forked during registration would block on it.
 static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -39,7 +39,7 @@ pub(crate) fn call_at_end(hook: fn()) {
     let _destroyed = EARLY.try_with(|early| early.0.set((!is_late).then_some(hook)));
 }
 
-/// Not a `Once`, on which a child that was forked during the call would block forever.
+/// This uses no `Once`, because a child that was forked during the call would block on it.
 fn create_key() -> Option<libc::pthread_key_t> {
     super::module::pin();
     let mut key = 0;

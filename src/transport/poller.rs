@@ -42,7 +42,7 @@ impl Waker {
 /// A socket that is ready.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ready {
-    /// The number it was registered under.
+    /// The index that the caller gave the socket when registering it.
     pub index: usize,
     /// Whether a read would return data, the end of the stream or an error.
     pub readable: bool,
@@ -55,7 +55,7 @@ struct Queue {
 }
 
 impl Queue {
-    /// Also returns the sending end of the waker.
+    /// Creates the event queue, and returns it with the sending end of its waker.
     fn open() -> io::Result<(Self, End)> {
         let ends: [_; 2] = socket2::Socket::pair(Domain::UNIX, Type::STREAM, None)?.into();
         let [waker, woken] = ends.map(Descriptor::new);
@@ -66,7 +66,8 @@ impl Queue {
         Ok((Self { poll: ManuallyDrop::new(poll), woken }, waker))
     }
 
-    /// All epoll instances share one inode, but only ours contains `woken`.
+    /// Whether the application has closed our descriptors. All epoll instances share one inode, so
+    /// ours is recognized by containing `woken`.
     fn is_lost(&self) -> bool {
         let Ok(woken) = self.woken.get() else { return true };
         let registry = self.poll.registry();

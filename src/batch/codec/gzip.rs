@@ -22,7 +22,7 @@ pub(super) struct Compressor {
 }
 
 impl Compressor {
-    /// `level` is one of [`LEVELS`].
+    /// Creates a compressor. `level` must be one of [`LEVELS`].
     pub(super) fn new(level: i32) -> Self {
         Self { deflate: Compress::new(Compression::new(level.unsigned_abs()), false) }
     }

@@ -18,7 +18,7 @@ pub(super) struct Compressor {
 }
 
 impl Compressor {
-    /// `level` is one of [`LEVELS`].
+    /// Creates a compressor. `level` must be one of [`LEVELS`].
     pub(super) fn new(level: i32) -> Self {
         let mut context = CCtx::create();
         context

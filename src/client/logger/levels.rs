@@ -19,7 +19,7 @@ const CACHE_ENTRIES: usize = 4096;
 /// A cache entry has a level in these bits, and the hash of an origin and a state in the others.
 const LEVEL_BITS: u64 = 7;
 
-/// Marks the half of `state` that holds an override.
+/// Set in the upper 32 bits of `Levels::state` while a `logdrive level` override is in effect.
 const HAS_OVERRIDE: u32 = 1 << 31;
 /// The level byte of an override without a default level.
 const NO_LEVEL: u32 = 0xff;
@@ -31,7 +31,8 @@ static CLIENTS: AtomicU64 = AtomicU64::new(0);
 pub struct Thresholds {
     /// Nothing below this is logged.
     pub lowest: Threshold,
-    /// From this on, calls can take the fast path, but see [`Thresholds::is_direct`].
+    /// The lowest severity at which calls can take the fast path. [`Thresholds::is_direct`] also
+    /// applies the exception for errors.
     pub direct: Threshold,
     /// The most verbose level that `logdrive level` asks for, or `OFF`.
     pub overridden: Threshold,
@@ -216,7 +217,7 @@ impl Levels {
         Some((self.rules(half)?, Severity::from_number(half as u8)))
     }
 
-    /// Empty if there is no override.
+    /// Returns the directives of the override, which are empty if there is none.
     pub(super) fn override_directives(&self) -> Directives {
         // Acquire: see `enables`.
         let half = override_half(self.state.load(Ordering::Acquire));

@@ -760,7 +760,8 @@ impl LoggerCore {
     }
 }
 
-/// Formats `text` directly into the ring. Returns false without logging if it does not fit a claim.
+/// Formats `text` directly into the ring. Returns false without logging if it does not fit the
+/// space that is reserved for it.
 fn format_in_place(
     producer: &mut Producer,
     record: &Record<'_, InContext<'_, &[u8]>>,

@@ -22,7 +22,7 @@ pub struct Route {
 }
 
 impl Route {
-    /// For a binding that passes a route through its host.
+    /// Rebuilds a route that a language binding has passed through its host language.
     pub fn from_parts(severity: Severity, stream: u16) -> Self {
         Self { severity, stream: StreamId(stream) }
     }
@@ -72,7 +72,8 @@ impl Logger {
         )
     }
 
-    /// `enables` says whether the level directives enable a severity for the call's origin.
+    /// Chooses the route of a call, or returns `None` to discard it. `enables` says whether the
+    /// level directives enable a severity for the call's origin.
     #[inline(always)]
     fn route_by_level(
         &self,
@@ -94,7 +95,7 @@ impl Logger {
         Some(Route { severity, stream })
     }
 
-    /// An error ships what the flight recorder has of its thread.
+    /// After an error, ships the calling thread's records in the flight recorder.
     #[inline(always)]
     fn dump_if_error(&self, Route { severity, stream }: Route) {
         if severity >= Severity::Error
@@ -112,7 +113,8 @@ impl Logger {
             || self.is_enabled(severity) && self.enables(severity, hash(), &|| origin)
     }
 
-    /// `hash` identifies `origin`, whose logger name defaults to that of this logger.
+    /// Whether the level directives enable `severity` for `origin`. `hash` identifies `origin`,
+    /// whose logger name defaults to that of this logger.
     #[inline(never)]
     fn enables<'a>(&self, severity: Severity, hash: u64, origin: &dyn Fn() -> Origin<'a>) -> bool {
         let hash = label::mix(hash, self.bound.as_ref().map_or(0, |bound| bound.name_hash));

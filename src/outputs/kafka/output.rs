@@ -79,7 +79,7 @@ struct KafkaSession {
 struct Quirks {
     /// Consecutive connections that were closed instead of answering their first request.
     failed_handshakes: AtomicU32,
-    /// It has omitted batches from a response, so it gets one batch per request.
+    /// The broker has omitted batches from a response, so it gets one batch per request.
     omits_batches: AtomicBool,
 }
 

@@ -39,7 +39,7 @@ impl Format {
         }
     }
 
-    /// Returns `None` if a record of the batch is unreadable.
+    /// Encodes a batch as syslog messages. Returns `None` if one of its records is unreadable.
     pub(super) fn encode(
         &self,
         topic: &str,

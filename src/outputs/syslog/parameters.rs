@@ -40,7 +40,7 @@ pub(super) fn collect<'a>(
     parameters
 }
 
-/// An SD-ID may occur only once in a message.
+/// Sorts the parameters by element, because an element's ID may occur only once in a message.
 pub(super) fn group(parameters: &mut [Parameter<'_>]) {
     parameters.order_by_key(|one| (one.element == ATTRIBUTES_ID, one.element));
 }

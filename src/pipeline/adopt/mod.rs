@@ -332,7 +332,7 @@ struct OrphanRings {
     crash: Option<Crash>,
     /// According to the arena, all record numbers below this were assigned.
     numbered: u64,
-    /// The records that the arena marks as resolved.
+    /// The records that were delivered or reported as lost, according to the arena.
     ended: spool::ResolvedWatermark,
     /// Whether the arena file is a copy, whose original may have been used further.
     is_copy: bool,

@@ -1,8 +1,9 @@
 //! The batcher's loop, which moves records from the sources to the spool.
 //!
-//! Each round drains records into the open *slice*. A slice that is due goes to the workers, which
-//! encode it as a *group* of batches. Groups are committed in order. If the spool is full, one
-//! group waits in memory and further records wait in the rings.
+//! Each round copies records into the open *slice*, a private buffer. A slice that is due is
+//! *sealed* (closed), gets a consecutive *ticket* number and goes to the workers, which encode it
+//! as a *group* of batches. Groups are committed in order. If the spool is full, one group waits in
+//! memory and further records wait in the rings.
 //!
 //! The order of a commit is fixed (I3): the group is written to the spool, then the sources release
 //! its records, and only then is the sender woken. A crash between these steps loses and duplicates

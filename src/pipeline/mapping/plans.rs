@@ -22,7 +22,7 @@ pub(super) struct Variant {
 
 #[derive(Debug, Default)]
 pub(super) struct Plans {
-    /// By the index of the descriptor.
+    /// The plans of each call site, indexed by its descriptor.
     sites: Vec<Option<Box<Site>>>,
     shapes: Shapes<Variants>,
     budget: Budget,

@@ -96,7 +96,7 @@ pub(crate) trait RecordSource: Send {
 
     /// Does periodic work. Called once per batcher round.
     ///
-    /// While the spool is nearly full, the `limited` streams must accept only severity `from` and
+    /// While the spool is nearly full, the `_limited` streams must accept only severity `_from` and
     /// above.
     fn maintain(&mut self, _now: Moment, _limited: StreamSet, _from: Severity) {}
 

@@ -8,8 +8,8 @@ use crate::primitives::ids::Moment;
 const WINDOW: Duration = Duration::from_secs(10);
 /// The minimum margin during the first window. It is small, since the process may be short-lived.
 const FIRST_MARGIN_CHUNKS: u32 = 2;
-/// The minimum margin after the first window: room for a record of the default `record.bytes_max`,
-/// even if tmpfs fills up.
+/// The fewest spare chunks that stay allocated once the first [`WINDOW`] has passed. They hold a
+/// record of the default `record.bytes_max`, even if tmpfs fills up.
 const MARGIN_CHUNKS_MIN: u32 = 20;
 /// The largest margin, 1 MiB.
 pub(super) const MARGIN_CHUNKS_MAX: u32 = 64;

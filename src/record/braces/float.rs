@@ -106,7 +106,7 @@ fn write_hexadecimal(text: &mut Text, magnitude: f64, spec: &Spec, style: Style)
     write!(text, "{prefix}{first}{point}{rest:0<precision$}p{exponent:+}")
 }
 
-/// At least one digit, and the power of ten of the first.
+/// A decimal number: at least one digit, and the power of ten of the first digit.
 struct Decimal {
     digits: String,
     exponent: i32,
@@ -132,7 +132,7 @@ impl Decimal {
         self
     }
 
-    /// `point` follows a number that has no fraction.
+    /// Writes the number without an exponent, and appends `point` if it has no fraction.
     fn write_fixed(&self, text: &mut Text, point: &str) -> fmt::Result {
         let (digits, shift) = (&self.digits, self.exponent.unsigned_abs() as usize);
         if self.exponent < 0 {

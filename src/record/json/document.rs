@@ -37,7 +37,7 @@ pub(crate) struct Encoder {
     plans: Shapes<Plan>,
     time: TimeText,
     time_key: Vec<u8>,
-    /// By severity: everything between the time and the message.
+    /// For each severity, the bytes between the time and the message.
     severities: [Vec<u8>; Severity::ALL.len()],
     version: Vec<u8>,
     /// The members of a message that is passed through.

@@ -69,7 +69,7 @@ pub(crate) fn last_word(text: &[u8]) -> u64 {
     }
 }
 
-/// Has no branches, so that the compiler vectorizes it.
+/// Whether no byte of `block` needs escaping. It has no branches, so the compiler vectorizes it.
 #[inline(always)]
 fn is_plain<const ASCII: bool>(block: &[u8; BLOCK_BYTES]) -> bool {
     let is_special = |byte: u8| {

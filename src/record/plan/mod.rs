@@ -26,7 +26,7 @@ pub(crate) struct Plan {
     steps: Box<[Step]>,
     /// The slot of each step, used for values that its shortcut declines. The last step has none.
     slots: Box<[Slot]>,
-    /// By step: a hash that identifies its constant to the compressor.
+    /// For each step, a hash that identifies its constant to the compressor.
     keys: Box<[u16]>,
     /// The start and end of the message.
     message: [Mark; 2],

@@ -14,7 +14,7 @@ pub(crate) struct Outline {
     message: Vec<(Vec<u8>, Option<Slot>)>,
     /// The attributes. A variable one has a sample of its type.
     fields: FieldsBuf,
-    /// By attribute, or `None` for a constant.
+    /// The variable of each attribute, or `None` if the attribute is constant.
     variables: Vec<Option<Variable>>,
 }
 

@@ -35,9 +35,10 @@ pub(crate) struct Rendered<'a> {
 #[derive(Debug)]
 pub(crate) struct Renderer {
     window: [u8; WINDOW_BYTES + PIECE_BYTES],
-    /// By value: the number, or the length with the offset in the upper half.
+    /// One word for each value of the record: a number, or a length with an offset in the upper
+    /// half.
     words: [u64; WORDS],
-    /// By step: where its output starts.
+    /// The offset in `window` at which each step's output starts.
     starts: [u16; STEPS_MAX],
     time: TimeText,
     general: General,
@@ -141,7 +142,7 @@ impl Renderer {
         (out.end <= OUTPUT_BYTES_MAX).then_some(out.end)
     }
 
-    /// Inlined, so that the result stays in registers.
+    /// Returns the output up to `end`. It is inlined so that the result stays in registers.
     #[inline(always)]
     fn rendered<'a>(&'a self, plan: &'a Plan, end: usize) -> Rendered<'a> {
         let position = |mark: Mark| usize::from(self.starts[usize::from(mark.step)]) + mark.offset;

@@ -24,7 +24,8 @@ pub(crate) enum Slot {
 pub(crate) struct Variable {
     pub(in crate::record) at: u8,
     pub(in crate::record) kind: Kind,
-    /// Whether a floating-point attribute is text, as C and C++ send it to outputs without types.
+    /// Whether a floating-point value is written as a string. That applies to the attributes of C
+    /// and C++ call sites if the output does not keep types.
     pub(in crate::record) is_c_text: bool,
 }
 

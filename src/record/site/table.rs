@@ -19,7 +19,7 @@ pub(crate) struct Table {
     /// The table of a recovered arena, or `None` for the records of this process.
     stored: Option<Arc<[u8]>>,
     sends_types: bool,
-    /// By index, which has 16 bits.
+    /// The descriptors that were decoded so far, by their 16-bit index.
     decoded: Vec<Option<Box<Decoded>>>,
     fields: FieldsBuf,
 }

@@ -20,9 +20,10 @@ use crate::ring::raw::Memory;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DestinationInfo {
     pub instance: InstanceId,
-    /// The name that its slots are stored under. Not stored for a single destination.
+    /// The name that its slots are stored under. The arena omits it if there is only one
+    /// destination.
     pub name: String,
-    /// The topic of the first stream. Not stored for a single destination.
+    /// The topic of the first stream. The arena omits it if there is only one destination.
     pub topic: String,
     /// `None` if it follows the client's level.
     pub level: Option<Severity>,
@@ -141,7 +142,8 @@ impl<'a> Progress<'a> {
         self.word(layout::CRASH_REPORTED_AT).store_release(1);
     }
 
-    /// Record numbers below this are used, even if the spool has lost their records.
+    /// Returns the next record number. All lower ones are assigned and must not be reused, even if
+    /// the spool has lost their records.
     pub(crate) fn numbered(self) -> u64 {
         self.word(layout::NUMBERED_AT).load_acquire()
     }

@@ -14,8 +14,8 @@ use crate::ring::position::SingleWriterAtomic;
 
 /// A prefix grows in multiples of this.
 const PREFIX_STEP_BYTES: usize = 4096;
-/// Chunks needed beyond one per private ring: one for the shared ring, one for a ring that
-/// advances, and one for rounding the reserve.
+/// The chunks needed in addition to the one that each private ring holds: one for the shared ring,
+/// one so that a ring can move to its next chunk, and one for rounding the WARN reserve.
 const UNKEPT_CHUNKS: u32 = 3;
 /// The most chunks that one round of the consumer returns, which bounds its pause to about 1 ms.
 const RETURNED_CHUNKS_MAX: u32 = 128;

@@ -23,7 +23,7 @@ impl StreamSet {
     pub(crate) const NONE: Self = Self(0);
     pub(crate) const ALL: Self = Self(u64::MAX);
 
-    /// Those of the first `count` streams for which `is_member` holds.
+    /// Returns the set of streams with IDs below `count` for which `is_member` holds.
     pub(crate) fn matching(count: usize, is_member: impl Fn(StreamId) -> bool) -> Self {
         let members = (0..count as u16).filter(|id| is_member(StreamId(*id)));
         Self(members.fold(0, |bits, id| bits | 1 << id))

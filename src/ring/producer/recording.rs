@@ -33,9 +33,9 @@ impl Producer {
         Some(producer)
     }
 
-    /// Has the buffer's records shipped once this producer is dropped. Returns `false`, having done
-    /// nothing, if there are none, a claim is open, or the rate limit is reached. A FATAL record
-    /// is exempt from the limit, because it may be the last.
+    /// Marks the buffer's records for delivery once this producer is dropped. Returns `false`,
+    /// having done nothing, if there are none, a claim is open, or the rate limit is reached. A
+    /// FATAL record is exempt from the limit, because it may be the last.
     pub(in crate::ring) fn dump_on_drop(&mut self, cause: Severity) -> bool {
         let (recorder, is_open) = (self.arena.recorder(), self.open.is_some());
         let Some(recording) = &mut self.recording else { return false };
@@ -54,12 +54,13 @@ impl Producer {
         true
     }
 
-    /// A full spool does not concern records that are not shipped.
+    /// Whether the record is admitted. The flight recorder admits all, since it uses no spool
+    /// space.
     pub(super) fn admits(&self, stream: StreamId, severity: Severity) -> bool {
         self.recording.is_some() || self.arena.admits(stream, severity)
     }
 
-    /// In a buffer, a record cannot span blocks.
+    /// Returns the size limit for a record. In the flight recorder, a record must fit one block.
     pub(super) fn record_bytes_max(&self) -> usize {
         let block_bytes = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
         self.arena.record_bytes_max().min(self.recording.map_or(usize::MAX, |_| block_bytes))

@@ -53,7 +53,8 @@ impl Buffers {
         Self { at, count, blocks, dumps_left: ERROR_DUMPS_MAX.into(), ..Self::default() }
     }
 
-    /// Those that a header describes, or `None` if they do not fit the mapping.
+    /// Returns the buffers that an arena's header describes, or `None` if they do not fit the
+    /// mapping.
     pub(super) fn read(memory: &Memory, at: usize) -> Option<Self> {
         let [count, blocks] = [BUFFERS_AT, BLOCKS_AT].map(|at| memory.word(at).load_own() as usize);
         let bytes = count.checked_mul(blocks)?.checked_mul(layout::CHUNK_BYTES)?;
@@ -217,8 +218,8 @@ impl<'a> Recorder<'a> {
         self.word(PID_AT).store(0, Ordering::SeqCst);
     }
 
-    /// Of an orphan's arena: the ID of its process if that crashed, and the last time, in ticks, at
-    /// which its batcher ran.
+    /// If the owner of this orphaned arena crashed, returns its process ID and the last time, in
+    /// ticks, at which its batcher ran.
     pub(crate) fn crash(self) -> Option<(u64, u64)> {
         let pid = self.word(PID_AT).load_acquire();
         (self.buffers.count > 0 && pid != 0).then(|| (pid, self.word(ALIVE_AT).load_acquire()))
@@ -304,13 +305,13 @@ impl<'a> Buffer<'a> {
 #[derive(Clone, Copy, Default)]
 struct Read {
     position: u64,
-    /// What the last sealed slice said of `position`.
+    /// The value of `position` that the last sealed slice recorded.
     sealed: u64,
     /// Records below this position are to be shipped.
     end: u64,
     /// `end` at the last flush.
     mark: u64,
-    /// The value of the attribute that marks them.
+    /// Why the records are shipped, such as "crash". Each record gets it as an attribute.
     cause: &'static str,
 }
 
@@ -323,7 +324,8 @@ pub(super) struct Dumps {
 }
 
 impl Dumps {
-    /// For an orphan, whose spool has the positions `committed`. A crash makes all buffers due.
+    /// Resumes reading an orphan's buffers after the positions `committed` in its spool. If its
+    /// process crashed, all buffers are shipped.
     pub(super) fn adopt(
         recorder: Recorder<'_>,
         destination: usize,

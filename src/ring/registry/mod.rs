@@ -204,7 +204,8 @@ struct SharedRingUser {
 }
 
 impl SharedRingUser {
-    /// Call this before trying to claim a ring, so that one freed meanwhile is noticed.
+    /// Creates the state. Call this before trying to claim a ring, so that one freed meanwhile is
+    /// noticed.
     fn of(arena: &Arena) -> Self {
         Self { position: 0, freed: arena.rings_freed() }
     }

@@ -48,7 +48,8 @@ impl Registry {
         self.with_buffer(&mut |producer| producer.finish(room, bytes).is_ok(), false)
     }
 
-    /// Has the records in the calling thread's buffer shipped. Its next call takes another buffer.
+    /// Hands the calling thread's buffer to the batcher for delivery. The thread's next call takes
+    /// another buffer.
     #[cold]
     pub(crate) fn dump_thread(&self, cause: Severity) {
         self.with_buffer(&mut |producer| producer.dump_on_drop(cause), true);

@@ -1,9 +1,9 @@
-//! The instructions that the load balancer gives to its driver.
+//! The instructions that the load balancer gives to its driver, the connection pool.
 
 use crate::primitives::ids::{EndpointId, LaneId};
 use crate::sender::load_balancer::Target;
 
-/// An instruction for the driver.
+/// An instruction for the connection pool, which drives the load balancer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Close the lane's connection, then call `handle_closed`. Batches stay in flight until then.

@@ -5,7 +5,7 @@
 //! sessions and clock.
 //!
 //! An *endpoint* is a host name and port. A *server* is one resolved address of an endpoint. A
-//! *lane* is a slot for one connection to a server.
+//! *lane* holds at most one connection to a server, and keeps its ID across reconnects.
 //!
 //! ```text
 //! server:  Active -> Ejected -> HalfOpen -> Active

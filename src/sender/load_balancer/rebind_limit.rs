@@ -48,7 +48,7 @@ impl RebindLimit {
     }
 }
 
-/// `value` times a factor between 0.85 and 1.15, at least 1.
+/// Returns `value` times a random factor between 0.85 and 1.15, but at least 1.
 fn jittered(value: u64, random: &mut Rng) -> u64 {
     ((value as f64 * (0.85 + 0.3 * random.f64())) as u64).max(1)
 }

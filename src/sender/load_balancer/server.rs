@@ -35,7 +35,7 @@ pub enum ServerState {
     Ejected,
     /// Its backoff delay has passed, so one lane may probe it with one batch.
     HalfOpen,
-    /// Its address or endpoint was removed, so its lanes drain.
+    /// Its address or endpoint was removed, so its connections finish their batches and close.
     Removed,
 }
 

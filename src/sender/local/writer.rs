@@ -69,7 +69,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// `sender` is woken after each job.
+    /// Starts the writer thread, which wakes `sender` after each job.
     pub(super) fn start(
         place: LocalTarget,
         pinned: Option<Arc<PinnedStream>>,
@@ -96,7 +96,7 @@ impl Writer {
         Ok(Self { shared, thread: Some(thread) })
     }
 
-    /// The previous job must have ended.
+    /// Passes a job to the writer thread. The previous job must have ended.
     pub(super) fn submit(&self, job: Job) {
         *self.shared.job.lock() = Some(job);
         self.shared.changed.notify_all();

@@ -14,7 +14,8 @@
 //! 3. A batch is split, rewritten, renumbered or dropped only after it has failed as the only batch
 //!    in flight.
 //! 4. A batch counts as delivered only if the broker acknowledges it or its responses prove that it
-//!    is stored; see [`Evidence`]. Otherwise its records are sent again under new numbers.
+//!    is stored; see [`Evidence`]. Otherwise its records are sent again under new numbers, which
+//!    duplicates them if the batch was stored after all.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -444,7 +445,7 @@ impl Partition {
         }
     }
 
-    /// Delivers the batches that are out of order if the last of them was split off a larger one.
+    /// Counts the out-of-order batches as delivered if the last of them was split off a larger one.
     ///
     /// The broker would have appended the first batch that it lacks. So its log extends into the
     /// last batch, and any attempt that covered the start of that batch covered all of it.
@@ -457,7 +458,8 @@ impl Partition {
         is_proven
     }
 
-    /// Delivers a batch that the broker now refuses, if it is known to be stored.
+    /// Counts a batch that the broker now refuses as delivered, if a later batch proves that it is
+    /// stored.
     pub(super) fn deliver_if_passed(&mut self, cx: &mut Context, index: usize) -> bool {
         let is_passed = self.batches[index].evidence() == Some(Evidence::Passed);
         self.deliver_first(cx, if is_passed { index + 1 } else { 0 });
@@ -530,7 +532,8 @@ impl Partition {
         taken
     }
 
-    /// Whether its batches can return to the backlog without the risk of a duplicate.
+    /// Whether no batch is in flight or in doubt, so that all can return to the backlog without the
+    /// risk of a duplicate.
     pub(super) fn is_settled(&self) -> bool {
         self.batches.iter().all(|it| it.flight.is_none() && !it.is_in_doubt())
     }
@@ -549,7 +552,8 @@ impl Partition {
         self.release_queued(&mut cx.backlog, keyed);
     }
 
-    /// Returns the queued records to the backlog, which frees their share of the window.
+    /// Returns the queued records to the backlog, which frees their share of the memory for keyed
+    /// records (the window in `topic`).
     pub(super) fn release_queued(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
         for KeyedRun { spool, records, .. } in std::mem::take(&mut self.queued) {
             self.leave_behind(

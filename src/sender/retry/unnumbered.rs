@@ -36,10 +36,11 @@ struct Search {
     strikes: u8,
 }
 
-/// For a request that the server rejects as invalid. Some servers store its valid records anyway,
-/// and with many parts few of those are sent more than twice.
+/// The search after the server has rejected a request as invalid. Some servers store its valid
+/// records anyway, and with many parts few of those are sent more than twice.
 const INVALID: Search = Search { plain_retries: 0, parts: 8, strikes: 2 };
-/// For a server error or a lost connection, which is usually unrelated to the records.
+/// The search after a server error or a lost connection. It retries first and needs more failures
+/// to blame a record, because such errors are usually unrelated to the records.
 const ERROR: Search = Search { plain_retries: 1, parts: 4, strikes: 8 };
 
 /// The retry policy's state for one batch.

@@ -112,7 +112,7 @@ struct Block<'a, const IN: usize, const OUT: usize, const SLOTS: usize> {
 }
 
 impl<const IN: usize, const OUT: usize, const SLOTS: usize> Block<'_, IN, OUT, SLOTS> {
-    /// Writes a match if the bytes at `at` repeat those at `before`.
+    /// Emits an LZ4 match (a back-reference) if the input at offset `at` repeats that at `before`.
     #[inline(always)]
     fn follow(&mut self, at: usize, before: usize) {
         let (input, end) = (self.input, self.length - LITERALS_AT_END);

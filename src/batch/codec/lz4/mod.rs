@@ -92,7 +92,8 @@ impl Compressor {
         Ok(())
     }
 
-    /// `input` as a block; `behind` begins with it and goes on.
+    /// Compresses `input` into one block. `behind` is `input` with the bytes that follow it, which
+    /// the encoder may read ahead.
     fn encode(
         &mut self,
         behind: &[u8],

@@ -59,7 +59,7 @@ impl Fields<'_> {
         }
     }
 
-    /// Typed outputs have fields for one exception per record.
+    /// Whether to log `field` as the record's exception. Typed outputs have fields for only one.
     fn wants_exception(&self, field: &Field) -> bool {
         self.scratch.sends_types
             && self.origin == Origin::Event
