@@ -95,7 +95,7 @@ pub enum HeaderError {
         /// The three codec bits.
         codec: u8,
     },
-    /// The broker-only timestamp type.
+    /// The batch has the timestamp type `LogAppendTime`, which only a broker may set.
     #[error("the timestamp type is LogAppendTime, which a producer may not set")]
     LogAppendTime,
     /// Transactions are not supported.

@@ -142,7 +142,7 @@ impl Adoption {
         self.shared.mailbox.adopted_slots() < slots_max
     }
 
-    /// The number of recalled slots at the front of the queue.
+    /// Returns how many slots at the front of the queue the sender has asked to have reopened.
     fn recalled_waiting(&self) -> usize {
         let parking = self.shared.mailbox.parking();
         self.waiting.iter().take_while(|it| parking.parked.contains(&it.instance)).count()

@@ -26,11 +26,12 @@
 //!
 //! Kafka and logdrive receivers get *numbered* batches, which carry a producer ID and a sequence
 //! number. These are saved in the spool before the first attempt and reused by every retry, so the
-//! server recognizes a duplicate. A retry can still duplicate records if the numbers could not be
-//! saved before a crash, or if the server refuses them without showing whether it has the batch.
-//! `partitioned/partition.rs` has the rules for Kafka. Other network outputs have no sequence
-//! numbers. Elasticsearch detects duplicates by document ID; elsewhere a retry after an unknown
-//! outcome can duplicate records.
+//! server recognizes a duplicate. That fails if the saved numbers are lost, or if the server has
+//! forgotten or refuses the producer. `partitioned/partition.rs` has the rules for Kafka, and
+//! docs/kafka.md lists the exceptions.
+//!
+//! Other network outputs have no sequence numbers. Elasticsearch detects duplicates by document
+//! ID; elsewhere a retry after an unknown outcome can duplicate records.
 //!
 //! After a crash, another process adopts the spool and resends the saved batches under their
 //! original numbers.

@@ -845,7 +845,7 @@ impl Reader {
 
 /// Compaction.
 impl Reader {
-    /// Whether the spools of this name use more than half of their quota.
+    /// Whether the application's spools together use more than half of their quota.
     pub(crate) fn is_crowded(&self) -> bool {
         self.log.shared.is_crowded()
     }

@@ -155,7 +155,7 @@ impl SharedState {
         self.crowded_above_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Whether the spools of this name use more than half of their quota.
+    /// Whether the application's spools together use more than half of their quota.
     pub(crate) fn is_crowded(&self) -> bool {
         // Relaxed: as in `set_crowded_above`.
         self.used_bytes() > self.crowded_above_bytes.load(Ordering::Relaxed)

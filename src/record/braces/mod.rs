@@ -185,7 +185,7 @@ fn write_string(text: &mut Text, string: &[u8], spec: &Spec) -> Option<()> {
     Some(())
 }
 
-/// The characters of two columns, as listed in C++20's `format.string.std`.
+/// Whether a character is two columns wide, as listed in C++20's `format.string.std`.
 fn is_wide(character: char) -> bool {
     matches!(u32::from(character),
         0x1100..=0x115f | 0x2329..=0x232a | 0x2e80..=0x303e | 0x3040..=0xa4cf | 0xac00..=0xd7a3

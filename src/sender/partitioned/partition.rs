@@ -32,7 +32,8 @@ use crate::sender::producer::{Idempotence, Sequence};
 use crate::spool::send_log::{EntryId, Evidence, SavedBatch};
 use crate::spool::{Origin, QueueClass, QueueKey, Resolution};
 
-/// How long an acknowledgement shows that the broker knows the producer.
+/// For this long after an acknowledgement, the broker is assumed to still know the producer, so
+/// batches may be pipelined (rule 2).
 const KNOWN_FOR: Duration = Duration::from_secs(1);
 /// A broker expires a producer by the timestamp of its last record, so that must be this recent.
 const RECORD_AGE_MS_MAX: i64 = 10 * 60 * 1000;
