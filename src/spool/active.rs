@@ -26,11 +26,12 @@ use crate::sys::faults::{Point, crash_point};
 pub(super) struct ActiveSegment {
     pub(super) store: StoreWriter,
     pub(super) number: u64,
-    /// Position of its first group in the stream of committed bytes.
+    /// The position of the segment's first group in the stream of all bytes that this process has
+    /// committed.
     pub(super) start: u64,
     /// The offset after the last committed group.
     pub(super) end: usize,
-    /// Offset up to which groups are durable.
+    /// The offset up to which the segment has been synced to the disk.
     pub(super) synced: usize,
     /// Whether the segment is in anonymous memory rather than in a file.
     pub(super) is_memory: bool,
@@ -44,7 +45,7 @@ impl ActiveSegment {
         self.start + (self.end - DATA_START) as u64
     }
 
-    /// Whether the next segment should be allocated now.
+    /// Whether more than half of the segment is used, so that the next one should be allocated.
     pub(super) fn is_half_full(&self) -> bool {
         self.room() < self.store.len() / 2
     }
@@ -98,7 +99,8 @@ impl ActiveSegment {
         committed
     }
 
-    /// Copies the group above `committed`, where the reader does not see it.
+    /// Copies the group into the segment after the `committed` offset, where the reader does not
+    /// see it yet.
     pub(super) fn append(
         &mut self,
         instance: InstanceId,
@@ -131,8 +133,8 @@ impl ActiveSegment {
         self.store.write(self.end, &parts)
     }
 
-    /// Syncs the group before `committed`. A power loss in between leaves a complete group above
-    /// `committed`, which recovery accepts.
+    /// Syncs the appended group, and only then raises and syncs the `committed` offset. A power
+    /// loss in between leaves a complete group above `committed`, which recovery accepts.
     fn sync_appended(&mut self, group_bytes: usize) -> io::Result<()> {
         let end = self.end + group_bytes;
         self.store.sync(self.synced..end)?;
@@ -186,8 +188,8 @@ pub(super) struct Plan {
 impl Plan {
     /// Checks that a group continues at `next` and is not too large, and computes its headers.
     ///
-    /// `unpublished` has the positions of earlier groups that the sources have not stored yet. This
-    /// group repeats them, so that recovery needs only the newest group.
+    /// `unpublished` has the source positions of earlier groups that the sources have not stored
+    /// yet. This group repeats those positions, so that recovery needs only the newest group.
     pub(super) fn new(
         group: &Group<'_>,
         next: &Next,
@@ -236,7 +238,8 @@ impl Plan {
     }
 }
 
-/// Returns the highest position for each part of each source.
+/// Merges two lists of source positions, keeping the highest position for each part of a source,
+/// such as a ring.
 fn merge(earlier: &[SourcePosition], later: &[SourcePosition]) -> Vec<SourcePosition> {
     if earlier.is_empty() {
         return later.to_vec();

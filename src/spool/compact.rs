@@ -24,14 +24,15 @@ use crate::spool::segment::SegmentBytes;
 use crate::spool::segment_state::{LogPosition, SegmentState};
 use crate::spool::{BATCH_HEADER_BYTES, Batch};
 
-/// The header page and the summary of an empty copy, rounded up.
+/// The size of a compacted segment without batches: its header page and summary, rounded up.
 const OVERHEAD_BYTES: u64 = 8 << 10;
 /// One compaction reads at most this many full segments, which bounds the sender's pause.
 const SEGMENTS_MAX: u64 = 8;
 const RANGE_BYTES: usize = 16;
 
-/// The next segments to compact, as indices into `tracked`: those that are at least half resolved,
-/// and small neighbours, which keeps the number of files low.
+/// Chooses the next segments to compact, and returns their indices in `tracked`. Candidates are
+/// segments of which at most half is still needed, and small neighbours, which keeps the number of
+/// files low.
 ///
 /// A segment that is still being delivered will soon be released, so it is skipped unless
 /// `is_urgent` is set. The `evicted` segment is compacted however many records it still has.
@@ -71,13 +72,14 @@ pub(super) struct Summary {
     pub(super) end: LogPosition,
     pub(super) counts: OutcomeCounts,
     pub(super) lost: LostRanges,
-    /// The record ranges of the copied frames, in order. If one of them is missing, it is damaged.
+    /// The record ranges of the copied batches, in order. A batch that is listed here but missing
+    /// from the file counts as damaged.
     pub(super) kept: Vec<Range<u64>>,
 }
 
 impl Summary {
-    /// Encodes a checksum, a ledger slot with `first_record` as its generation, and the kept
-    /// ranges.
+    /// Encodes the summary as a checksum, a ledger entry and the record ranges of the copied
+    /// batches. The ledger entry's generation field holds `first_record`.
     fn encode(&self, address: &Address) -> Vec<u8> {
         let account = Ledger {
             instance: address.instance,
@@ -94,8 +96,9 @@ impl Summary {
         [&checksum::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
     }
 
-    /// Returns the summary of a fully loaded segment, if it is compacted and the summary is valid.
-    /// Both the header and the committed length locate it, so it survives corruption of either.
+    /// Returns the summary of a fully loaded segment, if the segment is compacted and the summary
+    /// is valid. Both the header and the committed length give the summary's offset, so corruption
+    /// of either is tolerated.
     pub(super) fn read(bytes: &SegmentBytes) -> Option<Self> {
         let by_header = bytes.segment.compacted().map(|it| it.summary_offset as usize);
         let starts = [by_header, bytes.segment.committed().map(|it| DATA_START + it)];
@@ -124,9 +127,10 @@ impl Summary {
     }
 }
 
-/// A frame of mixed keys without the contents of its resolved records.
+/// A stored batch with mixed keys, re-encoded without the contents of the records that already have
+/// an outcome.
 pub(crate) struct ThinnedFrame {
-    /// The range from its first unresolved record to its last.
+    /// The range from the first to the last record that has no outcome yet.
     pub(crate) records: Range<u64>,
     pub(crate) header: [u8; BATCH_HEADER_BYTES],
     pub(crate) body: Vec<u8>,
@@ -147,7 +151,8 @@ impl CompactedFile {
         Self { file, address, end: DATA_START, summary }
     }
 
-    /// Appends a frame with its send state and outcomes, or `thinned` in its place.
+    /// Appends a stored batch with its send state and per-record outcomes. If `thinned` is given,
+    /// its smaller contents are written instead.
     pub(super) fn push(
         &mut self,
         frame: &Frame,
@@ -197,8 +202,8 @@ impl CompactedFile {
         Ok(())
     }
 
-    /// Completes the file. It is synced whatever `spool.sync` says, because the rename replaces
-    /// data that may already be on the disk.
+    /// Writes the summary and the header, and syncs the file. The sync ignores `spool.sync`,
+    /// because the rename that follows replaces data that may already be on the disk.
     pub(super) fn finish<'a>(
         mut self,
         replaced: impl Iterator<Item = &'a SegmentState>,

@@ -12,11 +12,11 @@ use crate::spool::frame::Frame;
 use crate::spool::scan::{Found, Item, Sections, Trust, next_item};
 use crate::spool::segment::{Segment, SegmentBytes};
 
-/// How often a recovered file is mapped at most. A page that has failed stays zeroed in its
-/// mapping, so reading it again needs a new one.
+/// The maximum number of times that a recovered file is mapped. A page that failed to load stays
+/// zeroed in its mapping, so retrying the read needs a new mapping.
 pub(super) const MAPPINGS_MAX: u32 = 3;
 
-/// The valid items of a part of a segment.
+/// The valid group headers and stored batches that were found in a part of a segment.
 pub(super) struct Scan {
     pub(super) bytes: SegmentBytes,
     pub(super) items: Vec<Found>,
@@ -51,7 +51,7 @@ impl Scan {
         })
     }
 
-    /// Opens a file and verifies all of it.
+    /// Opens a segment file and scans all of it, verifying every checksum.
     pub(super) fn of_file(
         directory: &Directory,
         path: &Path,

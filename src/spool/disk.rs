@@ -150,7 +150,7 @@ impl DiskFile for ReopeningFile {
     }
 }
 
-/// The directory of a spool, and how the files in it are written.
+/// The directory of a spool, and the settings for writing its files.
 #[derive(Clone, Debug)]
 pub(crate) struct Directory {
     pub disk: Arc<dyn Disk>,
@@ -170,7 +170,7 @@ impl Directory {
         }
     }
 
-    /// Whether it has a file of this name. An error counts as false.
+    /// Whether the directory contains a file called `name`. An I/O error counts as false.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.disk.exists(&self.path.join(name)).unwrap_or(false)
     }

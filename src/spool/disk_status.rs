@@ -13,9 +13,10 @@ pub struct DiskStatus {
     is_memory_mode: AtomicBool,
     /// The number of times that memory mode was entered.
     memory_entries: AtomicU64,
-    /// The total size of all segments that were created in memory.
+    /// The total size in bytes of all segments that were created in memory.
     memory_created: AtomicU64,
-    /// The total size of those that were since released, discarded or copied to the disk.
+    /// The total size in bytes of the in-memory segments that have since been released, discarded
+    /// or copied to the disk.
     memory_ended: AtomicU64,
     segments_rehomed: AtomicU64,
     lost_at_close: AtomicU64,
@@ -48,14 +49,15 @@ impl DiskStatus {
         self.memory_created.load(Ordering::Relaxed).saturating_sub(ended)
     }
 
-    /// Segments copied to a new file, from memory or after a disk error.
+    /// Returns the number of segments that were copied to a new file, from memory or after a disk
+    /// error.
     pub fn segments_rehomed(&self) -> u64 {
         // Relaxed: a statistic.
         self.segments_rehomed.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of unresolved records that were lost because they existed only in memory
-    /// when the spool was closed.
+    /// Returns the number of pending records that were lost because they had no file when the spool
+    /// was closed.
     pub fn lost_at_close(&self) -> u64 {
         // Relaxed: a statistic.
         self.lost_at_close.load(Ordering::Relaxed)

@@ -8,7 +8,8 @@ use crate::spool::scan::ScanSource;
 use crate::spool::segment::SegmentBytes;
 use crate::spool::{BATCH_HEADER_BYTES, SendState};
 
-/// A committed batch, whose bytes never change (I4).
+/// A handle to one batch that is stored in the spool. The batch's bytes never change, so a retry
+/// can send the same data.
 ///
 /// The handle keeps its segment from being reused, so drop it once the bytes are written.
 #[derive(Clone, Debug)]
@@ -23,14 +24,14 @@ impl Frame {
         Self { bytes, offset, header }
     }
 
-    /// The topic.
+    /// Returns the topic of the batch's records.
     pub fn topic(&self) -> &str {
         let start = self.offset + self.header.batch_header_start();
         let topic = self.bytes.bytes(start - usize::from(self.header.topic_bytes)..start);
         std::str::from_utf8(topic).expect("the scan admits only topics in UTF-8")
     }
 
-    /// See [`Batch::partition`](super::Batch::partition).
+    /// Returns the batch's partitioning value; see [`Batch::partition`](super::Batch::partition).
     pub fn partition(&self) -> i32 {
         self.header.partition
     }
@@ -50,12 +51,12 @@ impl Frame {
         self.header.first_record
     }
 
-    /// The number of records.
+    /// Returns the number of records in the batch.
     pub fn record_count(&self) -> u32 {
         self.header.record_count
     }
 
-    /// The numbers of the records.
+    /// Returns the range of the batch's record numbers within the instance.
     pub fn records(&self) -> Range<u64> {
         self.first_record()..self.first_record() + u64::from(self.record_count())
     }
@@ -65,7 +66,8 @@ impl Frame {
         self.header.max_timestamp
     }
 
-    /// The batch header as sealed: producer fields -1, CRC 0.
+    /// Returns the Kafka record batch header as the batcher wrote it, with the producer fields set
+    /// to -1 and the CRC to 0.
     pub fn header(&self) -> [u8; BATCH_HEADER_BYTES] {
         let start = self.offset + self.header.batch_header_start();
         array_at(self.bytes.bytes(start..start + BATCH_HEADER_BYTES), 0)
@@ -77,7 +79,7 @@ impl Frame {
         self.bytes.bytes(start..start + self.header.body_bytes as usize)
     }
 
-    /// CRC-32C of the body, computed when it was sealed.
+    /// Returns the CRC-32C of the body, which the batcher computed when it finished the batch.
     pub fn body_crc(&self) -> u32 {
         self.header.body_crc
     }
@@ -87,12 +89,13 @@ impl Frame {
         checksum::crc32c(self.body()) == self.header.body_crc
     }
 
-    /// Returns the send state that was saved last, if any.
+    /// Returns the send state that was last saved with this batch, if any: the producer ID and
+    /// sequence number under which it is sent, or its progress if it is delivered in parts.
     pub fn binding(&self) -> Option<SendState> {
         self.bytes.segment.progress(self.offset).binding()
     }
 
-    /// Bytes that the frame takes in the spool.
+    /// Returns the size of the stored batch in bytes, including its headers and padding.
     pub fn bytes(&self) -> u64 {
         u64::from(self.header.frame_bytes)
     }

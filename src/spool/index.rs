@@ -1,4 +1,4 @@
-//! The unresolved frames of a spool, by queue.
+//! An index of the stored batches (frames) that still have pending records, by queue.
 //!
 //! A queue is a list of runs, each with up to [`RUN_FRAMES_MAX`] frames of one segment. The entries
 //! of a long backlog are unloaded and read again from the segment when needed, so memory grows per
@@ -13,35 +13,37 @@ use crate::spool::frame::Frame;
 use crate::spool::segment_state::FrameTotals;
 
 const RUN_FRAMES_MAX: u64 = 256;
-/// Runs are unloaded when this many entries, of about 56 bytes each, are in memory.
+/// Once this many entries, of about 56 bytes each, are in memory, the entries of further runs are
+/// dropped and later reread from their segments.
 const LOADED_MAX: usize = 1 << 14;
 const MILLIS_PER_DAY: i64 = 86_400_000;
-/// Where a Kafka batch header has the timestamp of its first record.
+/// The offset of the first record's timestamp in a Kafka batch header.
 const BASE_TIMESTAMP: usize = 27;
 
-/// How frames are assigned to queues. A destination can block each queue independently.
+/// How stored batches are assigned to queues. A destination can block each queue independently.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::enum_variant_names, reason = "they are read with the type's name")]
 pub(crate) enum Queueing {
     #[default]
     ByTopic,
-    /// For daily indices.
+    /// One queue per topic and day, for outputs that write to daily indices.
     ByDay,
-    /// For Kafka, where records without keys may avoid an unavailable partition.
+    /// Separate queues for a topic's batches with and without keys. This is for Kafka, where
+    /// records without keys can avoid an unavailable partition.
     ByKey,
 }
 
-/// Which of a topic's frames a queue holds.
+/// Selects which of a topic's stored batches a queue holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum QueueClass {
-    /// Frames without keys, or all frames if the topic has only one queue.
+    /// The batches without keys, or all batches if the topic has only one queue.
     Plain,
     Keyed,
-    /// Days since 1970.
+    /// The batches whose latest timestamp falls on this day, in days since 1970.
     Day(i64),
 }
 
-/// Identifies a queue.
+/// Identifies a queue of stored batches within a spool.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct QueueKey {
     pub(crate) topic: Arc<str>,
@@ -59,22 +61,24 @@ impl Queueing {
     }
 }
 
-/// An unresolved frame. It is valid until the next compaction.
+/// The location and metadata of a stored batch that has pending records. The location is valid
+/// until the next compaction.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Entry {
     pub(crate) first_record: u64,
     pub(crate) record_count: u32,
-    /// The size of the frame, and of the compressed records in it.
+    /// The size of the stored batch in bytes. `body_bytes` counts only its compressed records.
     pub(crate) bytes: u32,
     pub(crate) body_bytes: u32,
     pub(crate) batch_number: u64,
-    /// The timestamp of the first record, and the latest one, in milliseconds since 1970.
+    /// The timestamp of the first record, in milliseconds since 1970. `max_ms` is the latest
+    /// timestamp in the batch.
     pub(crate) first_ms: i64,
     pub(crate) max_ms: i64,
     pub(super) segment: u64,
     pub(super) offset: u32,
     pub(super) has_table: bool,
-    /// Whether some of its records are resolved.
+    /// Whether some of the batch's records may already have an outcome.
     pub(super) is_partial: bool,
 }
 
@@ -99,7 +103,7 @@ impl Entry {
         self.first_record..self.first_record + u64::from(self.record_count)
     }
 
-    /// Where the frame is in its segment.
+    /// Returns the byte range of the stored batch within its segment.
     pub(super) fn extent(&self) -> Range<usize> {
         self.offset as usize..self.offset as usize + self.bytes as usize
     }
@@ -109,28 +113,31 @@ impl Entry {
     }
 }
 
-/// Frames of one queue in one segment. Other frames may lie between them.
+/// Consecutive pending batches of one queue in one segment. Other batches may lie between them in
+/// the file.
 #[derive(Clone, Debug)]
 pub(super) struct Run {
     pub(super) first: Entry,
     pub(super) last: Entry,
     pub(super) totals: FrameTotals,
-    /// The first record numbers of the queue's resolved frames after `first`. Reloading cannot rely
-    /// on state words instead, because a corrupt one would make a resolved frame look unresolved.
+    /// The first record number of each batch of this queue after `first` that is already resolved.
+    /// Reloading the run cannot rely on the stored state words instead, because a corrupt word
+    /// would make a resolved batch look pending.
     pub(super) resolved: Vec<u64>,
-    /// Empty while the run is unloaded.
+    /// The index entries of the run's batches. Empty if they were dropped to save memory.
     entries: VecDeque<Entry>,
 }
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Each key is at most the run's first record number, and above the previous run's records.
+    /// The runs in record order. Each key is at most its run's first record number, and above the
+    /// previous run's records.
     runs: BTreeMap<u64, Run>,
     bytes: u64,
 }
 
 impl Queue {
-    /// The first run that ends after `record`.
+    /// Returns the first run that ends after `record`, with its key in `runs`.
     fn run_from(&mut self, record: u64) -> Option<(u64, &mut Run)> {
         let at_or_before = self.runs.range(..=record).next_back();
         let covering = at_or_before.filter(|(_, run)| run.last.records().end > record);
@@ -139,7 +146,7 @@ impl Queue {
     }
 }
 
-/// All queues that have a frame.
+/// The queues that have at least one pending batch.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     queues: BTreeMap<QueueKey, Queue>,
@@ -147,7 +154,7 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// Adds a frame that follows all others of its queue and segment.
+    /// Adds a pending batch, which must follow all other batches of its queue and segment.
     pub(super) fn insert(&mut self, key: QueueKey, entry: Entry) {
         let queue = self.queues.entry(key).or_default();
         queue.bytes += u64::from(entry.bytes);
@@ -170,7 +177,8 @@ impl Index {
         self.loaded += 1;
     }
 
-    /// Called instead of [`Index::insert`] for a frame that is already resolved.
+    /// Notes a batch whose records all have an outcome, so that reloading a run does not add it.
+    /// Call this instead of [`Index::insert`] for such a batch.
     pub(super) fn skip(&mut self, key: &QueueKey, entry: &Entry) {
         let queue = self.queues.get_mut(key);
         if let Some((_, run)) =
@@ -181,7 +189,8 @@ impl Index {
         }
     }
 
-    /// The first frame that ends after `record`. `Err` is a run that must be loaded first.
+    /// Returns the queue's first pending batch that ends after `record`. If its entry is not in
+    /// memory, the error is the run that the caller must load first.
     pub(super) fn find(
         &mut self,
         key: &QueueKey,
@@ -240,7 +249,8 @@ impl Index {
         }
     }
 
-    /// Removes the frames of whole segments, which hold `records`.
+    /// Removes all batches of a range of whole segments, given the range of `records` in those
+    /// segments.
     pub(super) fn remove_segments(&mut self, records: &Range<u64>) {
         self.queues.retain(|_, queue| {
             for (_, run) in queue.runs.extract_if(records.clone(), |_, _| true) {
@@ -251,23 +261,23 @@ impl Index {
         });
     }
 
-    /// A summary of each queue.
+    /// Returns the key and summary of each queue that has pending batches.
     pub(super) fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
         self.queues.iter().filter_map(|(key, queue)| Some((key, QueueInfo::of(queue)?)))
     }
 
-    /// The summary of one queue.
+    /// Returns the summary of a queue, or `None` if it has no pending batches.
     pub(super) fn queue(&self, key: &QueueKey) -> Option<QueueInfo> {
         QueueInfo::of(self.queues.get(key)?)
     }
 }
 
-/// A summary of a queue.
+/// The oldest and newest pending batch of a queue, and the queue's size.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QueueInfo {
     pub(crate) oldest: Entry,
     pub(crate) newest: Entry,
-    /// Spool bytes of all frames.
+    /// The total size of the queue's batches in the spool.
     pub(crate) bytes: u64,
 }
 

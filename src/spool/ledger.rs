@@ -20,7 +20,7 @@ use crate::spool::format::{
 use crate::spool::lost::{LostRanges, RANGES_MAX};
 use crate::spool::types::DROP_REASONS_MAX;
 
-/// The file's name in the spool's directory.
+/// The name of the ledger file in the spool's directory.
 pub(crate) const LEDGER_FILE: &str = "ledger";
 
 /// The record counts of all released segments of an instance.
@@ -35,13 +35,14 @@ pub(crate) struct Ledger {
     pub next_group: u64,
     /// The count of records in released segments, which is also the next record's number.
     pub records: u64,
-    /// Batches in released segments.
+    /// The number of batches in released segments.
     pub batches: u64,
-    /// The outcomes of those records.
+    /// The outcomes of the records in released segments.
     pub counts: OutcomeCounts,
-    /// The most recent ranges of lost records among them.
+    /// The most recent ranges of lost records in released segments.
     pub lost: LostRanges,
-    /// An earlier ledger was unreadable, and no segment was released since: `records` is unknown.
+    /// Whether `records` is unknown, because an earlier ledger was unreadable and no segment has
+    /// been released since.
     pub account_unknown: bool,
 }
 
@@ -50,7 +51,7 @@ pub(crate) struct Ledger {
 pub(crate) struct OutcomeCounts {
     pub delivered: u64,
     pub unconfirmed: u64,
-    /// Indexed by the number of the drop reason.
+    /// The counts of dropped records, indexed by the number of the drop reason.
     pub dropped: [u64; DROP_REASONS_MAX],
     pub damaged: u64,
 }
@@ -61,7 +62,8 @@ impl OutcomeCounts {
         self.delivered + self.unconfirmed + dropped + self.damaged
     }
 
-    /// Adds `records` to the count for a resolved frame `state`.
+    /// Adds `records` to the count for `state`, which must be a `STATE_*` value other than
+    /// `STATE_STORED`.
     pub(crate) fn count(&mut self, state: u8, records: u64) {
         match state {
             STATE_DELIVERED => self.delivered += records,
@@ -70,7 +72,8 @@ impl OutcomeCounts {
         }
     }
 
-    /// Subtracts outcomes. Saturates, because they were read from a file that may have changed.
+    /// Subtracts the counts of `other`, except for `damaged`. The subtraction saturates, because
+    /// the counts were read from a file that may have changed.
     pub(crate) fn subtract(&mut self, other: &OutcomeCounts) {
         self.delivered = self.delivered.saturating_sub(other.delivered);
         self.unconfirmed = self.unconfirmed.saturating_sub(other.unconfirmed);
@@ -89,7 +92,7 @@ impl OutcomeCounts {
     }
 }
 
-/// The ledger's file, with the generation to write next.
+/// The open ledger file, and the generation number that its next write gets.
 #[derive(Debug)]
 pub(crate) struct LedgerFile {
     file: Box<dyn DiskFile>,
@@ -98,7 +101,7 @@ pub(crate) struct LedgerFile {
 }
 
 impl LedgerFile {
-    /// Creates or replaces the file with `ledger`, its blocks allocated.
+    /// Creates or replaces the ledger file, allocates its blocks and stores `ledger` in it.
     pub(crate) fn create(directory: &Directory, ledger: &Ledger) -> io::Result<LedgerFile> {
         let file = directory.disk.create(&directory.path.join(LEDGER_FILE))?;
         file.write_all_at(&[0; LEDGER_BYTES], 0)?;
@@ -107,7 +110,8 @@ impl LedgerFile {
         Ok(ledger_file)
     }
 
-    /// Opens the file. Returns `None` if it is missing or neither slot is valid.
+    /// Opens and reads the ledger file. Returns `None` if the file is missing or neither of its two
+    /// copies of the ledger is valid.
     pub(crate) fn open(directory: &Directory) -> io::Result<Option<(LedgerFile, Ledger)>> {
         let file = match directory.disk.open(&directory.path.join(LEDGER_FILE)) {
             Ok(file) => file,
@@ -120,7 +124,7 @@ impl LedgerFile {
         }))
     }
 
-    /// The file, which holds the send log after its first [`LEDGER_BYTES`].
+    /// Returns the open file, which holds the send log after its first [`LEDGER_BYTES`].
     pub(super) fn file(&self) -> &dyn DiskFile {
         &*self.file
     }
@@ -135,7 +139,8 @@ impl LedgerFile {
         Ok(bytes.iter().all(|byte| *byte == 0))
     }
 
-    /// Writes the ledger over the older of the two slots.
+    /// Writes the ledger over the older of the file's two copies, so that a torn write leaves the
+    /// newer copy intact.
     pub(crate) fn store(&mut self, ledger: &Ledger) -> io::Result<()> {
         let offset = SLOT_OFFSETS[usize::from(self.generation.is_multiple_of(2))];
         self.file.write_all_at(&encode(self.generation, ledger), offset)?;
@@ -147,7 +152,8 @@ impl LedgerFile {
     }
 }
 
-/// The generation and the ledger of the newest valid slot.
+/// Reads the file's two copies of the ledger, and returns the newest valid one with its generation
+/// number.
 pub(crate) fn read(file: &dyn DiskFile) -> io::Result<Option<(u64, Ledger)>> {
     let mut found = Vec::new();
     for offset in SLOT_OFFSETS {
@@ -191,8 +197,9 @@ pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; SLOT_BYTES] {
     bytes
 }
 
-/// Decodes the generation and ledger of a valid slot. Counts are checked even if the checksum
-/// matches, so that later additions cannot overflow.
+/// Decodes one stored copy of the ledger and its generation number, or returns `None` if it is
+/// invalid. Counts are checked even if the checksum matches, so that later additions cannot
+/// overflow.
 pub(super) fn decode(bytes: &[u8; SLOT_BYTES]) -> Option<(u64, Ledger)> {
     let good = bytes[0..8] == MAGIC
         && u32_at(bytes, 8) == checksum::crc32c(&bytes[12..])

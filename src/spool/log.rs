@@ -31,7 +31,7 @@ use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
 /// The limit on queued damage reports. Further damage is only counted.
 const DAMAGES_MAX: usize = 1024;
-/// Consecutive failed reads of a segment after which its frames count as damaged.
+/// The number of consecutive failed reads of a segment after which its batches count as damaged.
 const READS_MAX: u32 = 20;
 
 /// A segment cannot be read at present. Try again later.
@@ -44,28 +44,31 @@ pub(super) struct SegmentLog {
     pub(super) directory: Directory,
     pub(super) segment_bytes: u64,
     pub(super) shared: Arc<SharedState>,
-    /// `None` until the disk accepts the file.
+    /// The open ledger file, or `None` if it could not be created yet.
     ledger_file: Option<LedgerFile>,
-    /// After a move, the ledger in the old directory, until its segments are copied.
+    /// The ledger file in the previous directory after the spool has moved. It stays open until the
+    /// segments have been copied to the new directory.
     old_ledger: Option<LedgerFile>,
     pub(super) ledger: Ledger,
     pub(super) send_log: SendLog,
     quarantine: Quarantine,
-    /// Segments that are not released, in order. Sealed and indexed ones come first.
+    /// The segments that are not released yet, in order. Those that take no more writes and are
+    /// fully indexed come first.
     pub(super) tracked: VecDeque<SegmentState>,
     /// The bytes that were last read from a file that is not mapped.
     loaded: Option<SegmentBytes>,
-    /// The first lost record whose loss is recorded only in memory.
+    /// The lowest number of a lost record whose loss is recorded only in memory.
     pub(super) first_lost: Option<u64>,
     pub(super) unreadable: UnreadableRanges,
     pub(super) damages: VecDeque<Damage>,
     pub(super) error: Option<SpoolError>,
-    /// The value of `memory_entries` when every segment was last known to be in a working file.
+    /// The value of `DiskStatus::memory_entries` when every segment was last known to be in a
+    /// working file. A higher current value means that segments may need new files.
     handled_failures: u64,
 }
 
 impl SegmentLog {
-    /// `tracked` has the segments that recovery found.
+    /// Creates the segment list from `tracked`, the segments that recovery found.
     pub(super) fn new(
         directory: Directory,
         options: &Options,
@@ -118,12 +121,12 @@ impl SegmentLog {
         }
     }
 
-    /// The number of segments that are sealed and indexed.
+    /// Returns the number of segments that take no more writes and are fully indexed.
     pub(super) fn sealed(&self) -> usize {
         self.tracked.partition_point(|tracked| tracked.end.is_some())
     }
 
-    /// The index of a segment in `tracked`.
+    /// Returns the index in `tracked` of the first segment whose number is at least `segment`.
     pub(super) fn locate(&self, segment: u64) -> usize {
         self.tracked.partition_point(|tracked| tracked.number < segment)
     }
@@ -134,7 +137,8 @@ impl SegmentLog {
         record(segments.start)..record(segments.end)
     }
 
-    /// Records a range as damaged. With `is_deferred`, it is reported when the segment is released.
+    /// Notes `records` of the segment at index `at` as damaged. With `is_deferred`, the damage is
+    /// not reported until the segment is released.
     pub(super) fn record_damage(&mut self, at: usize, records: Range<u64>, is_deferred: bool) {
         let (instance, cause) = (self.ledger.instance, Cause::Damaged);
         self.tracked[at].lost.add(Loss { instance, records: records.clone(), cause });
@@ -143,7 +147,8 @@ impl SegmentLog {
         }
     }
 
-    /// Records indexed ranges as damaged. `is_unread` means a read error rather than corruption.
+    /// Notes ranges of already indexed records as damaged, in the segment at index `at`.
+    /// `is_unread` means that the cause is a read error rather than corruption.
     pub(super) fn record_all_damage(
         &mut self,
         at: usize,
@@ -160,10 +165,10 @@ impl SegmentLog {
     }
 }
 
-/// Reading.
+/// Reading segments.
 impl SegmentLog {
-    /// Tracks the segments that the writer has started. Returns the published position in the
-    /// stream of committed bytes.
+    /// Adds the segments that the writer has started since the last call to `tracked`. Returns the
+    /// position up to which the stream of committed bytes may be read.
     pub(super) fn receive(&mut self) -> u64 {
         // Loaded first, so that every segment up to this position is already in the queue.
         let published = self.shared.published();
@@ -174,7 +179,8 @@ impl SegmentLog {
         published
     }
 
-    /// Returns a segment, opening it if necessary. Fails if its file ends before `end`.
+    /// Returns the segment at index `at`, opening it if necessary. Fails if its file is shorter
+    /// than `end` bytes.
     pub(super) fn open(&mut self, at: usize, end: usize) -> io::Result<Arc<Segment>> {
         if let Content::Closed { path, .. } = &self.tracked[at].content {
             let segment =
@@ -188,8 +194,8 @@ impl SegmentLog {
         segment.cloned().ok_or_else(|| UnexpectedEof.into())
     }
 
-    /// Verifies a recovered file without keeping it open. Returns `None` if it is unreadable and
-    /// was quarantined.
+    /// Scans and verifies the recovered file at index `at`, without keeping it open. Returns `None`
+    /// if the file is unreadable, in which case it is quarantined.
     pub(super) fn scan_file(&mut self, at: usize) -> Result<Option<Scan>, Unavailable> {
         let Content::Closed { path, file_bytes, .. } = &self.tracked[at].content else {
             return Ok(None);
@@ -210,8 +216,8 @@ impl SegmentLog {
         Ok(None)
     }
 
-    /// Lists the items in a byte range. Checksums are always verified, whatever `trust` says,
-    /// unless this process wrote the segment and its mapping is intact.
+    /// Lists the group headers and batches in a byte range of the segment at index `at`. `trust`
+    /// can skip checksums only if this process wrote the segment and its mapping is intact.
     pub(super) fn scan(
         &mut self,
         at: usize,
@@ -236,8 +242,8 @@ impl SegmentLog {
         self.scan(at, range, Trust::Nothing)
     }
 
-    /// Like [`SegmentLog::scan`], for bytes that are already indexed. Returns `None` if they are
-    /// lost for good.
+    /// Like [`SegmentLog::scan`], for bytes that are already indexed. Returns `None` if the bytes
+    /// are permanently unreadable.
     pub(super) fn rescan(
         &mut self,
         at: usize,
@@ -292,15 +298,16 @@ impl SegmentLog {
     }
 }
 
-/// The send log.
+/// Access to the send log, which stores the sequence numbers of unacknowledged Kafka batches.
 impl SegmentLog {
-    /// Returns the saved batches. Without them, their records are sent again under new numbers.
+    /// Reads the send log and returns the Kafka batches in it. If the log is unreadable, their
+    /// records are sent again under new sequence numbers.
     pub(super) fn read_send_log(&mut self, next_record: u64) -> Vec<(EntryId, SavedBatch)> {
         let Some(file) = self.ledger_file.as_ref().map(LedgerFile::file) else { return Vec::new() };
         let mut saved = Vec::new();
         let read = retry_read(|| SendLog::read(file)).and_then(|read| {
             (self.send_log, saved) = read;
-            // After a power loss, the numbers of missing records are given to other ones, which
+            // After a power loss, the numbers of missing records are reused for new records, which
             // must not inherit an outcome.
             let is_stale = |it: &SavedBatch| it.records.iter().any(|it| it.end > next_record);
             let stale: Vec<_> = saved.extract_if(.., |(_, batch)| is_stale(batch)).collect();
@@ -335,7 +342,8 @@ impl SegmentLog {
 
 /// Releasing segments.
 impl SegmentLog {
-    /// Accounts for all segments as released, for a spool that is drained and will be removed.
+    /// Adds the counts of all segments to the ledger, for a spool that is drained and will be
+    /// removed.
     pub(super) fn release_all(&mut self, end: LogPosition) -> Result<(), SpoolError> {
         // Nothing could be delivered again, so a full disk need not accept a ledger first.
         let has_no_file =
@@ -352,8 +360,8 @@ impl SegmentLog {
         Ok(())
     }
 
-    /// Whether a segment will be freed once it and all earlier ones are resolved. A file is not
-    /// freed while the ledger cannot be written.
+    /// Whether `segment` will be freed once all records in it and in earlier segments have an
+    /// outcome. A file is not freed while the ledger cannot be written.
     pub(super) fn would_release(&mut self, segment: u64) -> bool {
         self.release();
         let is_memory =
@@ -361,7 +369,8 @@ impl SegmentLog {
         is_memory || !self.tracked.front().is_some_and(SegmentState::is_releasable)
     }
 
-    /// Releases resolved segments, oldest first.
+    /// Adds finished segments to the ledger and frees their files, oldest first. A segment is
+    /// finished once it takes no more writes and all its records have an outcome.
     pub(super) fn release(&mut self) {
         let is_done = |it: &SegmentState| it.end.is_some() && it.unresolved.batches == 0;
         let loaded = self.loaded.as_ref().map(|it| self.locate(it.segment.address.segment));
@@ -408,7 +417,8 @@ impl SegmentLog {
         }
     }
 
-    /// The ledger once the first `segments` are released, the last of which ends at `end`.
+    /// Returns the ledger as it will be after the oldest `segments` are released. `end` is the
+    /// position after the last of them.
     fn ledger_after(&self, segments: usize, end: LogPosition) -> Ledger {
         let mut ledger = Ledger {
             next_group: end.group,
@@ -427,8 +437,9 @@ impl SegmentLog {
         ledger
     }
 
-    /// Frees resolved in-memory segments in any order, even if the ledger cannot be written. Their
-    /// counts wait for the ledger, and adjacent entries are merged.
+    /// Frees the in-memory segments whose records all have an outcome, in any order and even if the
+    /// ledger cannot be written. Their counts stay in `tracked`, where adjacent entries are merged,
+    /// until the ledger stores them.
     fn free_memory(&mut self) {
         let mut at = 0;
         while at < self.tracked.len() && self.tracked[at].end.is_some() {
@@ -471,7 +482,7 @@ impl SegmentLog {
             if index == 0 {
                 self.shared.count_removed(old.file_bytes());
             } else if synced.is_ok() || !self.directory.is_durable {
-                // If it were kept for reuse, it and the copy together would exceed the quota.
+                // If the old file were kept for reuse, it and the copy could exceed the quota.
                 self.recycle(old.content, false);
             }
         }
@@ -501,7 +512,8 @@ impl SegmentLog {
                         refused.remove(&*disk)
                     }
                     Some(free) => free.remove(&*disk),
-                    // It was compacted while a connection is still writing one of its frames.
+                    // The segment was compacted while a connection is still sending one of its
+                    // batches.
                     None => path.map_or(Ok(()), |path| disk.clear(&path)),
                 };
                 (removed, bytes)
@@ -509,7 +521,7 @@ impl SegmentLog {
         };
         match removed {
             Ok(()) => self.shared.count_removed(bytes),
-            // It stays counted, and recovery removes it.
+            // The file still counts towards the quota, and recovery removes it.
             Err(source) => self.record_error("remove a segment in", Err(source)),
         }
     }
@@ -517,13 +529,14 @@ impl SegmentLog {
 
 /// Moving segments out of memory, or away from a disk that has failed.
 impl SegmentLog {
-    /// Whether every segment is in a working file.
+    /// Whether every segment is in a working file, so that none has to be copied to a new one.
     pub(super) fn is_settled(&self) -> bool {
         let status = self.shared.disk_status();
         !status.is_memory_mode() && status.memory_entries() == self.handled_failures
     }
 
-    /// Handles the removal of the spool's files by scheduling their segments for relocation.
+    /// Marks the open segments whose files were removed for copying to new files, and switches the
+    /// spool to memory mode.
     pub(super) fn find_lost_names(&mut self) {
         self.receive();
         let Directory { disk, path, .. } = &self.directory;
@@ -535,8 +548,8 @@ impl SegmentLog {
         self.shared.disk_status().enter_memory_mode(&why);
     }
 
-    /// Continues in `dir` because the old directory is no longer accessible. Once its segments are
-    /// copied, its ledger marks them as released.
+    /// Switches the spool to `dir` because the old directory is no longer accessible. Once the
+    /// segments have been copied, the old directory's ledger marks them as released.
     pub(super) fn move_to(&mut self, dir: &Path, why: &str) {
         self.receive();
         self.tracked.iter().filter_map(SegmentState::segment).for_each(|s| s.mark_failed());
@@ -547,7 +560,8 @@ impl SegmentLog {
         self.shared.disk_status().enter_memory_mode(&why);
     }
 
-    /// Copies the oldest sealed segment that needs a new file, once the disk accepts files again.
+    /// Copies the oldest segment that needs a new file and takes no more writes, once the disk
+    /// accepts files again.
     pub(super) fn relocate_next(&mut self) {
         let status = Arc::clone(self.shared.disk_status());
         let failures = status.memory_entries();
@@ -566,14 +580,15 @@ impl SegmentLog {
             }
             return;
         }
-        // The newest one may still be written to.
+        // The newest segment may still be written to.
         let sealed = self.tracked.len().saturating_sub(1);
         if let Some(at) = self.tracked.iter().take(sealed).position(needs_relocation) {
             self.relocate(at);
         }
     }
 
-    /// The writer takes a missing ledger as a sign that the files were removed.
+    /// Recreates the ledger file if it is missing, because the writer takes a missing ledger as a
+    /// sign that the spool's files were removed.
     fn restore_ledger(&mut self) {
         if !self.directory.has(LEDGER_FILE) {
             let stored = self.store_ledger(&self.ledger.clone());
@@ -587,7 +602,8 @@ impl SegmentLog {
         segment.is_some_and(|segment| segment.is_file_missing(&*self.directory.disk))
     }
 
-    /// Copies every segment that needs a new file. The writer must be gone.
+    /// Copies every segment that is only in memory, or whose file has failed, to a new file. The
+    /// writer must have been dropped.
     pub(super) fn relocate_all(&mut self) {
         self.receive();
         self.release();
@@ -601,8 +617,8 @@ impl SegmentLog {
         }
     }
 
-    /// Copies a segment to a new file. While frame handles refer to it, it stays in use, and the
-    /// copy gets the same writes.
+    /// Copies the segment at index `at` to a new file. If `Frame` handles still refer to the
+    /// original, it stays in use, and later state changes are written to both.
     fn relocate(&mut self, at: usize) {
         self.loaded = None;
         let Content::Open(segment) = &mut self.tracked[at].content else { return };

@@ -9,7 +9,7 @@ use crate::primitives::loss::{Cause, DropReason, Loss};
 
 pub(crate) const RANGES_MAX: usize = 64;
 
-/// Lost ranges, ordered by when they last grew.
+/// Ranges of lost records, ordered by when each was added or last extended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LostRanges(Vec<Loss>);
 

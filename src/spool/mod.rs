@@ -1,10 +1,11 @@
-//! A persistent queue of sealed batches, in segment files. [`Writer`] appends and [`Reader`]
+//! A persistent queue of compressed batches, in segment files. [`Writer`] appends and [`Reader`]
 //! consumes.
 //!
 //! A *frame* is one stored batch (in `ring`, the word means one record). A *group* is a set of
 //! frames that is committed atomically, together with the ring positions that it consumed. A record
-//! is *resolved* once its outcome is stored. A segment whose records are all resolved is
-//! *released*: its counts move to the *ledger*, and its file can be reused.
+//! is *resolved* once its outcome is stored. A segment is *sealed* once no more groups will be
+//! appended to it. A sealed segment whose records are all resolved is *released*: its counts move
+//! to the *ledger*, and its file can be reused.
 //!
 //! Sequence numbers are saved before a batch is sent: in the *send log* for Kafka, and in the
 //! frame's *send state* for logdrive receivers.
@@ -113,19 +114,21 @@ pub use crate::spool::writer::Writer;
 /// A recovered spool, and the position that its previous owner had reached.
 #[derive(Debug)]
 pub struct Recovered {
-    /// Commits further groups under the same instance, unless [`Report::tail_unknown`] is set.
+    /// The writer, which can commit further groups under the same instance unless
+    /// [`Report::tail_unknown`] is set.
     pub writer: Writer,
-    /// Provides the unresolved frames.
+    /// The reader, which returns the batches that still have to be delivered.
     pub reader: Reader,
     /// The instance that wrote the spool.
     pub instance: InstanceId,
-    /// The source positions in the newest segment, which include all that the sources had not
-    /// stored before the crash. Store them in the sources before using the reader, because
-    /// releasing the segment discards them.
+    /// How far each source, such as a ring, had been consumed according to the newest segment. This
+    /// includes every position that the sources had not stored before the crash. Store the
+    /// positions in the sources before using the reader, because releasing the segment discards
+    /// them.
     pub positions: Vec<SourcePosition>,
-    /// Number of the next group.
+    /// The number that the next committed group of batches gets.
     pub next_group: u64,
-    /// Number of the next record.
+    /// The number that the next committed record gets.
     pub next_record: u64,
     /// What recovery found and quarantined.
     pub report: Report,
@@ -139,7 +142,7 @@ pub struct Recovered {
 ///
 /// # Errors
 ///
-/// `Options` when one is out of range; `Io` when the directory cannot be used and
+/// Returns `Options` if an option is out of range, or `Io` if the directory cannot be used and
 /// `memory_bytes_max` is 0.
 pub fn create(
     dir: &Path,
@@ -182,7 +185,7 @@ fn create_files(directory: &Directory, ledger: &Ledger) -> Result<LedgerFile, Sp
     Ok(ledger_file)
 }
 
-/// Adopts the spool of a dead process, whose slot's lock the caller holds.
+/// Opens the spool of a dead process for delivery. The caller must hold the lock of its slot.
 ///
 /// Reads only the headers and the newest segment, however large the backlog. Blocks on the disk.
 /// Existing segments may differ in size from `options`. If they exceed `bytes_max`, commits fail
@@ -248,14 +251,15 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
     })
 }
 
-/// Removes the files of a fully resolved spool. Returns false if records are still unresolved.
+/// Removes the spool's files if every record has a final outcome. Otherwise tries to write any
+/// in-memory segments to files, and returns false.
 ///
-/// The quarantine, the lock and the directory are left to the slot. A crash during removal leaves a
-/// spool that recovers as drained.
+/// The quarantine, the lock file and the directory are left for the slot's owner to remove. A crash
+/// during removal leaves a spool that recovers as drained.
 ///
 /// # Errors
 ///
-/// `Io` when a file cannot be removed or the ledger not stored.
+/// Returns `Io` if a file cannot be removed or the ledger cannot be written.
 pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<bool, SpoolError> {
     while reader.index() {}
     if !writer.is_published() || !reader.is_drained() {
@@ -275,7 +279,8 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
     Ok(true)
 }
 
-/// Returns the writer and reader of a spool whose next group goes at `end`, in a new `segment`.
+/// Returns the writer and reader of a spool. The next group of batches is committed at position
+/// `end`, in a new segment with the number `segment`.
 fn start(log: SegmentLog, options: &Options, segment: u64, end: LogPosition) -> (Writer, Reader) {
     let next = Next { segment, group: end.group, record: end.record, batches: end.batches };
     let (directory, shared) = (log.directory.clone(), Arc::clone(&log.shared));

@@ -1,4 +1,5 @@
-//! Identifies the cluster and topic for which a batch was numbered, in 32 stored bits.
+//! Identifies, in 32 stored bits, the Kafka cluster and topic in which a batch's producer ID and
+//! sequence number are valid.
 //!
 //! Every Kafka cluster issues producer IDs from 0, so the same ID belongs to a different producer
 //! in another cluster. Clusters are often recreated with the same cluster ID, for example from a
@@ -6,7 +7,8 @@
 
 use crate::primitives::checksum;
 
-/// Marks a word as an origin. Earlier releases stored a partition index in this field.
+/// The bit that marks a stored word as an origin. Earlier releases stored a partition index in the
+/// same field.
 const KNOWN: u32 = 1 << 31;
 const CLUSTER_MASK: u32 = 0x7fff;
 const TOPIC_MASK: u32 = 0xffff;
@@ -14,9 +16,9 @@ const TOPIC_MASK: u32 = 0xffff;
 /// Hashes of a cluster ID and a topic ID. Either may be unknown, and by default both are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Origin {
-    /// 0 for unknown.
+    /// The hash of the cluster ID, or 0 if that is unknown.
     cluster: u16,
-    /// 0 for unknown.
+    /// The hash of the topic ID, or 0 if that is unknown.
     topic: u16,
 }
 
@@ -40,7 +42,7 @@ impl Origin {
         self.cluster != 0
     }
 
-    /// Returns the stored form.
+    /// Encodes the origin as the 32-bit word that is stored in the spool.
     pub(super) fn word(self) -> u32 {
         KNOWN | u32::from(self.cluster) << 16 | u32::from(self.topic)
     }

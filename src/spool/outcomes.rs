@@ -1,4 +1,4 @@
-//! The outcome of each record of a frame that is resolved in parts.
+//! Per-record outcomes for a stored batch (frame) whose records are not all resolved at once.
 //!
 //! A frame of mixed keys stores every outcome in its outcome table. Other frames store an
 //! approximation in their send state, which errs towards sending a record again.
@@ -12,15 +12,16 @@ use crate::spool::format::{
 use crate::spool::ledger::OutcomeCounts;
 use crate::spool::{DropReason, SplitProgress};
 
-/// A flag in [`SplitProgress::rewrite`]. If set, the records after the part are delivered, and
-/// [`SplitProgress::time_ms`] is a bitmap with one bit per 64th of the part. A clear bit means
-/// delivered.
+/// A flag in [`SplitProgress::rewrite`] that changes how the range given by `first` and `count` is
+/// read. If the flag is set, the records after the range are delivered, and
+/// [`SplitProgress::time_ms`] is a bitmap with one bit per 64th of the range. A clear bit means
+/// that those records are delivered.
 const SPARSE: u16 = 1 << 7;
-/// The state of a rejected record that a send state counts but does not identify. It is never
-/// stored.
+/// The state of a record that stands in for a rejected one, when the saved progress gives only the
+/// number of rejected records. This value is never stored.
 const REJECTED_UNNAMED: u8 = u8::MAX;
 
-/// A frame state for each record.
+/// The state (a `STATE_*` value) of each record of a stored batch.
 #[derive(Clone, Debug)]
 pub(crate) struct Outcomes {
     first_record: u64,
@@ -29,7 +30,7 @@ pub(crate) struct Outcomes {
 }
 
 impl Outcomes {
-    /// Creates a table in which all `records` are unresolved.
+    /// Creates the outcomes for `records`, all of which are pending.
     pub(super) fn new(records: Range<u64>) -> Self {
         Self::of(records.start, vec![STATE_STORED; (records.end - records.start) as usize])
     }
@@ -49,7 +50,8 @@ impl Outcomes {
         Self::of(records.start, states)
     }
 
-    /// Decodes the progress in a send state.
+    /// Reconstructs the per-record outcomes from the approximate progress that is saved with a
+    /// batch that has no outcome table.
     pub(crate) fn from_part(records: Range<u64>, part: SplitProgress) -> Self {
         let count = (records.end - records.start) as u32;
         let first = part.first.min(count.saturating_sub(1));
@@ -66,7 +68,8 @@ impl Outcomes {
         Self::of(records.start, states.collect())
     }
 
-    /// Encodes the table words that cover `records`. Also returns the index of the first one.
+    /// Encodes the words of the outcome table that cover `records`. Returns the index of the first
+    /// word, and the words.
     pub(super) fn table_words(&self, records: &Range<u64>) -> (usize, Vec<u64>) {
         let Range { start, end } = self.indices(records);
         let words = start / OUTCOMES_PER_WORD..end.div_ceil(OUTCOMES_PER_WORD);
@@ -78,8 +81,9 @@ impl Outcomes {
         (words.start, words.map(encode).collect())
     }
 
-    /// Returns the progress to store in a send state, and the frame state for the remaining
-    /// records.
+    /// Approximates the outcomes for a batch that has no outcome table. Returns the progress to
+    /// save in its send state, and the `STATE_*` value for the records that the progress leaves
+    /// open.
     pub(super) fn to_part(&self) -> (SplitProgress, u8) {
         // A part can only count delivered and rejected records, and needs a record to start at.
         let last = self.states.last();
@@ -104,12 +108,12 @@ impl Outcomes {
         (SplitProgress { count, rewrite: SPARSE, time_ms, ..part }, state)
     }
 
-    /// The numbers of all records.
+    /// Returns the range of the batch's record numbers.
     pub(crate) fn records(&self) -> Range<u64> {
         self.first_record..self.first_record + self.states.len() as u64
     }
 
-    /// The number of unresolved records.
+    /// Returns the number of records that have no outcome yet.
     pub(crate) fn unresolved_count(&self) -> u64 {
         self.unresolved
     }
@@ -119,12 +123,13 @@ impl Outcomes {
         self.unresolved == 0 && self.states.iter().all(|it| *it == state)
     }
 
-    /// The unresolved records among `records`.
+    /// Returns the ranges within `records` that have no outcome yet.
     pub(crate) fn unresolved(&self, records: &Range<u64>) -> impl Iterator<Item = Range<u64>> {
         self.runs(records).filter(|(_, state)| *state == STATE_STORED).map(|(records, _)| records)
     }
 
-    /// Gives `state` to the unresolved records among `records`, and returns those.
+    /// Sets `state` as the outcome of the pending records within `records`, and returns their
+    /// ranges.
     pub(super) fn resolve(&mut self, records: &Range<u64>, state: u8) -> Vec<Range<u64>> {
         let resolved: Vec<Range<u64>> = self.unresolved(records).collect();
         for records in &resolved {
@@ -135,7 +140,7 @@ impl Outcomes {
         resolved
     }
 
-    /// The outcomes of a part of the records.
+    /// Returns a copy that covers only `records`.
     pub(super) fn slice(&self, records: &Range<u64>) -> Self {
         Self::of(records.start, self.states[self.indices(records)].to_vec())
     }
@@ -150,7 +155,8 @@ impl Outcomes {
         counts
     }
 
-    /// The dropped records whose numbers are known.
+    /// Returns the ranges of dropped records with their reasons, except for rejected records whose
+    /// numbers are unknown.
     pub(super) fn dropped(&self) -> impl Iterator<Item = (Range<u64>, DropReason)> {
         self.runs(&self.records()).filter_map(|(records, state)| {
             Some((records, *DropReason::ALL.get(usize::from(state.checked_sub(STATE_DROPPED)?))?))
@@ -162,7 +168,7 @@ impl Outcomes {
         index(records.start).min(self.states.len())..index(records.end).min(self.states.len())
     }
 
-    /// Consecutive records with equal states.
+    /// Splits `records` into ranges of consecutive records with the same state.
     fn runs(&self, records: &Range<u64>) -> impl Iterator<Item = (Range<u64>, u8)> + use<'_> {
         let indices = self.indices(records);
         let mut next = self.first_record + indices.start as u64;

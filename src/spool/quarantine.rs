@@ -12,10 +12,10 @@ use crate::spool::disk::{Directory, Disk};
 
 pub(crate) const QUARANTINE_DIR: &str = "quarantine";
 
-/// The limit on copied byte ranges, which is enough for several whole segments.
+/// The limit on the total size of copied byte ranges, which is enough for several whole segments.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// The most files with the same base name.
+/// The maximum number of quarantined files with the same base name.
 const SAME_NAME_MAX: u32 = 1000;
 
 /// The quarantine of one spool; the directory is created when it is first needed.
@@ -27,7 +27,8 @@ pub(crate) struct Quarantine {
 }
 
 impl Quarantine {
-    /// Allows copies up to a quarter of `spool_bytes_max`, including the files that already exist.
+    /// Returns the quarantine of `spool`. Corrupt bytes are copied only while its total size,
+    /// including existing files, stays within `BYTES_MAX` and a quarter of `spool_bytes_max`.
     pub(crate) fn of(spool: &Directory, spool_bytes_max: u64) -> Self {
         let (disk, dir) = (Arc::clone(&spool.disk), spool.path.join(QUARANTINE_DIR));
         let files = disk.list(&dir).unwrap_or_default();

@@ -2,8 +2,8 @@
 //!
 //! The sender identifies records by number and holds no file offsets, so frames can move at any
 //! time. Every record below the indexing position is in the ledger, in a segment's outcome counts
-//! or in the index. A record that is in no frame counts as damaged, so the totals always add up
-//! (I2).
+//! or in the index. A record that is in no frame counts as damaged, so every accepted record is
+//! counted in exactly one state (invariant I2).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,11 +35,13 @@ use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 /// The limit on records with cached outcome tables, which take one byte each.
 const CACHED_OUTCOMES_MAX: u64 = 1 << 20;
 
-/// The reading half of a spool. `Send`, used by one thread at a time.
+/// The reading half of a spool, which loads stored batches and saves their outcomes. It is `Send`,
+/// and used by one thread at a time.
 #[derive(Debug)]
 pub struct Reader {
     log: SegmentLog,
-    /// Where indexing continues: the offset in the first unfinished segment, and the log position.
+    /// The byte offset at which indexing continues, in the first segment that is not fully indexed.
+    /// `position` is the matching position in the log.
     offset: usize,
     position: LogPosition,
     /// How much of the stream of committed bytes is indexed.
@@ -48,32 +50,38 @@ pub struct Reader {
     last_batch: Option<u64>,
     queueing: Queueing,
     index: Index,
-    /// The outcomes of partly resolved frames by first record, and whether the frame has an outcome
-    /// table. If it has, the entry is only a cache.
+    /// The per-record outcomes of partly resolved batches, by first record number. The flag says
+    /// whether the batch has an outcome table in its segment, in which case the entry is only a
+    /// cache.
     outcomes: BTreeMap<u64, (Outcomes, bool)>,
     cached_outcomes: u64,
     /// The record at which [`Reader::next`] continues.
     next_record: u64,
-    /// Batches that an earlier process may have sent, until they are taken.
+    /// The Kafka batches that an earlier process may have sent, until `take_saved_batches` returns
+    /// them.
     saved: Vec<(EntryId, SavedBatch)>,
-    /// The send states that hold such batches in a spool from a release without a send log.
+    /// The send states that describe possibly sent Kafka batches, with their record ranges, in a
+    /// spool from a release without a send log.
     legacy_send_states: Vec<(Range<u64>, SendState)>,
-    /// If enabled, batches that were indexed (true) or resolved (false) since the last call.
+    /// The numbers of the batches that were indexed (true) or resolved (false) since the last call
+    /// of `take_batch_changes`. `None` if changes are not tracked.
     batch_changes: Option<Vec<(u64, bool)>>,
-    /// The ledger was unreadable, so the first valid item shows how many records were released.
+    /// Whether the ledger was unreadable. The first valid group or batch then shows how many
+    /// records had been released.
     account_unknown: bool,
     /// The end of the recovered log, until its last segment is indexed.
     recovered_end: Option<LogPosition>,
-    /// The records that were resolved when the previous owner died, according to its arena.
+    /// The records that had an outcome when the previous owner died, according to its arena.
     ended_before: ResolvedWatermark,
-    /// Losses that the dead owner may not have reported.
+    /// Losses that the spool's previous owner may not have reported before it died.
     adopted_losses: LostRanges,
     /// Losses of other instances, which are reported with those of an adopted spool.
     inherited_losses: Vec<Loss>,
 }
 
 impl Reader {
-    /// `end` is the end of the recovered log.
+    /// Creates a reader that starts at the oldest segment of `log`. `end` is the position after the
+    /// last recovered record.
     pub(super) fn new(mut log: SegmentLog, end: LogPosition) -> Self {
         let Ledger { next_group: group, records: record, batches, .. } = log.ledger;
         Self {
@@ -98,8 +106,8 @@ impl Reader {
         }
     }
 
-    /// Sets how frames are queued, and whether to collect [`Reader::take_batch_changes`]. Call it
-    /// before anything is indexed.
+    /// Sets how stored batches are assigned to queues, and whether to collect changes for
+    /// [`Reader::take_batch_changes`]. Call this before anything is indexed.
     pub(crate) fn configure(&mut self, queueing: Queueing, tracks_batches: bool) {
         self.queueing = queueing;
         self.batch_changes = tracks_batches.then(Vec::new);
@@ -118,11 +126,11 @@ impl Reader {
                 unresolved.records -= tracked.partial.records();
             }
         }
-        // Loaded first, so that the counts are at least as new.
+        // The published position is loaded first, so that the counts are at least as new.
         let unindexed_bytes = self.unindexed_bytes();
         let (records, batches) = self.log.shared.counts();
         Totals {
-            // A dead process may have numbered more than it published.
+            // A dead process may have assigned numbers to more records than it published.
             records: records.max(self.position.record),
             batches,
             delivered: counts.delivered,
@@ -135,12 +143,13 @@ impl Reader {
         }
     }
 
-    /// Whether everything published is resolved and was readable. A writer may publish more.
+    /// Whether every published record has a final outcome and no read failure is outstanding. The
+    /// writer may still publish more records.
     pub fn is_drained(&self) -> bool {
         self.is_indexed() && self.index.queues().next().is_none() && self.log.unreadable.is_none()
     }
 
-    /// True while bytes that this process wrote cannot be read back.
+    /// Whether some bytes that this process wrote to the spool could not be read back.
     ///
     /// Their records count as damaged. The next process may still be able to read them, so they are
     /// reported as lost only when their segment is released.
@@ -148,32 +157,35 @@ impl Reader {
         !self.log.unreadable.is_none()
     }
 
-    /// Returns the resolved records, which recovery must not report as lost if their segments were
-    /// only in memory.
+    /// Returns a watermark below which records have a final outcome. Recovery must not report such
+    /// records as lost, even if their segments were only in memory.
     pub fn ended_records(&self) -> ResolvedWatermark {
         let unresolved = self.index.queues().map(|(_, queue)| queue.oldest.first_record);
         let before = unresolved.chain(self.log.first_lost).fold(self.position.record, u64::min);
         ResolvedWatermark { before, doubtful: self.log.unreadable.envelope.clone() }
     }
 
-    /// Returns the batch numbers up to which all batches are resolved, and up to which all are
-    /// indexed.
+    /// Returns two batch numbers: the highest up to which every batch has an outcome, and the
+    /// highest that has been indexed. Each is `None` if there is no such batch.
     pub(crate) fn batch_watermarks(&self) -> (Option<u64>, Option<u64>) {
         let oldest = self.index.queues().map(|(_, queue)| queue.oldest.batch_number).min();
         (oldest.map_or(self.last_batch, |oldest| oldest.checked_sub(1)), self.last_batch)
     }
 
-    /// Batches that were indexed (true) or resolved (false) since the last call.
+    /// Returns the numbers of the batches that were indexed (true) or resolved (false) since the
+    /// last call.
     pub(crate) fn take_batch_changes(&mut self) -> Vec<(u64, bool)> {
         self.batch_changes.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// The next report of corrupt data. Its records are in [`Totals::damaged`].
+    /// Removes and returns the next report of corrupt data. The affected records are counted in
+    /// [`Totals::damaged`].
     pub fn take_damage(&mut self) -> Option<Damage> {
         self.log.damages.pop_front()
     }
 
-    /// Losses that the dead owner may not have reported, as far as they are indexed.
+    /// Removes and returns the losses that the spool's previous owner may not have reported.
+    /// Further indexing can find more.
     pub fn take_adopted_losses(&mut self) -> impl Iterator<Item = Loss> + use<> {
         let inherited = std::mem::take(&mut self.inherited_losses);
         std::mem::take(&mut self.adopted_losses).into_iter().chain(inherited)
@@ -184,14 +196,14 @@ impl Reader {
         self.inherited_losses = losses;
     }
 
-    /// The latest I/O error since the last call.
+    /// Returns the latest I/O error since the last call, if any.
     pub fn take_error(&mut self) -> Option<SpoolError> {
         self.log.error.take()
     }
 
-    /// Declares that the previous owner had numbered all records below `record`. Missing ones count
-    /// as damaged, and nothing more may then be committed. The ledger stores the loss for the next
-    /// process.
+    /// Declares that the spool's previous owner had assigned all record numbers below `record`. Any
+    /// of those records that are missing count as damaged, and nothing more may then be committed.
+    /// The ledger stores the loss for the next process.
     pub fn expect_records_through(&mut self, record: u64) {
         let end = self.recovered_end.unwrap_or(self.position);
         if record <= end.record {
@@ -201,7 +213,7 @@ impl Reader {
         let (_, lost) = self.ended_before.split(end.record..record);
         for records in lost {
             let lost = Loss { instance: ledger.instance, records, cause: Cause::Damaged };
-            // An earlier recovery may have stored it. Indexing reports the gap.
+            // An earlier recovery may have stored this loss. Indexing will report the gap.
             self.adopted_losses.forget(&lost);
             ledger.lost.add(lost);
         }
@@ -217,8 +229,8 @@ impl Reader {
         }
     }
 
-    /// Declares which records were resolved when the previous owner died. Missing ones among them
-    /// count as unconfirmed rather than lost.
+    /// Declares which records had an outcome when the spool's previous owner died. If any of those
+    /// records are missing, they count as unconfirmed rather than lost.
     pub fn expect_ended(&mut self, ended: ResolvedWatermark) {
         self.ended_before = ended;
     }
@@ -235,13 +247,14 @@ impl Reader {
     }
 }
 
-/// Indexing.
+/// Indexing of recovered and newly published batches.
 impl Reader {
-    /// Indexes one recovered segment, or else everything published, and releases what is resolved.
-    /// Returns true if more can be indexed at once. Blocks on the disk.
+    /// Adds the batches of one recovered segment, or else all newly published batches, to the
+    /// queues, and releases segments that are no longer needed. Returns true if another call can
+    /// index more immediately. Blocks on the disk.
     ///
-    /// Corrupt data is skipped, counted and reported by [`Reader::take_damage`]. If memory or
-    /// descriptors run out, it stops and continues at the next call.
+    /// Corrupt data is skipped, counted and reported by [`Reader::take_damage`]. If memory or file
+    /// descriptors run out, indexing stops and continues at the next call.
     pub fn index(&mut self) -> bool {
         let is_closed = self.log.shared.is_closed();
         let published = self.log.receive();
@@ -281,7 +294,8 @@ impl Reader {
         recovered.sum::<u64>() + self.log.shared.published().saturating_sub(self.indexed)
     }
 
-    /// Indexes the published part of a segment. Returns true if nothing more will be appended.
+    /// Indexes the published part of the segment at index `at`, which this process wrote. Returns
+    /// true if the segment is complete.
     fn index_own(&mut self, at: usize, published: u64, is_closed: bool) -> bool {
         let start_of = |at: usize| Some(self.log.tracked.get(at)?.segment()?.start);
         let (Some(start), next_start) = (start_of(at), start_of(at + 1)) else { return true };
@@ -334,8 +348,8 @@ impl Reader {
         (self.offset, self.position) = (DATA_START, position);
     }
 
-    /// Indexes and counts the items of a scan, starting at `position`. Returns the position after
-    /// them.
+    /// Indexes and counts the groups and batches that `scan` found in the segment at index `at`,
+    /// starting at `position`. Returns the position after them.
     fn account(&mut self, at: usize, scan: Scan, mut position: LogPosition) -> LogPosition {
         let Scan { bytes, items, corrupt, summary } = scan;
         self.log.quarantine_ranges(&bytes, corrupt);
@@ -417,8 +431,9 @@ impl Reader {
         self.index.insert(key, entry);
     }
 
-    /// Accounts for the records up to `next`, which are in no frame. In a compacted segment, only
-    /// those in `kept` count as missing.
+    /// Advances `position` to record `next`, and counts the skipped records as missing. For a
+    /// compacted segment, `kept` lists the record ranges that it should contain, and only those
+    /// count.
     fn skip_to(
         &mut self,
         at: usize,
@@ -434,8 +449,9 @@ impl Reader {
         position.record = next;
     }
 
-    /// Accounts for the records from `position` up to `next`, if there are any. Earlier releases
-    /// removed evicted segments out of order, and listed their records in the ledger.
+    /// Advances `position` to record `next`, and counts the skipped records as missing unless the
+    /// ledger lists them as dropped. Earlier releases removed evicted segments out of order, and
+    /// listed their records in the ledger.
     fn account_gap(&mut self, at: usize, position: &mut LogPosition, next: u64) {
         while position.record < next
             && let Some((dropped, reason)) =
@@ -453,7 +469,7 @@ impl Reader {
         let count = records.end - records.start;
         let tracked = &mut self.log.tracked[at];
         if std::mem::take(&mut self.account_unknown) {
-            // They were released, so they were resolved. Only the ledger knew how.
+            // These records were released, so they had an outcome, but only the lost ledger had it.
             tracked.counts.unconfirmed += count;
         } else if count > 0 {
             let (resolved, lost) = self.ended_before.split(records.clone());
@@ -467,7 +483,7 @@ impl Reader {
 
 /// Finding and loading frames.
 impl Reader {
-    /// A summary of each queue that has unresolved frames.
+    /// Returns the key and summary of each queue that has pending batches.
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
         self.index.queues()
     }
@@ -476,12 +492,12 @@ impl Reader {
         self.queues().map(|(key, _)| key.clone()).collect()
     }
 
-    /// The summary of a queue, if it has unresolved frames.
+    /// Returns the summary of a queue, or `None` if it has no pending batches.
     pub(crate) fn queue(&self, key: &QueueKey) -> Option<QueueInfo> {
         self.index.queue(key)
     }
 
-    /// Returns the first unresolved frame of a queue that ends after `record`.
+    /// Returns the index entry of the queue's first pending batch that ends after `record`.
     pub(crate) fn find(
         &mut self,
         key: &QueueKey,
@@ -505,8 +521,9 @@ impl Reader {
         }
     }
 
-    /// Loads a frame that [`Reader::find`] has returned. Returns `None` if it is no longer in the
-    /// queue. A corrupt frame is removed from the queue, and its records count as damaged.
+    /// Loads the stored batch for an entry that [`Reader::find`] has returned. Returns `None` if
+    /// the batch is no longer in the queue. A corrupt batch is removed from the queue, and its
+    /// records count as damaged.
     pub(crate) fn load(
         &mut self,
         key: &QueueKey,
@@ -521,7 +538,7 @@ impl Reader {
         entry: &Entry,
         trust: Trust,
     ) -> Result<Option<Frame>, Unavailable> {
-        // It may have been moved, resolved or unloaded since.
+        // The batch may have been moved, resolved or unloaded since the caller found it.
         let found = self.find(key, entry.first_record)?;
         let Some(entry) = &found.filter(|it| it.first_record < entry.records().end) else {
             return Ok(None);
@@ -541,7 +558,8 @@ impl Reader {
         Ok(frame)
     }
 
-    /// The unresolved records of a frame that is still in its queue.
+    /// Returns the ranges of the batch's records that have no outcome yet. The batch must still be
+    /// in its queue.
     pub(crate) fn unresolved(&mut self, entry: &Entry) -> Vec<Range<u64>> {
         match entry.is_partial || self.outcomes.contains_key(&entry.first_record) {
             true => self.outcomes_of(entry).unresolved(&entry.records()).collect(),
@@ -549,7 +567,7 @@ impl Reader {
         }
     }
 
-    /// Returns the next unresolved frame in log order, from any queue.
+    /// Returns the next pending batch in commit order, from any queue.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Option<Frame> {
         loop {
@@ -571,7 +589,7 @@ impl Reader {
         }
     }
 
-    /// Reads the entries of an unloaded run from its segment.
+    /// Rereads the index entries of `run` from its segment, after they were dropped to save memory.
     fn load_run(&mut self, key: &QueueKey, run: &Run) -> Result<(), Unavailable> {
         let at = self.log.locate(run.first.segment);
         let extent = run.first.extent().start..run.last.extent().end;
@@ -608,11 +626,13 @@ impl Reader {
     }
 }
 
-/// Send states and outcomes.
+/// Saving sequence numbers and outcomes with the stored batches.
 impl Reader {
-    /// Stores the sequence under which a whole frame is about to be sent to logdrive receivers
-    /// (I4). It survives a crash when this returns, unless the disk refuses it or the frame is in
-    /// memory. Fails if the frame is already resolved.
+    /// Saves the producer ID and sequence number under which a stored batch is about to be sent
+    /// whole to logdrive receivers, so that a resend after a crash is recognized as a duplicate.
+    ///
+    /// Once this returns, the saved state survives a crash, unless the write failed or the batch is
+    /// only in memory. Fails if the batch is no longer pending.
     pub(crate) fn bind(&mut self, frame: &Frame, send_state: &SendState) -> io::Result<()> {
         let entry = self.find(&self.queueing.key_of(frame), frame.first_record()).ok().flatten();
         let entry = entry.filter(|entry| entry.records() == frame.records());
@@ -626,14 +646,14 @@ impl Reader {
         Ok(())
     }
 
-    /// Stores the outcome of a frame's unresolved records.
+    /// Stores `resolution` as the outcome of all records of the batch that are still pending.
     pub fn resolve(&mut self, frame: &Frame, resolution: Resolution) {
         self.release();
         self.resolve_records(&self.queueing.key_of(frame), frame.records(), resolution);
     }
 
-    /// Stores the outcome of a queue's unresolved records among `records`, and returns those.
-    /// Records whose segment is temporarily unavailable stay unresolved.
+    /// Stores `resolution` as the outcome of the queue's pending records within `records`, and
+    /// returns their ranges. Records whose segment is temporarily unavailable stay pending.
     pub(crate) fn resolve_records(
         &mut self,
         key: &QueueKey,
@@ -756,7 +776,9 @@ impl Reader {
         self.cached_outcomes = 0;
     }
 
-    /// The resolved records of unresolved frames that have no outcome table.
+    /// Returns the numbers of the records that already have an outcome, in the partly resolved
+    /// batches whose outcomes are in memory. This includes every such batch without an outcome
+    /// table.
     pub(crate) fn resolved_in_part(&self) -> impl Iterator<Item = u64> {
         self.outcomes.values().flat_map(|(outcomes, _)| {
             outcomes.records().filter(|it| outcomes.unresolved(&(*it..it + 1)).next().is_none())
@@ -764,7 +786,7 @@ impl Reader {
     }
 }
 
-/// The send log.
+/// Access to the send log, which stores the sequence numbers of unacknowledged Kafka batches.
 impl Reader {
     /// Returns when the spool was created, in milliseconds since 1970, if it has a send log.
     pub(crate) fn created_ms(&self) -> Option<i64> {
@@ -776,24 +798,26 @@ impl Reader {
         self.log.set_created_ms(created_ms);
     }
 
-    /// Saves a batch that is about to be sent, or updates its entry. If the disk refuses that, the
-    /// batch may be sent under other numbers after a crash.
+    /// Saves a Kafka batch in the send log before it is sent, or updates the entry `id`. If the
+    /// write fails, the records may be sent under other sequence numbers after a crash.
     pub(crate) fn save_batch(&mut self, id: Option<EntryId>, batch: &SavedBatch) -> EntryId {
         self.log.save_batch(id, batch)
     }
 
-    /// Removes a saved batch. If `is_delivered` is set, the caller must resolve its records next.
+    /// Removes a Kafka batch from the send log. If `is_delivered` is set, the caller must store the
+    /// outcome of its records next.
     pub(crate) fn remove_batch(&mut self, id: EntryId, is_delivered: bool) {
         self.log.remove_batch(id, is_delivered);
     }
 
-    /// Lets [`Reader::take_saved_batches`] return the batches that are saved at present.
+    /// Makes [`Reader::take_saved_batches`] return the batches that are now in the send log.
     pub(crate) fn reload_saved_batches(&mut self) {
         self.saved = self.log.send_log.batches();
     }
 
-    /// Returns the batches that an earlier process may have sent, or `None` until their frames are
-    /// indexed and available. Batches without an outcome never share a record.
+    /// Removes and returns the Kafka batches that an earlier process may have sent, or returns
+    /// `None` until their records are indexed and readable. Batches without an outcome never share
+    /// a record.
     pub(crate) fn take_saved_batches(&mut self) -> Option<Vec<(QueueKey, EntryId, SavedBatch)>> {
         let mut records = self.saved.iter().flat_map(|(_, batch)| &batch.records);
         let may_have_send_states = self.queueing == Queueing::ByKey && self.created_ms().is_none();
@@ -828,7 +852,7 @@ impl Reader {
         Some(batches)
     }
 
-    /// The queue in which any of the records is unresolved.
+    /// Returns the queue in which any record in the ranges `all` is still pending.
     fn queue_of(&mut self, all: &[Range<u64>]) -> Result<Option<QueueKey>, Unavailable> {
         for key in self.keys() {
             for records in all {
@@ -843,7 +867,7 @@ impl Reader {
     }
 }
 
-/// Compaction.
+/// Compaction of segments.
 impl Reader {
     /// Whether the application's spools together use more than half of their quota.
     pub(crate) fn is_crowded(&self) -> bool {
@@ -854,20 +878,23 @@ impl Reader {
         self.log.segment_bytes
     }
 
-    /// Returns the total size of its segments.
+    /// Returns the total size of the spool's segments in bytes.
     pub(crate) fn used_bytes(&self) -> u64 {
         self.log.shared.used_bytes()
     }
 
-    /// The number and the records of each sealed segment that has unresolved frames.
+    /// Returns the number and record range of each segment that takes no more writes and still has
+    /// pending batches.
     pub(crate) fn sealed_segments(&self) -> Vec<(u64, Range<u64>)> {
         let used = (0..self.log.sealed()).filter(|at| self.log.tracked[*at].unresolved.batches > 0);
         used.map(|at| (self.log.tracked[at].number, self.log.records_of(at..at + 1))).collect()
     }
 
-    /// Compacts one range of segments, as [`compact::choose`] describes. Returns whether that has
-    /// freed space. `thin` removes the resolved records from a frame of mixed keys, given its
-    /// unresolved ones. Blocks on the disk.
+    /// Compacts one range of segments, as [`compact::choose`] describes, and returns whether that
+    /// freed space. Blocks on the disk.
+    ///
+    /// `thin` receives a batch with mixed keys and the ranges of its pending records, and may
+    /// return the batch re-encoded without the contents of the other records.
     pub(crate) fn compact(
         &mut self,
         is_urgent: bool,
@@ -908,7 +935,8 @@ impl Reader {
         self.log.tracked[at].file_bytes() < old_bytes
     }
 
-    /// Compacts one range of sparse segments, and copies their frames whole.
+    /// Compacts one range of mostly delivered segments, copying their pending batches unchanged.
+    /// Returns whether that freed space.
     pub fn compact_sparse(&mut self) -> bool {
         self.compact(true, None, |_, _| None)
     }
@@ -950,17 +978,20 @@ impl Reader {
 
 /// Segment management, which [`SegmentLog`] documents.
 impl Reader {
-    /// Releases resolved segments, oldest first.
+    /// Adds finished segments to the ledger and frees their files, oldest first. A segment is
+    /// finished once it takes no more writes and all its records have an outcome.
     pub fn release(&mut self) {
         self.log.release();
     }
 
-    /// Whether a segment is freed once it and all before it are resolved.
+    /// Whether `segment` will be freed once all records in it and in earlier segments have an
+    /// outcome.
     pub fn would_release(&mut self, segment: u64) -> bool {
         self.log.would_release(segment)
     }
 
-    /// Accounts for all segments as released, for a spool that is drained and will be removed.
+    /// Adds the counts of all segments to the ledger, for a spool that is drained and will be
+    /// removed.
     pub(crate) fn release_all(&mut self) -> Result<(), SpoolError> {
         self.log.release_all(self.position)
     }
@@ -970,12 +1001,14 @@ impl Reader {
         self.log.shared.disk_status().is_memory_mode()
     }
 
-    /// Whether every segment is in a working file. If not, call [`Reader::index`] periodically.
+    /// Whether every segment is in a working file. If not, call [`Reader::index`] periodically,
+    /// which copies the other segments to new files.
     pub fn is_settled(&self) -> bool {
         self.log.is_settled()
     }
 
-    /// Handles the removal of the spool's files by scheduling their segments for relocation.
+    /// Marks the open segments whose files were removed for copying to new files, and switches the
+    /// spool to memory mode.
     pub fn find_lost_names(&mut self) {
         self.log.find_lost_names();
     }
@@ -986,13 +1019,15 @@ impl Reader {
         self.log.tracked.iter().any(|tracked| self.log.is_file_missing(tracked))
     }
 
-    /// Continues in `dir` because the old directory is no longer accessible.
+    /// Switches the spool to `dir` because the old directory is no longer accessible. `why` is
+    /// reported as the reason for using memory in the meantime.
     pub fn move_to(&mut self, dir: &Path, why: &str) {
         self.log.move_to(dir, why);
     }
 
-    /// Copies every segment that needs a new file, as far as the disk allows, and counts the
-    /// records that remain only in memory. Call it last, after dropping the writer.
+    /// Saves the spool to the disk before it is closed: copies each segment that is only in memory,
+    /// or whose file has failed, to a new file. Pending records that still have no file are counted
+    /// in `DiskStatus::lost_at_close`. Call this last, after dropping the writer.
     pub fn take_home(&mut self) {
         self.log.relocate_all();
         if self.log.shared.disk_status().memory_bytes() > 0 || self.has_missing_files() {
@@ -1009,7 +1044,8 @@ fn table_offset(entry: &Entry) -> usize {
     entry.extent().end - format::table_bytes(MIXED_KEYS, entry.record_count)
 }
 
-/// The stored outcomes of a frame's records, apart from its state word.
+/// Reads the per-record outcomes of a stored batch from its outcome table or send state. The state
+/// word, which applies to the whole batch, is not considered.
 fn read_outcomes(segment: &Segment, entry: &Entry) -> Outcomes {
     if !entry.has_table {
         let send_state = segment.progress(entry.extent().start).binding();

@@ -44,7 +44,7 @@ pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 pub(crate) struct OrphanedFiles {
     directory: Directory,
     files: Vec<(PathBuf, FileInfo)>,
-    /// Paths with a segment's name that cannot be read.
+    /// The files that are named like segments but cannot be read.
     unreadable: Vec<PathBuf>,
 }
 
@@ -105,8 +105,8 @@ impl OrphanedFiles {
         newest.map(|header| header.address.instance).or_else(name)
     }
 
-    /// Executes the plan and finds the end of the log. A crash during this does not change the
-    /// result of the next attempt.
+    /// Removes, renames or quarantines each file as `plan` decides, and finds the end of the log. A
+    /// crash during this does not change the result of the next attempt.
     pub(crate) fn finish(
         mut self,
         instance: InstanceId,
@@ -176,7 +176,8 @@ impl OrphanedFiles {
         Ok(())
     }
 
-    /// Renames each kept file after its segment number, in two steps in case names were swapped.
+    /// Renames each file in `plan.keep` to match its segment number, in two steps in case names
+    /// were swapped.
     fn rename_kept(&self, plan: &Plan) -> Result<Vec<(u64, PathBuf, FileInfo)>, SpoolError> {
         let mut kept = Vec::new();
         let mut misnamed = Vec::new();
@@ -233,7 +234,8 @@ fn scan_tail(
     Ok((TailScan { tail_unknown, ..TailScan::default() }, None))
 }
 
-/// Scans a whole segment. The flag says whether it can be truncated after its last section.
+/// Scans a whole segment file. Returns its committed byte ranges, the end of the log in it, and
+/// whether the file can be truncated after the last range.
 fn scan_segment(
     directory: &Directory,
     path: &Path,
@@ -282,8 +284,8 @@ pub(crate) fn remove_files(directory: &Directory) -> Result<(), SpoolError> {
     Ok(())
 }
 
-/// Whether the path names a segment, ledger or temporary file of a spool. The quarantine is not
-/// one.
+/// Whether `path` names a segment, ledger or temporary file of a spool. The quarantine directory
+/// does not count.
 pub(crate) fn is_own_file(path: &Path) -> bool {
     is_segment(path) || OTHER_FILES.iter().any(|name| path.file_name().is_some_and(|n| n == *name))
 }
@@ -330,11 +332,12 @@ const _: () = assert!(SEGMENT_HEADER_BYTES <= COMMITTED);
 /// The name, length and header of a `.seg` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct FileInfo {
-    /// The segment number in its name, if the name is well-formed.
+    /// The segment number in the file's name, if the name is well-formed.
     number: Option<u64>,
     bytes: u64,
     header: Result<SegmentHeader, SegmentHeaderFault>,
-    /// The length of its groups according to the `committed` word, if that is valid.
+    /// The length of the committed data in bytes, or `None` if the file's `committed` word is
+    /// corrupt.
     committed: Option<usize>,
 }
 
@@ -345,7 +348,8 @@ impl FileInfo {
     }
 }
 
-/// What to do with each file, identified by its index in the list.
+/// What recovery does with each segment file. Files are identified by their index in the list that
+/// was passed to `plan`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Plan {
     /// Files that may hold records, by segment number.
@@ -358,7 +362,7 @@ struct Plan {
     next_segment: u64,
 }
 
-/// Classifies the files, without any I/O.
+/// Decides which segment files to keep, remove or quarantine, without any I/O.
 fn plan(files: &[FileInfo], instance: InstanceId, released_through: u64) -> Plan {
     let mut plan = Plan { next_segment: released_through + 1, ..Plan::default() };
     for (index, file) in files.iter().enumerate() {

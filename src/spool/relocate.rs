@@ -12,7 +12,7 @@ use crate::spool::disk::Directory;
 use crate::spool::segment::{Segment, segment_name};
 use crate::sys::faults::{Point, crash_point};
 
-/// The name of a copy until it is complete.
+/// The temporary file name of a segment's copy while it is being written.
 pub(crate) const COPY_FILE: &str = "copy.new";
 
 const PIECE_BYTES: usize = 256 << 10;

@@ -18,7 +18,7 @@ use crate::spool::format::{
 use crate::spool::types::SendState;
 use crate::sys::faults::{Canary, is_broken};
 
-/// The bytes of a segment file. A scan never requests the mutable words of a valid frame.
+/// The bytes of a segment file. A scan never requests the mutable state words of a valid batch.
 pub trait ScanSource {
     /// Length of the file.
     fn bytes_len(&self) -> usize;
@@ -37,16 +37,16 @@ impl ScanSource for [u8] {
     }
 }
 
-/// How far to trust the bytes.
+/// Whether a scan of a segment verifies checksums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// This process wrote them, so only lengths are checked.
+    /// This process wrote the bytes, so only lengths are checked.
     Own,
-    /// They may be torn or corrupt, so checksums are verified too.
+    /// The bytes may be torn or corrupt, so checksums are verified too.
     Nothing,
 }
 
-/// A valid item and its offset.
+/// A valid group header or stored batch that a scan found, and its offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
     /// The offset in the segment.
@@ -55,12 +55,12 @@ pub struct Found {
     pub item: Item,
 }
 
-/// A group header or a frame.
+/// An item in a segment: a group header or a stored batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Item {
     /// The header and ring positions of a group.
     Group(GroupHeader),
-    /// A frame.
+    /// The header of a stored batch.
     Frame(FrameHeader),
 }
 
@@ -100,13 +100,15 @@ pub fn next_item<S: ScanSource + ?Sized>(
 pub struct Sections {
     /// The ranges, in order.
     pub ranges: VecDeque<Range<usize>>,
-    /// Whether `committed` is plausible. If not, the whole file is one range.
+    /// Whether the stored committed length is valid and within the file. If not, the whole data
+    /// area is one range.
     pub committed_fits: bool,
 }
 
 impl Sections {
-    /// Searches for complete groups above `committed`, which must be a multiple of [`ALIGNMENT`].
-    /// That area normally holds at most one group, and otherwise stale bytes.
+    /// Finds the committed byte ranges of a segment. `committed` is the stored length of its
+    /// groups, which must be a multiple of [`ALIGNMENT`]. The area after that length is searched
+    /// for complete groups; it normally holds at most one, and otherwise stale bytes.
     pub fn of<S: ScanSource + ?Sized>(
         source: &S,
         address: &Address,
@@ -143,7 +145,7 @@ impl Sections {
 pub struct TailScan {
     /// The number of valid groups and frames.
     pub items: usize,
-    /// The highest position for each part of each source.
+    /// The highest consumed position for each part of each source, such as a ring.
     pub positions: Vec<SourcePosition>,
     /// Number of the group that comes next.
     pub next_group: u64,
@@ -151,12 +153,13 @@ pub struct TailScan {
     pub next_record: u64,
     /// The number of batches that the instance has committed.
     pub batches: u64,
-    /// Corrupt bytes follow the last valid item, so higher record numbers may have been used.
+    /// Whether corrupt bytes follow the last valid item, so that higher record numbers may have
+    /// been used.
     pub tail_unknown: bool,
 }
 
 impl TailScan {
-    /// Reads the whole segment.
+    /// Scans the committed `sections` of a segment to find where the log ends.
     pub fn of<S: ScanSource + ?Sized>(
         source: &S,
         address: &Address,
@@ -199,7 +202,7 @@ impl TailScan {
     fn add_frame(&mut self, header: &FrameHeader) {
         let next_record = header.first_record + u64::from(header.record_count);
         if next_record > self.next_record {
-            // Its group's header is unreadable.
+            // The header of this batch's group is unreadable.
             self.next_record = next_record;
             self.next_group += 1;
             self.batches += 1;
@@ -207,7 +210,8 @@ impl TailScan {
     }
 }
 
-/// Returns the slot index, generation and contents of a frame's newest valid send state.
+/// Decodes the two stored copies of a batch's send state. Returns the index, generation and
+/// contents of the newest valid copy.
 pub(crate) fn newest_send_state(
     address: &Address,
     offset: usize,
@@ -263,8 +267,8 @@ fn frame_at<S: ScanSource + ?Sized>(
     (good && std::str::from_utf8(topic).is_ok()).then_some(header)
 }
 
-/// Returns the end of a complete group that straddles `committed_end`. In that case the `committed`
-/// word is stale, from an earlier use of the file.
+/// Returns the end of a complete group that straddles `committed_end`, if there is one. Such a
+/// group means that the `committed` word is stale, from an earlier use of the file.
 fn cut_group_end<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,

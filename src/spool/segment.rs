@@ -27,7 +27,7 @@ use crate::sys::faults::{Point, crash_point};
 /// Extension of a segment file.
 pub(crate) const SEGMENT_EXTENSION: &str = "seg";
 
-/// The name of a preallocated segment file until its first use.
+/// The name of a preallocated segment file until it is first used.
 pub(crate) const NEW_SEGMENT_FILE: &str = "next.new";
 
 /// The unit of `st_blocks`, whatever the file system (stat(2)).
@@ -38,19 +38,20 @@ pub(crate) fn segment_name(number: u64) -> String {
     format!("{number:020}.{SEGMENT_EXTENSION}")
 }
 
-/// A segment with groups, shared by the reader and its frame handles.
+/// An open segment, shared by the reader and the `Frame` handles that point into it.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub address: Address,
-    /// Position of its first group in the stream of bytes that this process committed.
+    /// The position of the segment's first group in the stream of all bytes that this process has
+    /// committed.
     pub start: u64,
     pub(super) view: StoreReader,
-    /// `None` for a segment in memory.
+    /// The path of the segment's file, or `None` for a segment in memory.
     path: Option<PathBuf>,
-    /// Set after an I/O error. Shared with the writer.
+    /// Whether an I/O error has occurred on the segment's file. The writer shares this flag.
     has_failed: Arc<AtomicBool>,
-    /// The segment's replacement file, if it was relocated while frames were being sent from it.
-    /// The replacement can be relocated in turn.
+    /// The segment's replacement file, if the segment was copied while batches were being sent from
+    /// it. The replacement can itself be replaced.
     copy: OnceLock<Box<Segment>>,
 }
 
@@ -61,12 +62,13 @@ pub(crate) struct SegmentBytes {
     copy: Option<Arc<CopiedRange>>,
 }
 
-/// The mutable state of a frame.
+/// The mutable state of a stored batch: its outcome and its saved send state.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FrameState {
-    /// One of the `STATE_*` values.
+    /// The outcome of the batch as a whole, as one of the `STATE_*` values.
     pub state: u8,
-    /// The slot index, generation and contents of its newest valid send state.
+    /// The index, generation and contents of the newest valid one of the batch's two send state
+    /// copies.
     newest: Option<(usize, u32, SendState)>,
 }
 
@@ -105,7 +107,7 @@ impl SegmentBytes {
         self.copy.is_some()
     }
 
-    /// Whether it includes all of `range`.
+    /// Whether this view includes all bytes of `range`.
     pub(crate) fn contains(&self, range: &Range<usize>) -> bool {
         self.copy.as_ref().is_none_or(|copy| copy.contains(range))
     }
@@ -134,7 +136,7 @@ impl Segment {
         Segment { start, ..self }
     }
 
-    /// Returns the path of its file, or `None` if it exists only in memory.
+    /// Returns the path of the segment's current file, or `None` if it exists only in memory.
     pub(super) fn path(&self) -> Option<&PathBuf> {
         self.newest_copy().path.as_ref()
     }
@@ -156,13 +158,15 @@ impl Segment {
         Ok(SegmentBytes::copied(segment, CopiedRange { start: range.start, bytes }))
     }
 
-    /// Returns the length of its groups according to the `committed` word, if that is valid.
+    /// Returns the length of the committed data in bytes, or `None` if the `committed` word is
+    /// corrupt.
     pub(crate) fn committed(&self) -> Option<usize> {
         let [word] = self.view.words(COMMITTED);
         format::committed_bytes(word)
     }
 
-    /// Returns the compaction fields of its header, if that is valid and has them.
+    /// Returns the compaction fields of the segment's header, or `None` if the header is invalid or
+    /// the segment is not compacted.
     pub(super) fn compacted(&self) -> Option<format::Compacted> {
         let mut header = [0; format::SEGMENT_HEADER_BYTES];
         self.view.read_into(0, &mut header).ok()?;
@@ -173,17 +177,20 @@ impl Segment {
         self.view.len() as u64
     }
 
-    /// Whether it was created in anonymous memory, even if it has since been copied to a file.
+    /// Whether the segment was created in anonymous memory, even if it has since been copied to a
+    /// file.
     pub(crate) fn is_memory(&self) -> bool {
         self.view.is_memory()
     }
 
-    /// Whether its mapping has lost pages, so that checksums must be verified.
+    /// Whether the segment's mapping has lost pages through truncation or a disk error, so that
+    /// checksums must be verified.
     pub(crate) fn is_dead(&self) -> bool {
         self.view.is_dead()
     }
 
-    /// Whether it needs a new file, because it exists only in memory or its file has failed.
+    /// Whether the segment needs a new file, because it exists only in memory or its file has
+    /// failed.
     pub(crate) fn needs_relocation(&self) -> bool {
         let newest = self.newest_copy();
         // Acquire: pairs with the store in `ActiveSegment::mark_failed`.
@@ -194,7 +201,8 @@ impl Segment {
         self.copy.get().map_or(self, |copy| copy.newest_copy())
     }
 
-    /// Marks the segment for relocation if its file was removed, since recovery could not find it.
+    /// Marks the segment for copying to a new file if its file was removed, because recovery could
+    /// not find its records otherwise.
     pub(crate) fn check_file_exists(&self, disk: &dyn Disk) {
         if self.is_file_missing(disk) {
             self.mark_failed();
@@ -205,7 +213,7 @@ impl Segment {
         self.newest_copy().path.as_ref().is_some_and(|path| disk.is_missing(path))
     }
 
-    /// Marks the segment for relocation. Its mapping stays readable.
+    /// Marks the segment for copying to a new file. Its mapping stays readable.
     pub(crate) fn mark_failed(&self) {
         // Release: pairs with the load in `needs_relocation`.
         self.newest_copy().has_failed.store(true, Ordering::Release);
@@ -217,12 +225,12 @@ impl Segment {
         debug_assert!(first.is_ok(), "a segment with a copy wants no other one");
     }
 
-    /// Whether it has no file, so that a crash would lose it.
+    /// Whether the segment has no file, so that a crash would lose it.
     pub(crate) fn is_memory_only(&self) -> bool {
         self.is_memory() && self.copy.get().is_none()
     }
 
-    /// Reads the state and send state of the frame at `offset`.
+    /// Reads the outcome and the saved send state of the batch at `offset`.
     pub(crate) fn progress(&self, offset: usize) -> FrameState {
         // All words are read together, because an unmapped file needs a system call per read.
         let words: [u64; FRAME_WORDS_BYTES / 8] = self.view.words(offset + FRAME_STATE);
@@ -234,7 +242,7 @@ impl Segment {
         FrameState { state: format::state_number(words[0]), newest }
     }
 
-    /// Stores the state of the frame at `offset`.
+    /// Stores `number`, a `STATE_*` value, as the outcome of the batch at `offset`.
     ///
     /// # Errors
     ///
@@ -243,7 +251,8 @@ impl Segment {
         self.store_words(offset + FRAME_STATE, &[format::state_word(number)])
     }
 
-    /// Writes a send state to the older of the frame's two slots, so that one is always valid.
+    /// Saves the send state of the batch at `offset`. The older of its two copies is overwritten,
+    /// so that a torn write leaves the newer one intact.
     ///
     /// # Errors
     ///
@@ -268,7 +277,8 @@ impl Segment {
         self.copy.get().map_or(Ok(()), |copy| copy.store_words(at, words)).and(stored)
     }
 
-    /// Frees the segment for reuse. Returns it as the error if the writer still appends to it.
+    /// Frees the segment for reuse. Returns the segment as the error if the writer still appends to
+    /// it.
     pub(crate) fn into_free(self) -> Result<FreeSegment, Segment> {
         let Segment { address, start, view, path, has_failed, copy } = self;
         match view.into_store() {
@@ -298,7 +308,7 @@ pub(crate) fn occupied_bytes(dir: &Path) -> u64 {
     files.filter_map(|file| file.metadata().ok()).map(|file| file.blocks() * BLOCK_BYTES).sum()
 }
 
-/// A new or released segment without groups.
+/// A new or released segment that holds no live data and is ready for use.
 #[derive(Debug)]
 pub(crate) struct FreeSegment {
     store: Store,
@@ -306,11 +316,11 @@ pub(crate) struct FreeSegment {
     has_failed: bool,
 }
 
-/// A segment that has just been activated.
+/// The handles to a segment that has just become the target for appends.
 pub(crate) struct Activated {
-    /// The appending half.
+    /// The writer's handle, which appends to the segment.
     pub writer: StoreWriter,
-    /// The reading half.
+    /// The reader's handle to the segment.
     pub segment: Segment,
     /// The flag that the writer sets after an I/O error.
     pub has_failed: Arc<AtomicBool>,
@@ -345,12 +355,12 @@ impl FreeSegment {
         self.store.is_memory()
     }
 
-    /// Whether its file still exists. Always true for a segment in memory.
+    /// Whether the segment's file still exists. Always true for a segment in memory.
     pub(crate) fn file_exists(&self, disk: &dyn Disk) -> bool {
         self.path.as_ref().is_none_or(|path| disk.exists(path).unwrap_or(false))
     }
 
-    /// Whether it is an intact file that can be reused.
+    /// Whether the segment is an intact file that can be reused.
     pub(crate) fn is_usable(&self) -> bool {
         !(self.is_memory() || self.has_failed || self.store.is_dead())
     }
@@ -370,8 +380,8 @@ impl FreeSegment {
         }
     }
 
-    /// Turns it into the empty segment `address`, at position `start` in the stream of committed
-    /// bytes.
+    /// Turns this free segment into an empty one with the identity `address`, at position `start`
+    /// in the stream of committed bytes.
     ///
     /// A crash after any step leaves a file that recovery treats as empty:
     ///

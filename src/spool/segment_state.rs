@@ -11,52 +11,54 @@ use crate::spool::segment::Segment;
 #[derive(Debug)]
 pub(crate) struct SegmentState {
     pub number: u64,
-    /// The last segment that it replaces if it is compacted, else its own number.
+    /// The number of the last segment that this one replaces if it is compacted, or else its own
+    /// number.
     pub last: u64,
     pub content: Content,
     /// Whether this process appended its frames, so that their checksums need not be verified.
     pub is_own: bool,
-    /// Frames in the index.
+    /// The totals of the segment's batches that still have pending records.
     pub unresolved: FrameTotals,
-    /// The outcomes of all other records.
+    /// The outcomes of the segment's records that `unresolved` does not count.
     pub counts: OutcomeCounts,
-    /// The outcomes of the resolved records of unresolved frames.
+    /// The outcomes so far within the batches that `unresolved` counts.
     pub partial: OutcomeCounts,
     /// How many records `partial` counted when the segment was compacted.
     pub partial_at_compaction: u64,
     pub lost: LostRanges,
-    /// The position after its last frame, once it is sealed and indexed.
+    /// The log position after the segment's last batch. `None` until the segment takes no more
+    /// writes and is fully indexed.
     pub end: Option<LogPosition>,
     /// Whether a record was resolved since the last search for segments to compact.
     pub is_changing: bool,
-    /// Reads that have failed in a row.
+    /// The number of consecutive failed reads of the segment.
     pub failed_reads: u32,
-    /// How often its file was mapped again because a page had failed.
+    /// The number of times that the file was mapped again because a page had failed to load.
     pub mappings: u32,
 }
 
 /// Where the bytes of a segment are.
 #[derive(Debug)]
 pub(crate) enum Content {
-    /// In a recovered file. It is opened briefly for indexing, and stays open once a frame is
-    /// loaded.
+    /// The segment is in a recovered file that is not open. The file is opened briefly for
+    /// indexing, and stays open once a batch is loaded from it.
     Closed {
         path: PathBuf,
         file_bytes: u64,
-        /// The bytes of groups according to its header.
+        /// The length of the committed data in bytes, according to the file's header.
         committed_bytes: u64,
     },
     Open(Arc<Segment>),
-    /// The file is unreadable, or the segment was in memory and is resolved.
+    /// The segment has no bytes: its file is unreadable, or it was in memory and has been freed.
     Gone,
 }
 
-/// The total size of a set of frames.
+/// The batch count, record count and size of a set of stored batches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FrameTotals {
     pub batches: u64,
     pub records: u64,
-    /// Bytes in the spool.
+    /// The space that the batches take in the spool.
     pub bytes: u64,
 }
 
@@ -87,7 +89,7 @@ pub(crate) struct LogPosition {
 }
 
 impl SegmentState {
-    /// A segment that is not indexed yet.
+    /// Creates the state of a segment that is not indexed yet.
     pub(crate) fn new(number: u64, content: Content) -> Self {
         Self {
             number,
@@ -117,14 +119,15 @@ impl SegmentState {
         self.segment().is_some_and(|segment| segment.is_memory_only())
     }
 
-    /// Whether it is sealed and resolved, and no frame handle refers to it.
+    /// Whether the segment can be released: it takes no more writes, all its records have an
+    /// outcome, and no `Frame` refers to it.
     pub(crate) fn is_releasable(&self) -> bool {
         self.end.is_some()
             && self.unresolved.batches == 0
             && self.segment().is_none_or(|segment| Arc::strong_count(segment) == 1)
     }
 
-    /// Takes frames out of the unresolved ones.
+    /// Subtracts `frames` from the totals of the segment's pending batches.
     pub(crate) fn remove(&mut self, frames: &FrameTotals) {
         self.unresolved.subtract(frames);
         if self.unresolved.batches == 0 {
@@ -132,7 +135,7 @@ impl SegmentState {
         }
     }
 
-    /// The bytes that count towards the quota.
+    /// Returns the size of the segment that counts towards the quota.
     pub(crate) fn file_bytes(&self) -> u64 {
         match &self.content {
             Content::Closed { file_bytes, .. } => *file_bytes,
@@ -141,7 +144,7 @@ impl SegmentState {
         }
     }
 
-    /// An estimate of the bytes that a compaction would copy.
+    /// Estimates how many bytes a compaction of the segment would copy.
     pub(crate) fn live_bytes(&self) -> u64 {
         let FrameTotals { records, bytes, .. } = self.unresolved;
         let stored = records.saturating_sub(self.partial_at_compaction).max(1);

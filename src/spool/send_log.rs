@@ -1,4 +1,5 @@
-//! The send log: the records and sequence numbers of every unacknowledged Kafka batch (I4).
+//! The send log: the records and sequence numbers of every unacknowledged Kafka batch, so that the
+//! same batch can be resent after a crash (invariant I4).
 //!
 //! A Kafka batch takes records from many frames, and a frame of mixed keys feeds many batches, so a
 //! frame's own send state cannot describe it. The log is a table of checksummed entries after the
@@ -26,14 +27,16 @@ const STATE: usize = 8;
 const HEAD_BYTES: usize = 64;
 const RANGE_BYTES: usize = 12;
 const FIRST_ENTRY: usize = LEDGER_BYTES + HEAD_BYTES;
-/// A batch that does not fit is sent without being saved.
+/// The size limit of the file that holds the ledger and the send log. A batch whose entry does not
+/// fit is sent without being saved.
 const FILE_BYTES_MAX: usize = 32 << 20;
-/// The outcomes that an entry can hold.
+/// The outcomes that a send log entry can hold.
 const OUTCOMES: [Resolution; 2] = [Resolution::Delivered, Resolution::Dropped(DropReason::InDoubt)];
 /// A flag in the `rewrite` field of an earlier release's send state; see [`Evidence::Passed`].
 const PASSED: u16 = 1 << 6;
 
-/// What OUT_OF_ORDER_SEQUENCE proves about a batch that may have been appended.
+/// What Kafka's OUT_OF_ORDER_SEQUENCE error proves about a resent batch that the broker may already
+/// have appended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Evidence {
     /// The error alone proves nothing. The broker would recognize the batch only if it were its
@@ -49,10 +52,10 @@ pub(crate) enum Evidence {
     Overtaken = 3,
 }
 
-/// A batch that may have been sent.
+/// A send log entry: the records and sequence numbers of a Kafka batch that may have been sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SavedBatch {
-    /// Its records, in order. No range spans two frames.
+    /// The batch's record ranges, in order. Each range lies within one stored batch of the spool.
     pub(crate) records: Vec<Range<u64>>,
     pub(crate) partition: i32,
     pub(crate) producer_id: i64,
@@ -67,7 +70,7 @@ pub(crate) struct SavedBatch {
     /// stored. An acknowledgement with a lower offset therefore does not prove that they are.
     pub(crate) offset_min: i64,
     pub(crate) evidence: Evidence,
-    /// Set if a crash interrupted the resolution of its records.
+    /// The batch's outcome, if it is known. A crash may have prevented storing it for each record.
     pub(crate) outcome: Option<Resolution>,
 }
 
@@ -121,12 +124,13 @@ impl SavedBatch {
         self.records.iter().map(|records| records.end - records.start).sum()
     }
 
-    /// Converts the send states in which releases without a send log kept their batches. `frames`
-    /// has the unresolved frames with a send state, in order.
+    /// Rebuilds the Kafka batches of a spool from a release without a send log, which saved them in
+    /// the send states of its frames (stored batches). `frames` has the record range and send state
+    /// of each pending frame that has one, in order.
     ///
-    /// The send states of a merged batch were written from its last frame to its first (the head),
-    /// so an incomplete batch was never sent. Its outcome was stored in the head before any frame
-    /// was resolved.
+    /// A Kafka batch could merge several frames. Their send states were written from the last frame
+    /// to the first (the head), so a batch with an incomplete set was never sent. The batch's
+    /// outcome was stored in the head before any frame was resolved.
     pub(super) fn from_send_states(frames: &[(Range<u64>, SendState)]) -> Vec<Self> {
         let mut batches: BTreeMap<u64, (Self, u32)> = BTreeMap::new();
         for (records, send_state) in frames {
@@ -182,11 +186,12 @@ impl SavedBatch {
     }
 }
 
-/// The offset of an entry in the file.
+/// Identifies a send log entry by its offset in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryId(usize);
 
-/// The entries in use. Their bytes are kept, so that they can be written to a new file.
+/// The in-memory copy of the send log, which lists the unacknowledged Kafka batches. The encoded
+/// entries are retained, so that they can be written to a new file.
 #[derive(Debug, Default)]
 pub(crate) struct SendLog {
     /// When the spool was created, in milliseconds since 1970; unknown for earlier releases.
@@ -199,7 +204,7 @@ pub(crate) struct SendLog {
 }
 
 impl SendLog {
-    /// Parses the ledger's file. Returns the log and the batches in it.
+    /// Reads the send log from the ledger file. Returns the log and the batches in it.
     pub(crate) fn read(file: &dyn DiskFile) -> io::Result<(Self, Vec<(EntryId, SavedBatch)>)> {
         let mut bytes = vec![0; (file.bytes_len()? as usize).min(FILE_BYTES_MAX)];
         file.read_exact_at(&mut bytes, 0)?;
@@ -259,8 +264,8 @@ impl SendLog {
         file.map_or(Ok(()), |file| file.write_all_at(entry, id.0 as u64))
     }
 
-    /// Marks a batch as delivered, or erases it. The next allocation may reuse its entry, so the
-    /// records of a delivered batch must be resolved before that.
+    /// Marks a batch's entry as delivered, or else erases it. The next allocation may reuse the
+    /// entry, so the outcome of a delivered batch's records must be stored before that.
     pub(super) fn remove(
         &mut self,
         file: Option<&dyn DiskFile>,

@@ -21,13 +21,14 @@ const FREE_SEGMENTS_MAX: usize = 4;
 /// The channel between [`Writer`](super::Writer) and [`Reader`](super::Reader).
 #[derive(Debug)]
 pub(crate) struct SharedState {
-    /// How much of the stream of committed bytes is published.
+    /// The position in the stream of committed bytes up to which the reader may read.
     published: AtomicU64,
     /// The number of published records.
     records: AtomicU64,
     /// The number of published batches.
     batches: AtomicU64,
-    /// Half the quota, minus the size of the other spools with the same name.
+    /// The size above which `is_crowded` is true: half the quota, minus the size of the other
+    /// spools with the same name.
     crowded_above_bytes: AtomicU64,
     /// Set when the writer will commit nothing more.
     is_closed: AtomicBool,
@@ -35,7 +36,8 @@ pub(crate) struct SharedState {
     created_bytes: AtomicU64,
     /// The total size of all segments that were removed.
     removed_bytes: AtomicU64,
-    /// New segments for the reader, in order. Each is allocated, so the quota bounds this queue.
+    /// New segments for the reader, in order. Each one counts towards the quota, which therefore
+    /// bounds this queue.
     new_segments: SegQueue<Arc<Segment>>,
     /// Released segments for the writer to reuse.
     free: ArrayQueue<FreeSegment>,
@@ -47,7 +49,8 @@ pub(crate) struct SharedState {
 }
 
 impl SharedState {
-    /// The arguments are the record count, batch count and file size of a recovered spool.
+    /// Creates the shared state from the record count, batch count and total segment size that the
+    /// spool starts with.
     pub(crate) fn new(records: u64, batches: u64, segment_bytes: u64) -> Self {
         Self {
             published: AtomicU64::new(0),
@@ -65,24 +68,24 @@ impl SharedState {
         }
     }
 
-    /// Reader: tells the writer to create its next segments in `dir`.
+    /// Tells the writer to create its next segments in `dir`. Called by the reader.
     pub(crate) fn set_new_dir(&self, dir: &Path) {
         *self.new_dir.lock() = Some(dir.to_owned());
     }
 
-    /// Writer: returns the new directory, if the spool has moved.
+    /// Takes the new directory, if the spool has moved. Called by the writer.
     pub(crate) fn take_new_dir(&self) -> Option<PathBuf> {
         self.new_dir.lock().take()
     }
 
-    /// Writer: caches the group that it has just written, which saves the reader a `pread`.
+    /// Caches the group that the writer has just written, which saves the reader a `pread`.
     pub(crate) fn set_newest(&self, segment: u64, copied: Option<CopiedRange>) {
         if let Some(copied) = copied {
             *self.newest.lock() = Some((segment, copied));
         }
     }
 
-    /// Reader: takes the cached group if it includes `range` of `segment`.
+    /// Takes the cached group if it includes `range` of `segment`. Called by the reader.
     pub(crate) fn take_newest(&self, segment: u64, range: &Range<usize>) -> Option<CopiedRange> {
         let mut newest = self.newest.lock();
         let is_wanted = |(number, copied): &mut (u64, CopiedRange)| {
@@ -95,7 +98,7 @@ impl SharedState {
         &self.disk_status
     }
 
-    /// Writer: makes everything up to `position` visible to the reader.
+    /// Makes the committed bytes up to `position` visible to the reader. Called by the writer.
     pub(crate) fn publish(&self, position: u64, records: u64, batches: u64) {
         self.records.store(records, Ordering::Relaxed);
         self.batches.store(batches, Ordering::Relaxed);
@@ -104,34 +107,36 @@ impl SharedState {
         self.published.store(position, Ordering::Release);
     }
 
-    /// Reader: returns how far it may read. All segments up to that position are in the queue.
+    /// Returns the position in the stream of committed bytes up to which the reader may read. All
+    /// segments up to that position have been pushed to `new_segments`.
     pub(crate) fn published(&self) -> u64 {
         // Acquire: pairs with the store in `publish`.
         self.published.load(Ordering::Acquire)
     }
 
-    /// Returns the published records and batches, at least as of the last
-    /// [`SharedState::published`].
+    /// Returns the numbers of published records and batches. Both are at least as new as the last
+    /// result of [`SharedState::published`].
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.records.load(Ordering::Relaxed), self.batches.load(Ordering::Relaxed))
     }
 
-    /// Writer: passes a new segment to the reader.
+    /// Passes a new segment from the writer to the reader.
     pub(crate) fn push_new_segment(&self, segment: Arc<Segment>) {
         self.new_segments.push(segment);
     }
 
-    /// Reader: takes the next new segment.
+    /// Takes the next segment that the writer has started. Called by the reader.
     pub(crate) fn pop_new_segment(&self) -> Option<Arc<Segment>> {
         self.new_segments.pop()
     }
 
-    /// Reader: offers a released segment for reuse. Returns it as the error if enough are free.
+    /// Offers a released segment to the writer for reuse. Returns the segment as the error if
+    /// enough are free.
     pub(crate) fn offer_free(&self, segment: FreeSegment) -> Result<(), FreeSegment> {
         self.free.push(segment)
     }
 
-    /// Writer: takes a released segment.
+    /// Takes a released segment for reuse. Called by the writer.
     pub(crate) fn take_free(&self) -> Option<FreeSegment> {
         self.free.pop()
     }
@@ -142,14 +147,14 @@ impl SharedState {
         self.free.len()
     }
 
-    /// Bytes of all segment files.
+    /// Returns the total size of the spool's segments in bytes.
     pub(crate) fn used_bytes(&self) -> u64 {
         // Relaxed: a file is removed before it is counted as removed, and the kernel orders that.
         let removed = self.removed_bytes.load(Ordering::Relaxed);
         self.created_bytes.load(Ordering::Relaxed).saturating_sub(removed)
     }
 
-    /// Writer: the spool counts as crowded if it uses more than `bytes`.
+    /// Sets the spool size above which `is_crowded` returns true. Called by the writer.
     pub(crate) fn set_crowded_above(&self, bytes: u64) {
         // Relaxed: a hint for when to compact.
         self.crowded_above_bytes.store(bytes, Ordering::Relaxed);
@@ -161,13 +166,14 @@ impl SharedState {
         self.used_bytes() > self.crowded_above_bytes.load(Ordering::Relaxed)
     }
 
-    /// Writer: the published position is final.
+    /// Tells the reader that the writer will publish nothing more.
     pub(crate) fn close(&self) {
         // Release: pairs with `is_closed`, which then sees the last `publish`.
         self.is_closed.store(true, Ordering::Release);
     }
 
-    /// Reader: whether the writer has closed. Call it before [`SharedState::published`].
+    /// Whether the writer will publish nothing more. The reader must call this before
+    /// [`SharedState::published`], so that the position it then loads is final.
     pub(crate) fn is_closed(&self) -> bool {
         // Acquire: pairs with `close`.
         self.is_closed.load(Ordering::Acquire)

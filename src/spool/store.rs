@@ -29,9 +29,10 @@ use crate::sys::mutex::Mutex;
 /// How segment files are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreKind {
-    /// Through a mapping.
+    /// The files are memory-mapped.
     Mapped,
-    /// With `pwrite` calls, which report a failure as an error instead of a signal.
+    /// The files are written with `pwrite`, which reports a failure as an error instead of a
+    /// signal.
     File,
 }
 
@@ -49,7 +50,7 @@ impl StoreKind {
         }
     }
 
-    /// Returns its name in the configuration and the statistics.
+    /// Returns the name of this kind in the configuration and the statistics.
     pub const fn name(self) -> &'static str {
         match self {
             StoreKind::Mapped => "mmap",
@@ -67,7 +68,7 @@ pub(crate) enum Store {
     Memory(Mapping),
 }
 
-/// The appending half.
+/// The writer's handle to a segment's storage, which appends to it.
 #[derive(Debug)]
 pub(crate) enum StoreWriter {
     /// A mapped file or anonymous memory.
@@ -75,7 +76,7 @@ pub(crate) enum StoreWriter {
     File(Arc<FileBytes>),
 }
 
-/// The reading half, shared by all handles to the segment.
+/// The reader's handle to a segment's storage, shared by all handles to the segment.
 #[derive(Debug)]
 pub(crate) enum StoreReader {
     Mapped(AppendReader),
@@ -83,27 +84,29 @@ pub(crate) enum StoreReader {
     Memory(AppendReader),
 }
 
-/// An in-memory copy of a byte range of a segment. Its mutable words may be outdated.
+/// An in-memory copy of a byte range of a segment. The outcomes and send states in the copy may be
+/// outdated.
 #[derive(Debug)]
 pub(crate) struct CopiedRange {
-    /// Its offset in the segment.
+    /// The offset of the copied bytes in the segment.
     pub start: usize,
     pub bytes: Vec<u8>,
 }
 
 impl CopiedRange {
-    /// Whether it includes all of `range`.
+    /// Whether the copy includes all bytes of `range`.
     pub(crate) fn contains(&self, range: &Range<usize>) -> bool {
         self.start <= range.start && range.end <= self.start + self.bytes.len()
     }
 
-    /// Returns the bytes of `range`, which it must include. The offsets are those of the segment.
+    /// Returns the bytes of `range`, which is given in segment offsets and must lie within the
+    /// copy.
     pub(crate) fn slice(&self, range: Range<usize>) -> &[u8] {
         &self.bytes[range.start - self.start..range.end - self.start]
     }
 }
 
-/// The error for a mapping that has lost pages.
+/// The error message for a mapping that has lost pages.
 const DEAD: &str = "the mapped file was truncated, or its disk failed";
 
 impl Store {
@@ -158,7 +161,8 @@ impl Store {
         matches!(self, Store::Memory(_))
     }
 
-    /// Whether its mapping has lost pages, so that it cannot be reused.
+    /// Whether the mapping has lost pages through truncation or a disk error, so that the segment
+    /// cannot be reused.
     pub(crate) fn is_dead(&self) -> bool {
         match self {
             Store::Mapped(mapping) | Store::Memory(mapping) => mapping.is_dead(),
@@ -187,7 +191,8 @@ impl Store {
         }
     }
 
-    /// Splits it into a reader for the bytes below `frozen` and a writer for the rest.
+    /// Splits the storage into a writer for the bytes from offset `frozen` on, and a reader for the
+    /// bytes below it.
     pub(crate) fn split(self, frozen: usize) -> (StoreWriter, StoreReader) {
         match self {
             Store::Mapped(mapping) => {
@@ -215,7 +220,8 @@ impl StoreWriter {
         }
     }
 
-    /// Writes `parts` consecutively at `offset`, which must not be below the frozen offset.
+    /// Writes `parts` consecutively at `offset`, which must not be below the offset that was last
+    /// passed to `freeze`.
     ///
     /// For an unmapped file, returns the written bytes, so that the reader need not read them back.
     ///
@@ -240,7 +246,7 @@ impl StoreWriter {
         }
     }
 
-    /// Raises the frozen offset, which makes the bytes below it readable.
+    /// Ends writing below the offset `through`, so that the reader may borrow those bytes.
     pub(crate) fn freeze(&mut self, through: usize) {
         match self {
             StoreWriter::Mapped(writer) => writer.freeze(through),
@@ -313,7 +319,8 @@ impl StoreReader {
         matches!(self, StoreReader::Memory(_))
     }
 
-    /// Whether its mapping has lost pages, so that checksums must be verified.
+    /// Whether the mapping has lost pages through truncation or a disk error, so that checksums
+    /// must be verified.
     pub(crate) fn is_dead(&self) -> bool {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => reader.mapping().is_dead(),
@@ -321,7 +328,8 @@ impl StoreReader {
         }
     }
 
-    /// Borrows bytes below the frozen offset. Returns `None` for an unmapped file.
+    /// Borrows the bytes of `range`, which the writer must have finished with (see
+    /// `StoreWriter::freeze`). Returns `None` for an unmapped file.
     pub(crate) fn slice(&self, range: Range<usize>) -> Option<&[u8]> {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => Some(reader.slice(range)),
@@ -352,7 +360,8 @@ impl StoreReader {
         }
     }
 
-    /// Stores consecutive words, the first one last.
+    /// Stores consecutive 64-bit words at `offset`. In a mapping, the first word is stored last, so
+    /// that it can hold a checksum of the others.
     ///
     /// # Errors
     ///
@@ -370,7 +379,8 @@ impl StoreReader {
         }
     }
 
-    /// Reunites the two halves. Returns the reader as the error if the writer still exists.
+    /// Converts the reader back into an unshared `Store`. Returns the reader as the error if the
+    /// writer still exists.
     pub(crate) fn into_store(self) -> Result<Store, StoreReader> {
         match self {
             StoreReader::Mapped(reader) => {
@@ -412,7 +422,8 @@ impl FileBytes {
         read
     }
 
-    /// Bytes beyond a truncated end read as zeros, as they do in a mapping.
+    /// Fills `target` from the file at `offset`. Bytes beyond a truncated end read as zeros, as
+    /// they do in a mapping.
     fn read_file(&self, offset: usize, target: &mut [u8]) -> io::Result<()> {
         let mut done = 0;
         while done < target.len() {

@@ -14,7 +14,7 @@ use crate::spool::origin::Origin;
 use crate::spool::store::StoreKind;
 pub use crate::sys::file::Sync;
 
-/// The size limit of a group.
+/// The size limit of a group, which is the set of batches in one commit.
 ///
 /// A group that exceeds [`Options::segment_bytes`] gets a segment of its own size. The limit covers
 /// a slice of 2 MiB plus one record, even if JSON escaping expands each byte to six.
@@ -25,7 +25,7 @@ pub(crate) const GROUP_BYTES_MAX: u64 = 32 << 20;
 pub struct Options {
     /// Full size of a segment file: a multiple of 4096 from 64 KiB to 1 GiB. Default 4 MiB.
     pub segment_bytes: u64,
-    /// Bound on the sum of all segment files of this spool, at least two segments.
+    /// The limit on the total size of this spool's segments. It must allow at least two segments.
     pub bytes_max: u64,
     /// When data is synced. A process crash loses nothing with any setting; a power loss can.
     pub sync: Sync,
@@ -35,8 +35,9 @@ pub struct Options {
     pub memory_bytes_max: u64,
     /// The space to leave free on the file system.
     pub headroom: Headroom,
-    /// For an orphaned spool, which keeps no room for later groups: recovery truncates the newest
-    /// segment to its contents, and a new segment just fits its group.
+    /// Whether to reserve no room for later commits, as suits an orphaned spool. Recovery then
+    /// truncates the newest segment to its contents, and a new segment is only as large as its
+    /// first commit needs.
     pub is_trimmed: bool,
 }
 
@@ -75,47 +76,52 @@ impl Options {
 /// The space that a spool leaves free for other users of its file system. The default is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Headroom {
-    /// The spool counts as full if a new segment would leave less than this. The two segments that
-    /// every spool needs are exempt.
+    /// The spool counts as full if a new segment would leave fewer free bytes than this. The two
+    /// segments that every spool needs are exempt, unless `is_strict` is set.
     pub free_bytes_min: u64,
-    /// Removes that exemption, so that the spool falls back to memory.
+    /// Whether `free_bytes_min` also applies to the two segments that every spool needs. The spool
+    /// then falls back to memory instead of allocating them.
     pub is_strict: bool,
 }
 
-/// One sealed batch, borrowed for the time of a commit.
+/// A finished, compressed batch, borrowed for the duration of a commit.
 #[derive(Clone, Copy, Debug)]
 pub struct Batch<'a> {
     /// The topic, at most 65,535 bytes.
     pub topic: &'a str,
-    /// -1 for any partition, a key hash below that, or `MIXED_KEYS`.
+    /// The partition index, or a special value: -1 allows any partition, a lower value encodes the
+    /// hash of the records' key, and `MIXED_KEYS` means that the records may belong to different
+    /// partitions.
     pub partition: i32,
-    /// The highest severity of its records.
+    /// The highest severity of the batch's records.
     pub severity_max: u8,
     /// Number of the batch within its instance, see
     /// [`BatchIdentity`](crate::primitives::ids::BatchIdentity).
     pub batch_number: u64,
-    /// Number of its first record within the instance.
+    /// The number of the batch's first record within the instance.
     pub first_record: u64,
-    /// How many records it holds, at least one.
+    /// The number of records in the batch, which is at least one.
     pub record_count: u32,
     /// The latest timestamp in milliseconds since 1970.
     pub max_timestamp: i64,
-    /// The batch header as sealed: producer fields -1, CRC 0.
+    /// The Kafka record batch header as the batcher wrote it, with the producer fields set to -1
+    /// and the CRC to 0.
     pub header: &'a [u8; BATCH_HEADER_BYTES],
     /// The compressed records.
     pub body: &'a [u8],
-    /// CRC-32C of `body`, taken when it was sealed.
+    /// The CRC-32C of `body`, which the batcher computed when it finished the batch.
     pub body_crc: u32,
 }
 
-/// The batches that were encoded from one slice, which are committed atomically.
+/// A set of batches that is committed atomically, together with the source positions that it
+/// consumed.
 #[derive(Clone, Copy, Debug)]
 pub struct Group<'a> {
     /// The number of the first record, which must directly follow the previous group's records.
     pub first_record: u64,
-    /// The positions of the sources after this group's records.
+    /// How far each source, such as a ring, has been consumed once this group is committed.
     pub positions: &'a [SourcePosition],
-    /// At least one batch. Their record ranges must be consecutive.
+    /// The batches, of which there must be at least one. Their record ranges must be consecutive.
     pub batches: &'a [Batch<'a>],
 }
 
@@ -130,14 +136,16 @@ pub struct Committed {
     pub group: u64,
 }
 
-/// The sequence number under which a whole frame is sent to logdrive receivers (I4), or the
-/// progress of a frame without an outcome table. Releases without a send log also kept their Kafka
-/// batches here.
+/// The delivery state that is saved with a stored batch.
+///
+/// It holds either the sequence number under which the whole batch is sent to logdrive receivers,
+/// or the progress of a partly delivered batch that has no outcome table. Releases without a send
+/// log also saved their Kafka sequence numbers here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SendState {
-    /// Kafka's producer id.
+    /// The producer ID under which the batch is sent.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The epoch of the producer ID.
     pub epoch: i16,
     /// Sequence number of the batch's first record.
     pub base_sequence: i32,
@@ -147,20 +155,20 @@ pub struct SendState {
     pub batch_crc: u32,
     /// The cluster and topic in which the producer ID is valid.
     pub origin: Origin,
-    /// Which of the frame's records it covers.
+    /// The records of the stored batch that this state covers.
     pub part: SplitProgress,
 }
 
-/// The records of a frame that a send state covers, and the outcomes of those before them.
+/// The part of a stored batch that is being sent, and the outcomes of the records before that part.
 ///
-/// A frame that a server does not accept whole is sent in consecutive parts. The frame and this
-/// struct determine a part's bytes, so recovery can resend the same part. The default value stands
-/// for the whole, unchanged frame.
+/// A batch that a server does not accept whole is sent in consecutive parts. The stored batch and
+/// this struct determine a part's bytes, so recovery can resend the same part. The default value
+/// stands for the whole, unchanged batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SplitProgress {
     /// The number of records before this part, which are all delivered or rejected.
     pub first: u32,
-    /// The number of records in the part; 0 means the whole frame.
+    /// The number of records in the part; 0 means the whole batch.
     pub count: u32,
     /// How many of the records before this part were rejected.
     pub rejected: u32,
@@ -175,16 +183,16 @@ pub struct SplitProgress {
 /// The final outcome of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resolution {
-    /// The destination acknowledged it.
+    /// The destination acknowledged the record.
     Delivered,
-    /// It was sent, and whether it arrived cannot be known.
+    /// The record was sent, but whether it arrived cannot be known.
     Unconfirmed,
-    /// It was discarded for this reason.
+    /// The record was discarded for the given reason.
     Dropped(DropReason),
 }
 
 impl Resolution {
-    /// The number of the frame state.
+    /// Returns the `STATE_*` value that represents this outcome in a segment.
     pub(super) fn state(self) -> u8 {
         match self {
             Self::Delivered => STATE_DELIVERED,
@@ -200,9 +208,9 @@ impl Resolution {
 /// recovered segments count as stored until those segments are indexed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Records of all published groups.
+    /// The number of records that the writer has committed and made visible to the reader.
     pub records: u64,
-    /// Batches of all published groups.
+    /// The number of batches that the writer has committed and made visible to the reader.
     pub batches: u64,
     /// Acknowledged records.
     pub delivered: u64,
@@ -212,20 +220,21 @@ pub struct Totals {
     pub dropped: [u64; DROP_REASONS_MAX],
     /// Records that were lost to corruption.
     pub damaged: u64,
-    /// Unresolved records.
+    /// Records that have no final outcome yet.
     pub stored_records: u64,
-    /// Unresolved batches.
+    /// Batches with records that have no final outcome yet.
     pub stored_batches: u64,
-    /// The size of the unresolved frames and of everything not yet indexed.
+    /// The size of the pending batches and of all data that is not yet indexed.
     pub stored_bytes: u64,
 }
 
 /// Corrupt or missing data that the reader has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// The segment in which it was noticed.
+    /// The number of the segment in which the damage was found.
     pub segment: u64,
-    /// The unreadable bytes, copied to the quarantine; empty when a whole segment is missing.
+    /// The range of unreadable bytes in the segment, which are copied to the quarantine if
+    /// possible. Empty if only the missing records are known.
     pub bytes: Range<u64>,
     /// The missing records, inferred from the adjacent valid frames; empty if none are known.
     pub records: Range<u64>,
@@ -234,17 +243,17 @@ pub struct Damage {
 /// Why a file was moved to the quarantine instead of being read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SetAsideReason {
-    /// It has this unknown format version.
+    /// The file has the given, unknown format version.
     OtherVersion(u32),
-    /// It belongs to another instance.
+    /// The file belongs to the given other instance.
     OtherInstance(InstanceId),
     /// Another file holds the segment with this number.
     Duplicate(u64),
-    /// Its length in bytes is invalid for a segment.
+    /// The file's length, given in bytes, is invalid for a segment.
     Length(u64),
-    /// Its name or segment number is invalid.
+    /// The file's name or segment number is invalid.
     Name,
-    /// It cannot be read, or has no valid group.
+    /// The file cannot be read, or has no valid contents.
     Unreadable,
 }
 
@@ -264,9 +273,9 @@ impl fmt::Display for SetAsideReason {
 /// A file that recovery moved to the quarantine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetAside {
-    /// Its path in the quarantine.
+    /// The file's new path in the quarantine.
     pub path: PathBuf,
-    /// Why it was moved.
+    /// Why the file was moved.
     pub reason: SetAsideReason,
 }
 
@@ -274,16 +283,17 @@ pub struct SetAside {
 /// [`Reader::take_damage`](super::Reader::take_damage).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Segments that may still hold unresolved frames.
+    /// The number of segments that may still hold pending records.
     pub segments: usize,
     /// The number of segments that were scanned to find the end of the log.
     pub segments_scanned: usize,
     /// Files moved to the quarantine.
     pub set_aside: Vec<SetAside>,
-    /// The ledger was unreadable, so the records of released segments count as unconfirmed.
+    /// Whether the ledger was missing or unreadable. The records of released segments then count as
+    /// unconfirmed.
     pub ledger_lost: bool,
-    /// The end of the log is corrupt, so record numbers from `next_record` on may have been used.
-    /// Further records must be committed under a new instance.
+    /// Whether the end of the log is corrupt, so that record numbers from `Recovered::next_record`
+    /// on may have been used. Further records must then be committed under a new instance.
     pub tail_unknown: bool,
 }
 
@@ -293,9 +303,9 @@ pub enum SpoolError {
     /// An option is out of its range.
     #[error("spool option {name} is {value}: it must be {allowed}")]
     Options {
-        /// Its name.
+        /// The name of the option.
         name: &'static str,
-        /// Its value.
+        /// The invalid value.
         value: u64,
         /// A description of the valid values.
         allowed: &'static str,
@@ -303,7 +313,7 @@ pub enum SpoolError {
     /// A file operation failed.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// The operation.
+        /// The operation that failed, as a phrase that follows "cannot".
         action: &'static str,
         /// The file or directory.
         path: PathBuf,
@@ -351,15 +361,15 @@ pub enum CommitError {
     /// The group has no batch, an empty batch, or record numbers that are not consecutive.
     #[error("record {found} was expected to be {expected}: record numbers must have no holes")]
     Misnumbered {
-        /// The number that comes next.
+        /// The record number that the spool expected.
         expected: u64,
-        /// The number found.
+        /// The record number that the group or batch has instead.
         found: u64,
     },
     /// A segment could not be allocated, written or synced.
     #[error("cannot {action}: {source}")]
     Io {
-        /// The operation.
+        /// The operation that failed, as a phrase that follows "cannot".
         action: &'static str,
         /// The underlying error.
         source: io::Error,

@@ -7,19 +7,20 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// Which of an instance's records are resolved. The arena stores this, so that recovery can tell
-/// which missing records were lost.
+/// Describes which of an instance's records have a final outcome. The arena stores this, so that
+/// recovery can tell which missing records were lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedWatermark {
-    /// All records below this number are resolved, except in `doubtful`. None of them is a loss
-    /// that was known only to the process.
+    /// All records below this number have a final outcome, except those in `doubtful`. The number
+    /// never passes a lost record whose loss is recorded only in memory.
     pub before: u64,
-    /// A range that includes all unreadable records, which may be unresolved.
+    /// A range that includes all records that could not be read back, and so may have no outcome.
     pub doubtful: Range<u64>,
 }
 
 impl ResolvedWatermark {
-    /// Splits missing records into the count of those that were resolved, and the lost ranges.
+    /// Classifies a range of missing `records`. Returns how many of them already had an outcome,
+    /// and the ranges of the others, which are lost.
     pub fn split(&self, records: Range<u64>) -> (u64, Vec<Range<u64>>) {
         let clamp = |record: u64| record.clamp(records.start, records.end);
         let before = clamp(self.before);
@@ -34,12 +35,12 @@ impl ResolvedWatermark {
 /// The records that could not be read back and are not yet reported as lost.
 #[derive(Debug, Default)]
 pub(crate) struct UnreadableRanges {
-    /// The segment of the last failed read, until the next valid item shows which records it
-    /// affected.
+    /// The number of the segment whose read failed last, until it is known which records that
+    /// failure affected.
     failed_segment: Option<u64>,
     /// The unreported records and their segment, with at most one entry per segment.
     unreported: VecDeque<(u64, Range<u64>)>,
-    /// Spans all records that were ever unreadable. It never shrinks.
+    /// A range that spans all records that were ever unreadable. It never shrinks.
     pub envelope: Range<u64>,
 }
 
@@ -49,7 +50,8 @@ impl UnreadableRanges {
         self.failed_segment = Some(segment);
     }
 
-    /// Attributes missing `records` to the last failed read. Returns false if there is none.
+    /// Attributes missing `records` to the last failed read. Returns false if no failed read is
+    /// waiting for its records.
     pub(crate) fn take(&mut self, records: &Range<u64>) -> bool {
         let Some(segment) = self.failed_segment.take() else { return false };
         let known = std::mem::replace(&mut self.envelope, records.clone());
@@ -60,12 +62,13 @@ impl UnreadableRanges {
         true
     }
 
-    /// Removes and returns the next records whose segment is released, which are now lost for good.
+    /// Removes and returns the next unreadable range whose segment has been released, with the
+    /// segment's number. Those records are now permanently lost.
     pub(crate) fn next_lost(&mut self, released_through: u64) -> Option<(u64, Range<u64>)> {
         self.unreported.pop_front_if(|(segment, _)| *segment <= released_through)
     }
 
-    /// Whether no failed read is pending.
+    /// Whether there is no failed read whose records have yet to be reported as lost.
     pub(crate) fn is_none(&self) -> bool {
         self.failed_segment.is_none() && self.unreported.is_empty()
     }

@@ -21,20 +21,20 @@ pub(crate) const VERSION: u32 = 2;
 /// The version of a compacted segment, which earlier releases must not read: they would report the
 /// records that it omits as damaged.
 const COMPACTED_VERSION: u32 = 3;
-/// The partition of a frame whose keyed records may belong to any partitions. Such a frame ends
-/// with an outcome table, because its records are acknowledged separately.
+/// The partition value of a stored batch whose keyed records may belong to different partitions.
+/// Such a batch ends with an outcome table, because its records are acknowledged separately.
 pub(crate) const MIXED_KEYS: i32 = i32::MAX;
-/// Records per word of an outcome table.
+/// The number of records whose outcomes fit in one 64-bit word of an outcome table.
 pub(crate) const OUTCOMES_PER_WORD: usize = 12;
 // Four bits hold a record's state.
 const _: () = assert!(3 + DropReason::ALL.len() <= 16);
-/// The most records in a frame, which bounds the memory for their outcomes.
+/// The maximum number of records in a stored batch, which bounds the memory for their outcomes.
 const FRAME_RECORDS_MAX: u32 = 1 << 24;
 
-/// Groups and frames start at multiples of this.
+/// Groups and stored batches start at segment offsets that are multiples of this.
 pub(crate) const ALIGNMENT: usize = 64;
 
-/// Where the groups of a segment start.
+/// The offset of the first group in a segment file.
 pub const DATA_START: usize = 4096;
 
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 64;
@@ -48,10 +48,10 @@ pub(crate) const RING_POSITION_BYTES: usize = 16;
 /// Length of a frame's immutable header.
 pub(crate) const FRAME_HEADER_BYTES: usize = 64;
 
-/// The offset of a frame's topic, which follows its mutable words.
+/// The offset of the topic within a stored batch, after the header and the mutable words.
 pub(crate) const FRAME_TOPIC: usize = FRAME_HEADER_BYTES + FRAME_WORDS_BYTES;
 
-/// Length of a frame's mutable words: its state and two send state slots.
+/// The length of a stored batch's mutable words: its outcome and two copies of its send state.
 pub const FRAME_WORDS_BYTES: usize = 128;
 
 const SEGMENT_MAGIC: [u8; 8] = *b"LDSEG001";
@@ -89,9 +89,9 @@ pub(crate) struct SegmentHeader {
 /// The additional header fields of a compacted segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Compacted {
-    /// The last segment that it replaces. The first one is its own number.
+    /// The number of the last segment that this file replaces. The first is the one in its address.
     pub last_segment: u64,
-    /// Where its summary starts. The summary extends to the end of the file.
+    /// The offset of the summary of omitted records, which extends to the end of the file.
     pub summary_offset: u64,
 }
 
@@ -140,27 +140,27 @@ impl SegmentHeader {
     }
 }
 
-/// The header that precedes the frames of a group.
+/// The header that precedes a group, which is the set of batches in one commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupHeader {
-    /// Length of the group with all its frames.
+    /// The length of the group in bytes, including all its batches.
     pub group_bytes: u32,
-    /// How many frames follow.
+    /// The number of batches in the group.
     pub batch_count: u16,
-    /// How many ring positions follow.
+    /// The number of source positions that follow the header.
     pub ring_count: u32,
     /// Number of the group within the instance.
     pub number: u64,
-    /// Number of the first record.
+    /// The number of the group's first record within the instance.
     pub first_record: u64,
-    /// The number of records in all its frames.
+    /// The number of records in all batches of the group.
     pub record_count: u64,
     /// The number of batches in all earlier groups of the instance.
     pub batches_before: u64,
 }
 
 impl GroupHeader {
-    /// Length of header and ring positions.
+    /// Returns the length of the header in bytes, including the source positions and padding.
     pub fn header_bytes(&self) -> usize {
         group_header_bytes(self.ring_count as usize)
     }
@@ -237,28 +237,30 @@ pub fn group_header_bytes(ring_count: usize) -> usize {
     (GROUP_HEADER_BYTES + ring_count * RING_POSITION_BYTES).next_multiple_of(ALIGNMENT)
 }
 
-/// The immutable first 64 bytes of a frame.
+/// The immutable first 64 bytes of a frame, which is one batch as stored in a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameHeader {
-    /// Length of the frame.
+    /// The length of the stored batch in bytes, including headers, padding and any outcome table.
     pub frame_bytes: u32,
-    /// Length of the body.
+    /// The length of the compressed records in bytes.
     pub body_bytes: u32,
-    /// CRC-32C of the body.
+    /// The CRC-32C of the compressed records.
     pub body_crc: u32,
-    /// Length of the topic.
+    /// The length of the topic name in bytes.
     pub topic_bytes: u16,
-    /// Highest severity.
+    /// The highest severity of the batch's records.
     pub severity_max: u8,
-    /// Number of the batch.
+    /// The number of the batch within its instance.
     pub batch_number: u64,
-    /// Number of the first record.
+    /// The number of the batch's first record within the instance.
     pub first_record: u64,
-    /// How many records.
+    /// The number of records in the batch.
     pub record_count: u32,
-    /// The partition: -1 for any, a key hash below that, or `MIXED_KEYS`.
+    /// The partition index, or a special value: -1 allows any partition, a lower value encodes the
+    /// hash of the records' key, and `MIXED_KEYS` means that the records may belong to different
+    /// partitions.
     pub partition: i32,
-    /// Latest timestamp in milliseconds.
+    /// The latest record timestamp, in milliseconds since 1970.
     pub max_timestamp: i64,
 }
 
@@ -279,8 +281,9 @@ impl FrameHeader {
         })
     }
 
-    /// Encodes the header. The frame's checksum is derived from the body's checksum at sealing,
-    /// without reading the body, so corruption since then cannot get a valid checksum.
+    /// Encodes the header. Its checksum is derived from the body checksum that the batcher
+    /// computed, without reading the body, so a body that was corrupted since cannot get a valid
+    /// checksum.
     pub fn encode(
         &self,
         address: &Address,
@@ -359,13 +362,13 @@ impl FrameHeader {
     }
 }
 
-/// Length of a batch's frame, with its padding and its outcome table.
+/// Returns the length of `batch` as stored in a segment, including padding and any outcome table.
 pub(crate) fn frame_bytes(batch: &Batch<'_>) -> usize {
     let body_end = FRAME_TOPIC + batch.topic.len() + BATCH_HEADER_BYTES + batch.body.len();
     body_end.next_multiple_of(ALIGNMENT) + table_bytes(batch.partition, batch.record_count)
 }
 
-/// Length of a frame's outcome table; 0 if it has none.
+/// Returns the length of a stored batch's table of per-record outcomes, or 0 if it has none.
 pub(crate) fn table_bytes(partition: i32, record_count: u32) -> usize {
     let words = (record_count as usize).div_ceil(OUTCOMES_PER_WORD);
     if partition == MIXED_KEYS { (8 * words).next_multiple_of(ALIGNMENT) } else { 0 }
@@ -379,7 +382,8 @@ pub(crate) fn outcome_word(first_record: u64, states: &[u8]) -> u64 {
     codes | outcome_checksum(first_record, codes) << 48
 }
 
-/// The states in a word of an outcome table.
+/// Decodes a word of an outcome table into the states of the records from `first_record` on. If the
+/// word is invalid, all of them read as pending.
 pub(crate) fn outcome_states(first_record: u64, word: u64) -> [u8; OUTCOMES_PER_WORD] {
     let states = std::array::from_fn(|index| match (word >> (4 * index) & 0xf) as u8 {
         code @ ..3 => code,
@@ -414,7 +418,7 @@ pub(crate) const FRAME_STATE: usize = FRAME_HEADER_BYTES;
 pub(crate) const FRAME_SEND_STATES: [usize; 2] =
     [FRAME_STATE + 16, FRAME_STATE + 16 + SEND_STATE_BYTES];
 
-/// Words in a send state slot.
+/// The number of 64-bit words in one stored copy of a send state.
 pub(crate) const SEND_STATE_WORDS: usize = 7;
 
 pub(crate) const SEND_STATE_BYTES: usize = 8 * SEND_STATE_WORDS;
@@ -434,7 +438,8 @@ pub fn committed_bytes(word: u64) -> Option<usize> {
     ((word >> 32) as u32 == !units).then_some(units as usize * ALIGNMENT)
 }
 
-/// Encodes a send state slot. The first word has the generation and checksum, and is stored last.
+/// Encodes one stored copy of a send state. The first word has the generation and checksum, and is
+/// stored last.
 pub(crate) fn encode_send_state(
     address: &Address,
     offset: usize,
@@ -458,7 +463,8 @@ pub(crate) fn encode_send_state(
     words
 }
 
-/// Decodes a slot's generation and send state, or returns `None` if it is empty or torn.
+/// Decodes one stored copy of a send state and its generation, or returns `None` if the copy is
+/// empty or torn.
 #[allow(clippy::cast_possible_truncation)]
 pub(crate) fn decode_send_state(
     address: &Address,
@@ -492,8 +498,8 @@ fn send_state_crc(address: &Address, offset: usize, generation: u32, words: &[u6
     words[1..].iter().fold(crc, |crc, word| checksum::extend(crc, &word.to_le_bytes()))
 }
 
-/// Encodes a frame's state word, which repeats the state in all eight bytes. A corrupt word reads
-/// as [`STATE_STORED`], so the frame is sent twice rather than lost.
+/// Encodes the word that stores a batch's outcome, by repeating the state in all eight bytes. A
+/// corrupt word reads as [`STATE_STORED`], so the batch is sent twice rather than lost.
 pub(crate) fn state_word(number: u8) -> u64 {
     u64::from(number) * 0x0101_0101_0101_0101
 }
@@ -505,12 +511,12 @@ pub(crate) fn state_number(word: u64) -> u8 {
     if known && word == state_word(number) { number } else { STATE_STORED }
 }
 
-/// The frame is unresolved.
+/// The state of a batch or record that has no outcome yet.
 pub(crate) const STATE_STORED: u8 = 0;
 pub(crate) const STATE_DELIVERED: u8 = 1;
-/// The frame was sent, and its outcome cannot be known.
+/// The state of a batch or record that was sent, but whose outcome cannot be known.
 pub(crate) const STATE_UNCONFIRMED: u8 = 2;
-/// A dropped frame has this state plus the number of its [`DropReason`].
+/// The state of a dropped batch or record is this value plus the number of its [`DropReason`].
 pub(crate) const STATE_DROPPED: u8 = 16;
 const STATE_MAX: u8 = STATE_DROPPED + 15;
 

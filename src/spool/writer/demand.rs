@@ -4,18 +4,20 @@ use std::time::Duration;
 
 use crate::primitives::ids::Moment;
 
-/// The first segment of a spool, and the smallest that is allocated ahead of need.
+/// The size of a spool's first segment, which is also the smallest size that is preallocated.
 pub(crate) const FIRST_SEGMENT_BYTES: u64 = 64 << 10;
-/// Traffic is forgotten after one to two of these intervals.
+/// The interval over which committed bytes are counted. Only the current and the previous interval
+/// affect the size of a segment.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// A segment is at least this fraction of the backlog, which bounds the number of files.
+/// A new segment is at least as large as the backlog divided by this, which bounds the number of
+/// files.
 const BACKLOG_DIVISOR: u64 = 4;
 
-/// The bytes that were committed recently.
+/// Counts the bytes that were committed recently, to choose the size of the next segment.
 #[derive(Debug, Default)]
 pub(super) struct Demand {
     current_bytes: u64,
-    /// `None` during the first interval.
+    /// The bytes that were committed in the previous interval, or `None` during the first.
     previous_bytes: Option<u64>,
     started_at: Option<Moment>,
 }
@@ -37,7 +39,8 @@ impl Demand {
         self.previous_bytes == Some(0) && self.current_bytes == 0
     }
 
-    /// The length of the next segment, before the configured limit.
+    /// Returns the desired length of the next segment in bytes, before the configured limit is
+    /// applied.
     pub(super) fn segment_bytes(&self, backlog_bytes: u64) -> u64 {
         let recent_bytes = self.current_bytes + self.previous_bytes.unwrap_or(0);
         let bytes = (2 * recent_bytes).max(backlog_bytes / BACKLOG_DIVISOR);

@@ -28,13 +28,14 @@ mod demand;
 
 use demand::{Demand, FIRST_SEGMENT_BYTES};
 
-/// The backoff for retrying the disk, short enough to leave memory mode within ten seconds of its
-/// recovery.
+/// The initial backoff for retrying a failed disk. The maximum is short enough to leave memory mode
+/// within ten seconds of the disk's recovery.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// With more segments than this, the reader is far behind, so the pages of a full segment are
-/// released. A default spool on tmpfs has this many, where releasing would only cause page faults.
+/// With more segments than this, the reader is far behind, so the kernel may reclaim the pages of
+/// each full segment. A default spool on tmpfs has this many, and reclaiming its pages would only
+/// cause page faults.
 const BACKLOG_SEGMENTS: u64 = 16;
 
 /// The numbers that the writer assigns next.
@@ -47,7 +48,8 @@ pub(crate) struct Next {
     pub batches: u64,
 }
 
-/// The writing half of a spool. `Send`, used by one thread at a time.
+/// The writing half of a spool, which commits batches. It is `Send`, and used by one thread at a
+/// time.
 #[derive(Debug)]
 pub struct Writer {
     directory: Directory,
@@ -64,7 +66,7 @@ pub struct Writer {
     last_sync: Option<Moment>,
     /// Whether the directory's ancestors are synced, so that it survives a power loss.
     are_parents_synced: bool,
-    /// When the disk is tried again, in memory mode.
+    /// The time of the next attempt to use the disk, while the spool is in memory mode.
     retry_at: Option<Moment>,
     retry_pause: Duration,
 }
@@ -127,10 +129,12 @@ impl Writer {
         is_half_full && self.spare.is_none() && !self.demand.is_idle()
     }
 
-    /// Returns how many bytes the other spools should evict, if their size is `other_bytes`.
+    /// Returns how many bytes the other spools that share the quota should evict, given their total
+    /// size `other_bytes`.
     ///
-    /// The two segments that are always allowed would otherwise add up over many short runs. A
-    /// spool asks for no more than it uses itself, and for nothing until it has grown.
+    /// Every spool may have two segments whatever the quota, which would otherwise add up over many
+    /// short runs. The result is at most this spool's own size, and 0 until it has outgrown two
+    /// initial segments.
     pub(crate) fn overdraft_bytes(&self, other_bytes: u64) -> u64 {
         let used_bytes = self.shared.used_bytes();
         let bytes_max = self.options.bytes_max.saturating_add(2 * self.options.segment_bytes);
@@ -154,7 +158,7 @@ impl Writer {
         &self.options
     }
 
-    /// Bytes that may still be committed before a commit finds the spool full.
+    /// Returns how many more bytes can be committed before the spool is full.
     pub fn room_bytes(&self) -> u64 {
         let active = self.active.as_ref().map_or(0, |active| active.room() as u64);
         let unused = self.unused_bytes();
@@ -162,7 +166,8 @@ impl Writer {
         active + unused + allowed / FIRST_SEGMENT_BYTES * FIRST_SEGMENT_BYTES
     }
 
-    /// Whether its files were removed or moved, so that recovery would not find them.
+    /// Whether the spool's ledger or active segment was removed or moved, so that recovery would
+    /// not find it.
     pub fn has_lost_its_files(&self) -> bool {
         let is_missing =
             |name: &str| self.directory.disk.is_missing(&self.directory.path.join(name));
@@ -219,8 +224,9 @@ impl Writer {
         Ok(committed)
     }
 
-    /// Makes all committed groups visible to the reader. Call it only after their positions are
-    /// stored in the rings (I3), or recovery could commit records again that were already sent.
+    /// Makes all committed groups visible to the reader. Call this only after their source
+    /// positions are stored in the rings, or recovery could commit records again that were already
+    /// sent.
     pub fn publish(&mut self) {
         if let Some(active) = &self.active {
             self.shared.publish(active.position(), self.next.record, self.next.batches);
@@ -228,8 +234,8 @@ impl Writer {
         self.unpublished.clear();
     }
 
-    /// Publishes everything and seals the active segment, so that the reader can compact or release
-    /// it. Nothing may be committed afterwards.
+    /// Publishes all committed groups and ends the active segment, so that the reader can compact
+    /// or release it. Nothing may be committed afterwards.
     pub fn close(&mut self) {
         self.publish();
         self.active = None;
@@ -239,9 +245,9 @@ impl Writer {
     /// Allocates the next segment and its pages once the active one is half full, so that `commit`
     /// does not wait for the kernel.
     ///
-    /// Call it off the hot path. Errors are left for the commit that needs the segment to report.
-    /// It also removes segments that recent traffic does not need, and in memory mode retries the
-    /// disk.
+    /// Call this off the hot path. Errors are left for the commit that needs the segment to report.
+    /// This method also removes free segments that recent traffic does not need, and in memory mode
+    /// retries the disk.
     pub fn prepare(&mut self, now: Moment) {
         self.demand.advance(now);
         if self.shared.disk_status().is_memory_mode() {
@@ -295,8 +301,8 @@ impl Writer {
         }
     }
 
-    /// Activates a new segment with room for `group_bytes`. After an error, the old one stays
-    /// active.
+    /// Starts a new active segment with room for `group_bytes`. After an error, the old segment
+    /// stays active.
     fn roll(&mut self, group_bytes: usize) -> Result<(), CommitError> {
         if self.options.sync != Sync::None
             && let Some(active) = &mut self.active
@@ -373,13 +379,14 @@ impl Writer {
 /// Allocating segments: released ones first, then new files within the quota, or memory while the
 /// disk is failing.
 impl Writer {
-    /// Length of the next segment, unless a group needs more.
+    /// Returns the length of the next segment in bytes. A large group may need a longer one.
     fn next_segment_bytes(&self) -> u64 {
         let backlog_bytes = self.shared.used_bytes().saturating_sub(self.unused_bytes());
         self.demand.segment_bytes(backlog_bytes).min(self.options.segment_bytes)
     }
 
-    /// Bytes of the segments that are ready for use. Only full-sized ones are recycled.
+    /// Returns the total size of the free segments that are ready for use. Only full-sized segments
+    /// are recycled.
     fn unused_bytes(&self) -> u64 {
         let spare_bytes = self.spare.as_ref().map_or(0, FreeSegment::segment_bytes);
         spare_bytes + self.shared.free_count() as u64 * self.options.segment_bytes
@@ -413,8 +420,9 @@ impl Writer {
         self.free_segment(self.within_quota(usual.max(needed), needed))
     }
 
-    /// Shortens a segment to what the quota leaves, which is rarely a multiple of the full size,
-    /// provided that it still has `needed_bytes`.
+    /// Reduces the segment length `bytes` to what the quota leaves, which is rarely a multiple of
+    /// the full size. Returns `bytes` unchanged if the remainder is less than `needed_bytes` or the
+    /// minimum segment size.
     fn within_quota(&self, bytes: u64, needed_bytes: u64) -> u64 {
         let rest = self.allowed_bytes(bytes).saturating_sub(self.shared.used_bytes());
         let rest = rest / FIRST_SEGMENT_BYTES * FIRST_SEGMENT_BYTES;
@@ -439,7 +447,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns the limit on this spool's files, if the next segment has `bytes`.
+    /// Returns the limit on the total size of this spool's segments, if the next segment is `bytes`
+    /// long.
     fn allowed_bytes(&self, bytes: u64) -> u64 {
         let rest = self.options.bytes_max.saturating_sub(self.other_bytes);
         rest.max(self.guaranteed_bytes(bytes))
@@ -516,8 +525,9 @@ impl Writer {
         Ok(())
     }
 
-    /// Fails if a new file would leave too little free space. For one of the two essential segments
-    /// that is an I/O error, which causes memory mode; otherwise the spool counts as full.
+    /// Fails if a new file of `bytes` would leave too little free space on the file system. For the
+    /// two segments that every spool needs, the failure is an I/O error, which causes memory mode.
+    /// For further segments, the spool counts as full.
     fn check_headroom(&self, bytes: u64) -> Result<(), CommitError> {
         let Headroom { free_bytes_min, is_strict } = self.options.headroom;
         let used_bytes = self.shared.used_bytes();
