@@ -16,9 +16,10 @@ const NANOS_PER_MILLI: u64 = 1_000_000;
 pub(crate) struct Decoder {
     fields: FieldsBuf,
     resource: FieldsBuf,
-    /// The headers that `resource` was decoded from. Consecutive records mostly share them.
+    /// The encoded headers that `resource` was decoded from. Consecutive records usually have the
+    /// same resource, which then need not be decoded again.
     resource_headers: Vec<u8>,
-    /// The members of a relayed document.
+    /// The top-level members of a record whose value is already a JSON document.
     document: FieldsBuf,
 }
 
@@ -83,7 +84,8 @@ fn read_section(out: &mut FieldsBuf, letters: &[u8], headers: &mut Headers<'_>) 
     }
 }
 
-/// A document that a client with a JSON `format` sent to a relay. It must not be encoded twice.
+/// A JSON document that a client with a JSON `format` sent to a relay. It is parsed back into a
+/// record, so that the output does not encode it twice.
 struct Relayed<'a> {
     schema: Schema,
     nanos: u64,
@@ -92,7 +94,8 @@ struct Relayed<'a> {
 }
 
 impl<'a> Relayed<'a> {
-    /// Recognizes the built-in fields in the encoder's order, with the record's own severity.
+    /// Parses `json` if logdrive's encoder produced it: the built-in fields must be in the
+    /// encoder's order, and the severity must equal `severity`. Returns `None` otherwise.
     fn parse(buffer: &'a mut FieldsBuf, json: &[u8], severity: Option<&[u8]>) -> Option<Self> {
         let (start, severity) = (json.strip_prefix(b"{\"")?, severity?);
         let mut schemas = [Schema::Plain, Schema::Otel, Schema::Ecs].into_iter();

@@ -9,19 +9,20 @@ use crate::outputs::session::Options;
 use crate::primitives::ids::InstanceId;
 use crate::record::json::{Schema, Style};
 
-/// A record's instance and number in base64, which together are unique.
+/// The unique ID of a record: its instance ID and record number, in URL-safe base64.
 pub(crate) type Id = [u8; 32];
 
 /// Derives the ID of each record of a batch from its identity headers.
 #[derive(Default)]
 pub(crate) struct Ids {
-    /// The previous record's instance and number, and the end of the range that its identity
-    /// covers.
+    /// The previous record's instance ID and number, and the end of the range of record numbers
+    /// that the last identity header covers.
     last: Option<(InstanceId, u64, u64)>,
 }
 
 impl Ids {
-    /// Returns `None` for a record without an identity, to which the server assigns an ID.
+    /// Returns the ID of the batch's next record. Returns `None` if no identity header covers the
+    /// record, in which case the server assigns an ID.
     pub(crate) fn next(&mut self, record: &RecordView<'_>) -> Option<Id> {
         let following = self.last.map(|(instance, number, end)| (instance, number + 1, end));
         self.last = match batch::identity(record) {
@@ -39,7 +40,7 @@ impl Ids {
     }
 }
 
-/// Returns the style that the options select.
+/// Returns the JSON document style that the `format`, `aliases` and `passthrough` options select.
 pub(crate) fn style(options: &Options) -> Style {
     Style {
         schema: if options.by_name("format") == "otel" { Schema::Otel } else { Schema::Ecs },

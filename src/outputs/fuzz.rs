@@ -10,8 +10,8 @@ use crate::primitives::ids::{BatchIdentity, InstanceId, Moment};
 const NOW: Moment = Moment(1);
 const RECORDS: u32 = 2;
 
-/// A batch gets at most one outcome, however the response is split into reads. The input is tried
-/// both as a whole response and as the body of a successful one.
+/// Checks that a batch gets at most one outcome, however the response is split into reads. `input`
+/// is tried both as a whole response and as the body of a successful one.
 pub fn http_response(input: &[u8]) {
     let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", input.len());
     let wrapped = [head.as_bytes(), input].concat();
@@ -38,7 +38,7 @@ fn outcomes(scheme: &Scheme, response: &[u8], read_bytes: usize) -> Vec<String> 
     outcomes
 }
 
-/// A session that has sent one batch.
+/// Returns a session that has sent one batch and is waiting for the response.
 fn awaiting_response(scheme: &Scheme) -> Box<dyn Session> {
     let (mut builder, mut body) = (Builder::with_capacity(0), Vec::new());
     for _ in 0..RECORDS {

@@ -10,11 +10,13 @@ use crate::outputs::{documents, http};
 use crate::primitives::warning::WEB_PAGE_WARNING;
 use crate::record::json::{Encoder, Style};
 
-/// A web page has one of these tags within its first [`PAGE_START_BYTES`].
+/// A response body counts as a web page if it has one of these tags within its first
+/// [`PAGE_START_BYTES`].
 const PAGE_TAGS: [&str; 6] = ["<!doctype html", "<html", "<head>", "<form ", "<meta ", "<script"];
 const PAGE_START_BYTES: usize = 1024;
 
-/// Any host takes any batch. The URL's path is the topic.
+/// The scheme of the generic HTTP output. Any host accepts any batch, and the URL's path is the
+/// topic.
 pub(crate) const HTTP: Scheme = Scheme {
     name: "http",
     protocol: "HTTP",
@@ -54,8 +56,9 @@ impl Service for Lines {
         Some(out)
     }
 
-    /// Some servers store the records and respond with a page, and retries would duplicate those
-    /// without end. So only a sign-in form is a failure, and any other page causes a warning.
+    /// Classifies a response by its status, except that a successful one with a sign-in form is a
+    /// failure. Any other web page only causes a warning, because some servers store the records
+    /// and respond with a page, and retries would duplicate those records without end.
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {
         let mut answers = reply.by_status();
         if reply.response.is_success() && is_page(&reply.response.body) {
@@ -70,7 +73,8 @@ impl Service for Lines {
     }
 }
 
-/// Whether a body is a web page. The content type does not tell: web frameworks label `ok` as HTML.
+/// Whether a response body is a web page. The content type is not used, because web frameworks
+/// label even a plain `ok` as HTML.
 pub(crate) fn is_page(body: &[u8]) -> bool {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii_start();
     if !body.starts_with(b"<") {

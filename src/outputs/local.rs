@@ -1,4 +1,5 @@
-//! The local outputs: their schemes, and a stored record as a line of text or JSON.
+//! The local outputs (file, stdout and stderr): their schemes, and the formatting of a stored
+//! record as a line of text or JSON.
 //!
 //! Invariant: a record is exactly one line, and nothing in it can control a terminal.
 
@@ -35,9 +36,9 @@ const fn scheme(name: &'static str) -> Scheme {
     }
 }
 
-/// Turns records into lines.
+/// Formats records as lines of text or JSON for the local outputs.
 pub(crate) struct Renderer {
-    /// `None` for text.
+    /// The JSON style and its encoder, or `None` if the output is plain text.
     json: Option<(Style, Encoder)>,
     has_colour: bool,
     surroundings: Surroundings,
@@ -45,7 +46,8 @@ pub(crate) struct Renderer {
     document: Vec<u8>,
 }
 
-/// The text around a message. Consecutive records often share it, or at least its timestamp.
+/// The cached text before and after a line's message: the timestamp and severity, and the
+/// attributes. Consecutive records often share this text, or at least the timestamp.
 #[derive(Default)]
 struct Surroundings {
     before: String,
@@ -88,14 +90,15 @@ impl Surroundings {
 }
 
 impl Renderer {
-    /// Writes JSON in `style`, or else text.
+    /// Creates a renderer that writes JSON in `style`, or plain text if `style` is `None`.
     pub(crate) fn new(style: Option<Style>, has_colour: bool) -> Self {
         let json = style.map(|style| (style, Encoder::new(style)));
         let (fields, document) = (FieldsBuf::unbounded(), Vec::new());
         Self { json, has_colour, surroundings: Surroundings::default(), fields, document }
     }
 
-    /// Appends one line. Unless `is_own` is set, the record may have been stored in another format.
+    /// Appends `record` to `out` as one line. `is_own` means that the record is known to be stored
+    /// in this renderer's format; otherwise it is converted if necessary.
     pub(crate) fn append(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();
         match &mut self.json {
@@ -140,8 +143,9 @@ impl Renderer {
 
 type Attribute<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// A record's severity, its time in nanoseconds if it has that, and its key and attributes.
-/// logdrive's own headers come first, so an attribute may have the same name.
+/// Returns a record's severity, its time in nanoseconds if it has one, and its key and attributes.
+/// The severity and time headers are recognized only at the start, so an attribute may have the
+/// same name.
 fn parts<'a>(
     record: &RecordView<'a>,
 ) -> (Option<&'a [u8]>, Option<u64>, impl Iterator<Item = Attribute<'a>>) {

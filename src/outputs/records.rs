@@ -5,7 +5,7 @@ use crate::batch::{Header, RecordView};
 use crate::outputs::transmit::TransmitBatch;
 use crate::primitives::names::{SEVERITY_HEADER, TIME_HEADER, is_reserved};
 
-/// The limit on the decompressed records of a batch.
+/// The limit on the decompressed size of a batch's records.
 const RECORDS_BYTES_MAX: usize = 256 << 20;
 
 /// Returns a batch's header and decompressed records, or `None` if it is corrupt.
@@ -16,7 +16,7 @@ pub(crate) fn unpack(batch: &TransmitBatch, body: &[u8]) -> Option<(Header, Vec<
     Some((header, records))
 }
 
-/// The value of the first header of this name.
+/// Returns the value of the record's first header called `name`.
 pub(crate) fn header<'a>(record: &RecordView<'a>, name: &[u8]) -> Option<&'a [u8]> {
     record.headers().find(|(own, _)| *own == name).and_then(|(_, value)| value)
 }

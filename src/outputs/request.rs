@@ -4,14 +4,14 @@ use std::fmt;
 
 use crate::outputs::sasl::Secret;
 
-/// Where HTTP requests go on a server.
+/// The request path and query of an HTTP output, and whether it uses TLS.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct HttpOptions {
-    /// Replaces the protocol's default path. Percent-encoded.
+    /// A percent-encoded path that replaces the protocol's default path.
     pub path: Option<String>,
-    /// Added to the protocol's query. Percent-encoded.
+    /// Percent-encoded parameters that are added to the protocol's own query.
     pub query: String,
-    /// The credentials in `query`.
+    /// The credentials in `query`, which must not appear in messages.
     pub secrets: Vec<Secret>,
     /// Whether connections use TLS.
     pub is_tls: bool,
@@ -27,7 +27,7 @@ impl fmt::Debug for HttpOptions {
 /// A custom request header with its current value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CustomHeader {
-    /// A valid field name.
+    /// The header's name, which must be a valid HTTP field name.
     pub name: String,
     /// The value, without control characters.
     pub value: Secret,

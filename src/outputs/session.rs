@@ -28,18 +28,20 @@ pub struct Scheme {
     pub protocol: &'static str,
     /// The default ports without and with TLS.
     pub ports: [u16; 2],
-    /// Which servers may take a batch.
+    /// Which of the destination's servers can accept a given batch.
     pub routing: Routing,
     /// Whether batches carry a producer ID and sequence numbers, which let the server detect
     /// duplicates.
     pub is_numbered: bool,
     /// The default of the `acknowledgement.deadline` option.
     pub acknowledgement_deadline: Duration,
-    /// Whether a connection carries one request at a time, so that concurrency needs more lanes.
+    /// Whether a connection carries one request at a time, so that concurrent requests need more
+    /// connections.
     pub is_serial: bool,
     /// Whether records are sent as structured documents with typed values.
     pub makes_documents: bool,
-    /// The option and value that a [`DATED`] suffix on the URL's topic stands for.
+    /// The option name and value that a [`DATED`] suffix on the URL's topic stands for, or `None`
+    /// if the scheme does not support that suffix.
     pub dated: Option<(&'static str, &'static str)>,
     /// Returns the function that creates a client's sessions.
     pub connect: fn(Options) -> Connect,
@@ -51,12 +53,12 @@ pub(crate) const DATED: &str = "-{date}";
 /// Creates the session of a newly established connection.
 pub(crate) type Connect = Box<dyn FnMut(Opening<'_>) -> Result<Box<dyn Session>, Broken> + Send>;
 
-/// Which servers may take a batch.
+/// Which of a destination's servers can accept a given batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Routing {
-    /// Any server takes any batch.
+    /// Any server accepts any batch, so a batch can use any connection.
     AnyLane,
-    /// Only the leader of a partition takes its batches.
+    /// Only the leader of a partition accepts that partition's batches.
     Partitions,
 }
 
@@ -67,11 +69,12 @@ pub struct Options {
     pub client_id: String,
     /// Which replicas must have a batch before it is acknowledged.
     pub acks: Acks,
-    /// How long a response may take.
+    /// How long to wait for the response to a request.
     pub request_timeout: Duration,
     /// How long the sender waits for the outcome of a batch.
     pub acknowledgement_deadline: Duration,
-    /// A request takes no further batch once it has this many stored bytes.
+    /// The limit on the total stored size of the batches in one request. A single batch may exceed
+    /// it.
     pub request_bytes_max: usize,
     /// This machine's host name, if it has one.
     pub host: Option<String>,
@@ -108,51 +111,53 @@ pub struct Opening<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Outgoing<'a> {
     pub topic: &'a str,
-    /// 0 unless the output has partitions.
+    /// The destination partition, or 0 if the output has no partitions.
     pub partition: i32,
-    /// Identifies this attempt among those in flight.
+    /// Identifies this attempt to send the batch among all attempts in flight.
     pub token: u64,
     /// The batch's header, including its producer fields.
     pub header: [u8; HEADER_BYTES],
-    /// The length of its compressed records.
+    /// The length of the batch's compressed records in bytes.
     pub body_bytes: u32,
-    /// See [`Offer::batches_max`].
+    /// The maximum number of batches in the request that carries this batch; see
+    /// [`Offer::batches_max`].
     pub batches_max: usize,
     /// Whether to put each record's attributes into one string field; see [`ItemFault::Mapping`].
     pub flattens: bool,
 }
 
-/// A batch that needs a connection.
+/// Describes a batch that is ready to send, so that a session can say whether it has room for it.
 #[derive(Clone, Copy, Debug)]
 pub struct Offer<'a> {
     pub topic: &'a str,
-    /// 0 unless the output has partitions.
+    /// The destination partition, or 0 if the output has no partitions.
     pub partition: i32,
-    /// Stored bytes, including the header.
+    /// The stored size of the batch in bytes, including its header.
     pub bytes: usize,
-    /// The limit on batches in its request, for protocols with one status per request.
+    /// The maximum number of batches in the request that carries this batch. It applies to
+    /// protocols with one status per request, where it helps to isolate a rejected batch.
     pub batches_max: usize,
 }
 
 /// Whether a session accepts an [`Offer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
-    /// Yes, and it should be preferred: the batch fits in a request that is about to be sent.
+    /// The batch fits in a request that is about to be sent, so this session should be preferred.
     Joins,
-    /// Yes.
+    /// The session can accept the batch.
     Free,
-    /// No, but a batch of another topic would fit.
+    /// The session cannot accept this batch, but could accept one of another topic.
     OtherTopic,
-    /// No.
+    /// The session cannot accept the batch now.
     Full,
 }
 
 /// The protocol state of one connection.
 ///
-/// After a `handle_*` method returns an error, the connection is closed and its unanswered batches
-/// are in doubt.
+/// After a `handle_*` method returns an error, the connection is closed, and it is unknown whether
+/// the server has stored the unanswered batches.
 pub trait Session: Send {
-    /// Whether [`Session::send`] should be called for this batch now.
+    /// Returns whether the session can accept the offered batch through [`Session::send`] now.
     ///
     /// Batches that are sent before the next [`Session::poll_transmit`] share requests.
     fn room(&self, _offer: &Offer<'_>) -> Room {
@@ -198,13 +203,15 @@ pub trait Session: Send {
         None
     }
 
-    /// Work that the last [`Session::encode`] deferred because the request is large. Its bytes
-    /// complete that transmit, and nothing should be written before they are ready.
+    /// Returns the encoding work that the last [`Session::encode`] deferred because the request is
+    /// large. The job produces the rest of that request, and nothing should be written until it has
+    /// finished.
     fn poll_job(&mut self) -> Option<Job> {
         None
     }
 
-    /// The job has finished with these [`records`](crate::outputs::transmit::Encoded::records).
+    /// Reports that the job from `poll_job` has finished, and passes its per-batch
+    /// [`records`](crate::outputs::transmit::Encoded::records) counts.
     fn handle_encoded(&mut self, _records: &[Option<u32>]) {}
 
     /// Returns the oldest pending event.
@@ -218,10 +225,11 @@ pub trait Session: Send {
         head.zeroize();
     }
 
-    /// Whether the handshake is complete, so that it takes batches.
+    /// Whether the handshake is complete, so that the session accepts batches.
     fn is_ready(&self) -> bool;
 
-    /// Whether it takes no more batches, and the connection must be drained and closed.
+    /// Whether the session accepts no more batches, so that the connection must be drained and
+    /// closed.
     fn is_full(&self) -> bool {
         false
     }
@@ -237,9 +245,11 @@ pub trait Session: Send {
     }
 }
 
-/// Requests for metadata and producer IDs. Each returns false if it cannot be sent.
+/// The requests for cluster metadata and producer IDs. Each request method returns false if the
+/// request cannot be sent.
 pub trait ClusterSession {
-    /// Requests the brokers and these topics. The response arrives as [`Event::Metadata`].
+    /// Requests the list of brokers and the metadata of `topics`. The response arrives as
+    /// [`Event::Metadata`].
     fn request_metadata(&mut self, now: Moment, topics: &[&str], may_create: bool) -> bool;
 
     /// Requests a producer ID. The response arrives as [`Event::Producer`].
@@ -263,7 +273,7 @@ pub enum Event {
     Alive,
     /// The connection should be replaced soon.
     Expiring,
-    /// The outcome of an attempt is known.
+    /// An attempt to send a batch has an outcome.
     Answered {
         /// The attempt's [`Outgoing::token`].
         token: u64,
@@ -287,16 +297,18 @@ pub struct Producer {
 /// The protocol-independent outcome of an attempt to send a batch.
 #[derive(Debug)]
 pub enum Answer {
-    /// The server has stored it, at this offset if it reports one.
+    /// The server has stored the batch, at the given offset if it reports one.
     Delivered(Option<i64>),
-    /// It was written to a connection without acknowledgements.
+    /// The batch was written to a connection on which the server sends no acknowledgements.
     Written,
-    /// The server has stored every record except these, which are in ascending order.
+    /// The server has stored every record of the batch except the listed ones, which are in
+    /// ascending order of index.
     Itemized(Vec<ItemError>),
     /// The server has stored the batch except for records that it does not name, and forbids a
     /// retry.
     Partial {
-        /// This batch's share of the rejected records. 0 for a warning.
+        /// The number of rejected records that is attributed to this batch, or 0 if the server only
+        /// sent a warning.
         rejected: u32,
         /// The server's reason.
         reason: String,
@@ -307,8 +319,8 @@ pub enum Answer {
     Rejected(Rejected),
     /// The server does not accept the batch's sequence numbers.
     Renumber(SequenceError),
-    /// Not stored, and not known to be at fault: retry at once, in a request of at most this many
-    /// batches.
+    /// The batch was not stored, but is not known to be at fault. Retry it at once, in a request
+    /// with at most the given number of batches.
     Regroup(usize),
 }
 
@@ -354,18 +366,18 @@ pub enum ItemFault {
 /// What a temporary error applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// The topic, index or path. The connection remains useful.
+    /// The error applies to the topic, index or path. The connection remains usable.
     Topic,
-    /// The server. Another one may accept the batch.
+    /// The error applies to the server. Another server may accept the batch.
     Server,
 }
 
-/// When a server wants its next request.
+/// When a server asks the client to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetryAfter {
-    /// After this delay.
+    /// Retry after this delay.
     Delay(Duration),
-    /// At this time since 1970.
+    /// Retry at this time, measured from the Unix epoch.
     UnixTime(Duration),
 }
 
@@ -376,7 +388,7 @@ pub struct Retriable {
     pub hint: RetryHint,
     /// Whether the server may have stored the batch despite the error.
     pub may_be_stored: bool,
-    /// The text for statistics and events.
+    /// The error message for statistics and events.
     pub reason: String,
     /// The partition's current leader, if the response names one.
     pub leader: Option<Leader>,
@@ -387,7 +399,8 @@ pub struct Retriable {
 }
 
 impl Retriable {
-    /// Creates an error without a leader or delay, after which the batch may be stored.
+    /// Creates an error that names no leader or delay, and assumes that the server may have stored
+    /// the batch.
     pub fn new(hint: RetryHint, scope: Scope, reason: String) -> Self {
         Self { hint, may_be_stored: true, reason, leader: None, scope, retry_after: None }
     }
@@ -402,7 +415,8 @@ pub enum RetryHint {
     RefreshMetadata,
     /// The server is overloaded: retry indefinitely, with a longer backoff.
     Throttled,
-    /// The cause is unknown: back off, and suspect the batch if others succeed meanwhile.
+    /// The cause is unknown. Retry after a backoff, and treat the batch itself as the likely cause
+    /// if other batches succeed meanwhile.
     Unknown,
     /// Retry on a new connection.
     Reconnect,
@@ -410,30 +424,30 @@ pub enum RetryHint {
     Denied,
 }
 
-/// The details of a rejection.
+/// The details of a server's refusal to accept a batch in its current form.
 #[derive(Debug)]
 pub struct Rejected {
     pub fault: Fault,
     /// The indices of the records that the server names as invalid, each with its reason.
     pub records: Vec<(u32, String)>,
-    /// The text for statistics, events and dead letters.
+    /// The error message for statistics, events and dead letters.
     pub reason: String,
 }
 
 /// Why a batch was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Some of its records are invalid.
+    /// Some of the batch's records are invalid.
     Records,
-    /// Its request is invalid, and the protocol forbids a retry.
+    /// The request that carried the batch is invalid, and the protocol forbids a retry.
     Unretriable,
-    /// It is too large.
+    /// The batch is too large.
     Size,
-    /// Its timestamps are out of range.
+    /// The batch's timestamps are out of range.
     Times,
-    /// Its codec is not supported.
+    /// The server does not support the batch's compression codec.
     Codec,
-    /// It is corrupt.
+    /// The batch is corrupt.
     Checksum,
 }
 
@@ -485,11 +499,12 @@ pub struct Topic {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TopicState {
     Open,
-    /// It is being created.
+    /// The topic is being created.
     Creating,
-    /// It does not exist. Holds the error message.
+    /// The topic does not exist. The string is the error message.
     Missing(String),
-    /// It cannot be written until its configuration or permissions change. Holds the error message.
+    /// The topic cannot be written until its configuration or permissions change. The string is the
+    /// error message.
     Refused(String),
 }
 
@@ -499,7 +514,7 @@ pub struct Partition {
     pub index: i32,
     /// The leader's broker ID, or `None` if the partition cannot be written at present.
     pub leader: Option<i32>,
-    /// -1 if unknown.
+    /// The epoch of the partition's leader, or -1 if unknown.
     pub leader_epoch: i32,
 }
 

@@ -10,8 +10,8 @@ use crate::batch::HEADER_BYTES;
 /// output omits `head`, which may hold a secret.
 #[derive(PartialEq, Eq)]
 pub struct Transmit {
-    /// The bytes before the batch, or a whole request. A request with several batches is a series
-    /// of transmits.
+    /// The bytes before the batch, or a whole request if there is no batch. A request with several
+    /// batches is written as one `Transmit` per batch.
     pub head: Vec<u8>,
     /// The batch, if the request carries one.
     pub batch: Option<TransmitBatch>,
@@ -20,7 +20,7 @@ pub struct Transmit {
 }
 
 impl Drop for Transmit {
-    /// Wipes `head`, in case the connection ended before it was recycled.
+    /// Wipes `head`, in case the connection ended before the buffer was returned to the session.
     fn drop(&mut self) {
         self.head.zeroize();
     }
@@ -34,21 +34,23 @@ impl fmt::Debug for Transmit {
     }
 }
 
-/// Encodes the batches of one request. It may run on any thread.
+/// A deferred task that encodes the batches of one request. It may run on any thread.
 pub(crate) type Job = Box<dyn FnOnce() -> Encoded + Send>;
 
 /// The result of a [`Job`].
 pub struct Encoded {
-    /// The rest of the request.
+    /// The remaining bytes of the request, which follow those that the session has already
+    /// returned.
     pub bytes: Vec<u8>,
-    /// The record count of each batch, or `None` if it is unreadable. Further batches did not fit.
+    /// The record count of each encoded batch in order, or `None` for an unreadable batch. Batches
+    /// beyond the end of this list did not fit in the request.
     pub records: Vec<Option<u32>>,
 }
 
 /// A reference to a batch whose body the sender supplies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransmitBatch {
-    /// Identifies the attempt.
+    /// Identifies this attempt to send the batch among all attempts in flight.
     pub token: u64,
     pub header: [u8; HEADER_BYTES],
     pub body_bytes: u32,

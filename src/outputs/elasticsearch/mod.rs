@@ -15,7 +15,8 @@ use crate::outputs::{documents, http};
 use crate::primitives::clock::UtcNanos;
 use crate::record::json::{Encoder, Style};
 
-/// The hosts are nodes of one cluster, and any of them takes any batch.
+/// The scheme of the Elasticsearch output. The hosts are nodes of one cluster, and any of them
+/// accepts any batch.
 pub(crate) const ELASTICSEARCH: Scheme = Scheme {
     name: "elasticsearch",
     protocol: "the Elasticsearch bulk API",
@@ -30,7 +31,8 @@ const INDEX: &str = "elasticsearch.index";
 /// `filter_path` limits the response to the fields that we read.
 const PATH: &str = "/_bulk?filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason,\
      items.*.error.caused_by.reason";
-/// The lengths of `2026-12-23` and `2026-12`.
+/// The length of the date in a daily index name, such as `2026-12-23`. A monthly name uses only
+/// `2026-12`.
 const DAY_CHARS: usize = 10;
 const MONTH_CHARS: usize = 7;
 const NANOS_PER_DAY: u64 = 86_400_000_000_000;

@@ -8,11 +8,12 @@ use serde_json::Value;
 use crate::outputs::http::Reply;
 use crate::outputs::session::{Answer, ItemError, ItemFault};
 
-/// Error types that a document's fields cause.
+/// The Elasticsearch error types which mean that a document's fields do not fit the index mapping.
 const MAPPING_TYPES: [&str; 3] =
     ["mapper_parsing_exception", "document_parsing_exception", "strict_dynamic_mapping_exception"];
 
-/// Reasons that mean the same in an `illegal_argument_exception`, which has many other causes.
+/// Message fragments that identify an `illegal_argument_exception` as a mapping error. That error
+/// type has many other causes.
 const MAPPING_REASONS: [&str; 5] = [
     "mapper [",
     "object mapping",
@@ -28,7 +29,7 @@ const INDEX_TYPES: [&str; 3] =
 #[derive(Deserialize)]
 struct BulkResponse {
     errors: bool,
-    /// One per document, keyed by the action.
+    /// The result for each document, as a map with the bulk action as its only key.
     #[serde(default)]
     items: Vec<BTreeMap<String, Item>>,
 }
@@ -36,13 +37,15 @@ struct BulkResponse {
 #[derive(Deserialize)]
 struct Item {
     status: u16,
-    /// An object whose members may be null. Some compatible servers send a string.
+    /// The error details: an object whose members may be null, or a string from some compatible
+    /// servers.
     #[serde(default)]
     error: Value,
 }
 
 impl Item {
-    /// `None` if the document is stored. 409 means that an earlier attempt has stored it.
+    /// Returns the class and message of the item's error, or `None` if the document is stored.
+    /// Status 409 means that an earlier attempt has stored it.
     fn classify(&self) -> Option<(ItemFault, String)> {
         if matches!(self.status, 200..300 | 409) {
             return None;

@@ -22,7 +22,8 @@ pub(super) struct Batch {
     pub(super) flattens: bool,
 }
 
-/// Encodes batches with their stored bytes, as many as fit.
+/// Encodes as many of `batches` as fit into one request body. Each batch is paired with its stored,
+/// compressed records.
 pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>) -> Encoded {
     let (mut body, mut body_bytes, mut counts) = (None, 0, Vec::new());
     for (batch, stored) in batches {
@@ -47,7 +48,8 @@ pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>) -> E
     Encoded { bytes: body.unwrap_or(Body::new(false)).finish(), records: counts }
 }
 
-/// Returns `bytes` as a body, preceded by its framing headers.
+/// Returns `bytes` as an HTTP body, preceded by the headers that give its length and encoding. The
+/// body is gzipped unless `codec` is `None`.
 #[cfg(feature = "cli")]
 pub(crate) fn framed(bytes: &[u8], codec: Codec) -> Vec<u8> {
     let mut body = Body::new(codec != Codec::None);
@@ -76,7 +78,7 @@ impl Body {
         }
     }
 
-    /// The rest of the request: the headers that describe the body, then the body.
+    /// Returns the rest of the request: the headers that describe the body, then the body.
     fn finish(self) -> Vec<u8> {
         let (encoding, body) = match self {
             Self::Plain(body) => ("", body),

@@ -11,9 +11,11 @@ use crate::outputs::sasl::{Credentials, Secret, joined};
 use crate::outputs::session::{Broken, Opening};
 use crate::primitives::sort::Sort;
 
-/// Shorter secrets would match ordinary words and status codes.
+/// The minimum length of a secret that is redacted. Shorter ones would match ordinary words and
+/// status codes.
 const REDACTED_BYTES_MIN: usize = 4;
-/// A server may escape a secret's punctuation, so alphanumeric runs of this length count too.
+/// Alphanumeric parts of a secret with at least this length are redacted on their own, because a
+/// server may escape the punctuation between them.
 const RUN_BYTES_MIN: usize = 6;
 
 /// The parts of a request head that are constant for one connection.
@@ -22,12 +24,13 @@ pub(crate) struct Head {
     /// Header lines, each ending in CRLF.
     lines: Zeroizing<Vec<u8>>,
     has_content_type: bool,
-    /// Longest first, since one may contain another.
+    /// The secrets to redact from server messages, longest first because one may contain another.
     secrets: Vec<Secret>,
 }
 
 impl Head {
-    /// `token_kind` is the authentication scheme for a token, such as `Bearer`.
+    /// Builds the constant headers of a connection. `token_kind` is the authentication scheme for a
+    /// token, such as `Bearer`.
     pub(crate) fn new(
         options: &HttpOptions,
         token_kind: &str,
@@ -72,7 +75,8 @@ impl Head {
         }
     }
 
-    /// A POST up to the headers that frame its body. The caller must zeroize it.
+    /// Returns the request line and headers of a POST, except those that give the body's length and
+    /// encoding. The result may hold credentials, so the caller must zeroize it.
     pub(crate) fn post(&self, target: &str, content_type: &str) -> Vec<u8> {
         self.request("POST", target, content_type)
     }
@@ -95,7 +99,8 @@ impl Head {
     }
 }
 
-/// Omits the default port, because some routers compare `Host` literally.
+/// Returns the value of the `Host` header. The default port is omitted, because some routers
+/// compare the value literally.
 fn host(name: &str, port: u16, is_tls: bool) -> String {
     let name = if name.contains(':') { format!("[{name}]") } else { name.to_owned() };
     match (is_tls, port) {

@@ -3,14 +3,14 @@
 //! A timeout, 413, 429 or 5xx may or may not be caused by size. So a failure halves the limit, but
 //! not below the size that has recently succeeded, and quick successes raise it again.
 
-/// Successes between a failure and the next increase.
+/// The number of quick successes that must follow a failure before the size limit grows again.
 const COOLDOWN: u32 = 8;
 
-/// Stored bytes per request, for all connections of a client.
+/// The adaptive limit on the stored bytes in one request, shared by all connections of a client.
 pub(super) struct Limit {
     pub(super) bytes: usize,
     bytes_max: usize,
-    /// The largest successful request, discounted by each failure since.
+    /// The size of the largest request that succeeded quickly, reduced by each failure since.
     proven_bytes: usize,
     /// Successes to wait for before the limit grows again.
     cooldown: u32,
@@ -28,7 +28,8 @@ impl Limit {
         self.cooldown = COOLDOWN;
     }
 
-    /// Records a successful request. `is_quick` means that it was well within its deadline.
+    /// Records a successful request of `bytes`, which may raise the limit. `is_quick` means that
+    /// the response arrived well within the deadline.
     pub(super) fn record_success(&mut self, bytes: usize, is_quick: bool) {
         if is_quick {
             self.proven_bytes = self.proven_bytes.max(bytes);

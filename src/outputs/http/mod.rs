@@ -25,12 +25,14 @@ use crate::outputs::session::{
 use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
 
-/// Stored bytes up to which a request is encoded at once, without the latency of another thread.
+/// A request with at most this many stored bytes is encoded on the calling thread, which avoids the
+/// latency of another thread.
 const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// The size limit of a response.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
-/// A server may close an unused connection after this long. Closing it earlier counts as a failure.
+/// A server may close a connection that has never been used after this long. Closing it earlier
+/// counts as a failure.
 const IDLE_MIN: Duration = Duration::from_secs(1);
 
 /// The parts of an HTTP output that depend on the server's API.
@@ -49,7 +51,8 @@ pub(crate) trait Service: Send + Sync {
     /// is the concatenation of its encoded batches.
     fn encode(&self, topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>>;
 
-    /// As [`Service::encode`], for records that are retried after an [`ItemFault::Mapping`].
+    /// Like [`Service::encode`], but may put each record's attributes into one string field. Used
+    /// for records that are retried after an [`ItemFault::Mapping`].
     fn encode_flat(&self, topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
         self.encode(topic, header, records)
     }
@@ -88,11 +91,11 @@ struct HttpSession {
     service: Arc<dyn Service>,
     head: Head,
     limit: Arc<Mutex<Limit>>,
-    /// The response time up to which requests may grow.
+    /// The request size limit grows only after responses that take less time than this.
     quick: Duration,
     sent_at: Moment,
     request: Option<Request>,
-    /// The server has announced that it closes the connection.
+    /// Whether the server has closed the connection or announced that it will.
     is_closing: bool,
     has_responded: bool,
     /// The response bytes received so far.
@@ -101,20 +104,21 @@ struct HttpSession {
     events: VecDeque<Event>,
 }
 
-/// The one request of a connection, from its first batch to its response.
+/// The state of a connection's current request, from its first batch to its response.
 #[derive(Default)]
 struct Request {
     path: String,
     batches_max: usize,
-    /// Stored bytes of its batches.
+    /// The total size of the request's batches, as stored in the spool.
     bytes: usize,
-    /// Batches to be encoded. Empty once the request is complete.
+    /// The batches that are waiting to be encoded. Empty once the request is complete.
     pending: Vec<body::Batch>,
-    /// Whether its head was transmitted: no batch can be added then.
+    /// Whether the request's head has been returned for writing, after which no batch can be added.
     has_started: bool,
     /// The number of `pending` batches whose stored bytes the sender has supplied.
     loaded: usize,
-    /// Those batches, until all are loaded. The bytes are copies, since the spool may evict them.
+    /// The batches that have been supplied so far, with their bytes, until all have been. The bytes
+    /// are copies, because the spool may evict the originals.
     stored: Vec<(body::Batch, Vec<u8>)>,
     job: Option<Job>,
     /// Token and record count of each batch in the body.
@@ -275,7 +279,8 @@ impl Session for HttpSession {
         Some(Transmit { head, batch, tail: &[] })
     }
 
-    /// The whole body is returned for the last batch, since its length precedes it.
+    /// Collects a batch's stored bytes. The request body is produced only after the last batch,
+    /// here or by a job, because the body's length must precede it.
     fn encode(&mut self, _batch: &TransmitBatch, stored: &[u8]) -> Option<Vec<u8>> {
         let request = self.request.as_mut()?;
         request.stored.push((request.pending.get(request.loaded)?.clone(), stored.to_vec()));

@@ -13,18 +13,18 @@ const HEADERS_MAX: usize = 100;
 #[derive(Debug, Default)]
 pub(crate) struct Response {
     pub(crate) status: u16,
-    /// In lower case; empty if there is none.
+    /// The `Content-Type` header in lower case, or an empty string if there is none.
     pub(crate) content_type: String,
     pub(crate) location: Option<String>,
     pub(crate) retry_after: Option<RetryAfter>,
     pub(crate) body: Vec<u8>,
-    /// Whether the connection ends with it.
+    /// Whether the connection ends after this response.
     pub(crate) is_last: bool,
 }
 
 impl Response {
-    /// The first response in `bytes` and its length, or `None` while it is incomplete. `is_closed`
-    /// says that no more bytes will arrive.
+    /// Parses the first response in `bytes`. Returns it with its length, or `None` while it is
+    /// incomplete. `is_closed` means that no more bytes will arrive.
     pub(crate) fn parse(bytes: &[u8], is_closed: bool) -> Result<Option<(Self, usize)>, Broken> {
         let mut headers = [EMPTY_HEADER; HEADERS_MAX];
         let mut head = httparse::Response::new(&mut headers);
@@ -75,7 +75,8 @@ impl Response {
     }
 }
 
-/// Recognizes a TLS alert or handshake, and an HTTP/2 SETTINGS or GOAWAY frame.
+/// Returns an explanatory error if `bytes` start with a TLS alert or handshake, or with an HTTP/2
+/// SETTINGS or GOAWAY frame.
 fn other_protocol(bytes: &[u8]) -> Option<Broken> {
     let text = match bytes {
         [0x15 | 0x16, 3, ..] => "the server uses TLS; use https or +tls in the URL scheme",
@@ -87,7 +88,8 @@ fn other_protocol(bytes: &[u8]) -> Option<Broken> {
     Some(Broken(text.to_owned()))
 }
 
-/// A date is taken relative to the response's `date`, if any, because the clocks may differ.
+/// Parses a `Retry-After` header. A date is taken relative to the response's `Date` header, if
+/// there is one, because the server's clock may differ from ours.
 fn retry_after(value: &str, date: Option<String>) -> Option<RetryAfter> {
     if let Ok(seconds) = value.parse() {
         return Some(RetryAfter::Delay(Duration::from_secs(seconds)));
@@ -99,7 +101,8 @@ fn retry_after(value: &str, date: Option<String>) -> Option<RetryAfter> {
     })
 }
 
-/// The chunked body that starts at `at`, and its end.
+/// Decodes the chunked body that starts at offset `at`. Returns the body and the offset after it,
+/// or `None` while it is incomplete.
 fn join_chunks(bytes: &[u8], mut at: usize) -> Result<Option<(Vec<u8>, usize)>, Broken> {
     let mut chunks: Vec<&[u8]> = Vec::new();
     loop {

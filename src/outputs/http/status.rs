@@ -3,10 +3,11 @@
 use crate::outputs::http::Response;
 use crate::outputs::session::{Answer, Fault, Rejected, Retriable, RetryHint, Scope};
 
-/// Characters of a server's message that are kept.
+/// A server's error message is truncated to this many characters.
 const REASON_CHARS_MAX: usize = 400;
 
-/// A response and what is needed to classify it.
+/// An HTTP response, with the details of its request that are needed to derive each batch's
+/// outcome.
 pub(crate) struct Reply<'a> {
     pub(crate) response: &'a Response,
     /// The record count of each batch of the request.
@@ -29,7 +30,8 @@ impl Reply<'_> {
         self.records.iter().map(|_| answer()).collect()
     }
 
-    /// Returns the answers for a response that is not in the `expected` protocol.
+    /// Returns a retriable configuration error for each batch, because the response is not in the
+    /// expected protocol. `expected` describes a valid response, for the error message.
     pub(crate) fn foreign(&self, expected: &str) -> Vec<Answer> {
         let (status, body) = (self.response.status, String::from_utf8_lossy(&self.response.body));
         let colon = if body.trim().is_empty() { "" } else { ": " };
@@ -40,7 +42,8 @@ impl Reply<'_> {
         })
     }
 
-    /// The answers that the status implies, with the body as the reason.
+    /// Returns each batch's outcome according to the status code alone. An error uses the body as
+    /// its reason.
     pub(crate) fn by_status(&self) -> Vec<Answer> {
         match self.response.is_success() {
             true => self.each(|| Answer::Delivered(None)),
@@ -48,7 +51,8 @@ impl Reply<'_> {
         }
     }
 
-    /// The answers for an error status. `invalid` is the protocol's meaning of 400 and 422.
+    /// Returns each batch's outcome for an error status. `invalid` is the fault that status 400 or
+    /// 422 means in this protocol.
     pub(crate) fn error(&self, message: &str, invalid: Fault) -> Vec<Answer> {
         let Response { status, ref location, retry_after, .. } = *self.response;
         let reason = self.reason(&match (status, location) {

@@ -1,7 +1,8 @@
 //! Kafka's error codes, and what each one in a Produce response means for the batch.
 //!
-//! Unlisted codes keep their numbers. An action that renumbers a batch is only ever paired with
-//! [`Fate::NotAppended`] (I4).
+//! Unlisted codes keep their numbers. An action that gives a batch new sequence numbers is only
+//! ever paired with [`Fate::NotAppended`], because the broker could not detect the duplicate
+//! otherwise.
 //!
 //! Sources: Java's `TransactionManager.canRetry` and `Sender`, librdkafka's
 //! `rd_kafka_handle_Produce_error`, franz-go's `sink.handleReqRespBatch`.
@@ -22,7 +23,7 @@ macro_rules! error_codes {
             /// Every code that has a name here, in the order of its number.
             pub const NAMED: &'static [ErrorCode] = &[$(ErrorCode::$variant,)+];
 
-            /// The number on the wire.
+            /// Returns the code's number in Kafka's protocol.
             pub const fn number(self) -> i16 {
                 match self {
                     $(ErrorCode::$variant => $number,)+
@@ -125,8 +126,8 @@ impl ErrorCode {
     }
 }
 
-/// Whether this attempt appended the batch. An earlier attempt may have done so regardless, which
-/// the sender tracks per batch.
+/// Whether the broker appended a batch to its log in the attempt that a response answers. An
+/// earlier attempt may have appended it regardless, which the sender tracks per batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fate {
     NotAppended,
@@ -152,7 +153,7 @@ pub enum Action {
     /// Verify the stored batch and send it once more. If that fails too, search for invalid
     /// records.
     VerifyChecksum,
-    /// Split it in two and remember the lower limit.
+    /// Split the batch in two, and remember the lower size limit.
     Split,
     /// Rebuild the batch without the records that the response names.
     DropRecords,
@@ -160,11 +161,13 @@ pub enum Action {
     ClampTimestamps,
     /// Rebuild the batch with another codec, and remember that for the cluster.
     ReencodeCodec,
-    /// The sequence is out of order. The batches in doubt determine whether this one is stored.
+    /// The sequence number is out of order. Whether this batch is stored depends on the producer's
+    /// batches whose outcome is still unknown.
     ResolveOutOfOrder,
-    /// The broker has forgotten the producer: start a new epoch, and renumber the batches.
+    /// The broker has forgotten the producer: start a new epoch, and give the batches new sequence
+    /// numbers.
     BumpEpoch,
-    /// The producer ID is invalid: request a new one, and renumber the batches.
+    /// The producer ID is invalid: request a new one, and give the batches new sequence numbers.
     NewProducerId,
     /// Continue without idempotence, and request it again later.
     DropIdempotence,
@@ -190,14 +193,14 @@ pub struct Verdict {
 pub struct ErrorContext {
     /// Whether the batch that was sent is compressed.
     pub is_compressed: bool,
-    /// Whether it has a producer id and sequences.
+    /// Whether the batch has a producer ID and sequence numbers.
     pub is_numbered: bool,
     /// The response's log start offset; -1 if unknown.
     pub log_start_offset: i64,
 }
 
 impl ErrorCode {
-    /// What this code in a Produce response means.
+    /// Returns what this code in a Produce response means for the batch, and what to do next.
     pub const fn verdict(self, context: ErrorContext) -> Verdict {
         use Action::*;
         use Fate::*;

@@ -9,7 +9,7 @@ const SEED: u32 = 0x9747_b28c;
 const M: u32 = 0x5bd1_e995;
 const R: u32 = 24;
 
-/// The hash of `key`.
+/// Returns the Murmur2 hash of `key`, with Kafka's seed.
 pub(crate) fn murmur2(key: &[u8]) -> u32 {
     // Java's arrays have 32-bit lengths, so a longer key's length wraps.
     let mut hash = SEED ^ key.len() as u32;

@@ -23,8 +23,8 @@ use crate::outputs::session::{
 use crate::outputs::transmit::Transmit;
 use crate::primitives::ids::Moment;
 
-/// The hosts are the bootstrap servers of one cluster. A lagging replica can legitimately delay an
-/// acknowledgement by 30 s.
+/// The `kafka://` scheme. The hosts are the bootstrap servers of one cluster. A lagging replica can
+/// legitimately delay an acknowledgement by 30 s.
 pub(crate) const KAFKA: Scheme = Scheme {
     name: "kafka",
     protocol: "Kafka's protocol",
@@ -38,8 +38,8 @@ pub(crate) const KAFKA: Scheme = Scheme {
     connect: |options| connect(options, BROKER_REQUESTS),
 };
 
-/// The hosts are independent receivers, and any of them takes any batch. They do not replicate, so
-/// the deadline is shorter.
+/// The `receivers://` scheme. The hosts are independent receivers, and any of them accepts any
+/// batch. They do not replicate, so the deadline is shorter than Kafka's.
 pub(crate) const RECEIVERS: Scheme = Scheme {
     name: "receivers",
     routing: Routing::AnyLane,
@@ -48,12 +48,13 @@ pub(crate) const RECEIVERS: Scheme = Scheme {
     ..KAFKA
 };
 
-/// Small requests in flight to a broker. It serves a connection's requests one by one, so further
-/// batches wait and then share a request.
+/// The limit on small requests in flight on a connection to a broker. A broker serves a
+/// connection's requests one by one, so further batches wait and then share a request.
 const BROKER_REQUESTS: usize = 5;
 
-/// Small requests in flight to a receiver, which serves them together. Two connections stay within
-/// the 1,024 batches per topic in which it detects duplicates.
+/// The limit on small requests in flight on a connection to a receiver, which serves them together.
+/// With this value, two connections stay within the 1,024 batches per topic in which a receiver
+/// detects duplicates.
 const RECEIVER_REQUESTS: usize = 480;
 
 /// Kafka's usual port.
@@ -77,9 +78,10 @@ struct KafkaSession {
 /// What the connections of a client have learned about a server that only resembles Kafka.
 #[derive(Default)]
 struct Quirks {
-    /// Consecutive connections that were closed instead of answering their first request.
+    /// The number of consecutive connections that the server closed without answering ApiVersions.
     failed_handshakes: AtomicU32,
-    /// The broker has omitted batches from a response, so it gets one batch per request.
+    /// Whether the broker has ever omitted a batch from a response. It then gets one batch per
+    /// request.
     omits_batches: AtomicBool,
 }
 
@@ -228,7 +230,7 @@ impl Session for KafkaSession {
                 client::Event::ProducerIdFailed(
                     refused @ ErrorCode::ClusterAuthorizationFailed,
                 ) => Event::Producer(Err(refused.to_string())),
-                // The sender requests it again after a pause.
+                // The sender requests a producer ID again after a pause.
                 client::Event::ProducerIdFailed(_) => continue,
             });
         }

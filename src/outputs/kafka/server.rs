@@ -24,7 +24,7 @@ pub const SUPPORTED: [ApiRange; 8] = [
     range(ApiKey::InitProducerId, 0, 1),
 ];
 
-/// The additional APIs if clients must authenticate.
+/// The additional APIs that the receiver advertises if clients must authenticate.
 pub(crate) const SASL: [ApiRange; 2] =
     [range(ApiKey::SaslHandshake, 0, 1), range(ApiKey::SaslAuthenticate, 0, 1)];
 
@@ -40,7 +40,7 @@ pub enum Request<'a> {
     Metadata(metadata::Request<'a>),
     /// Asks for a producer ID.
     InitProducerId(init_producer_id::Request<'a>),
-    /// Batches to append.
+    /// Asks to append record batches.
     Produce(produce::Request<'a>),
     /// Selects a SASL mechanism.
     SaslHandshake(sasl_handshake::Request<'a>),
@@ -48,9 +48,9 @@ pub enum Request<'a> {
     SaslAuthenticate(sasl_authenticate::Request<'a>),
     /// A consumer wants to join a group. The body is not read.
     JoinGroup,
-    /// Which broker coordinates a group or transaction.
+    /// Asks which broker coordinates a group or transaction.
     FindCoordinator(find_coordinator::Request<'a>),
-    /// Batches to read.
+    /// Asks to read record batches.
     Fetch(fetch::Request<'a>),
     /// Asks for the offsets of partitions at given times.
     ListOffsets(list_offsets::Request<'a>),
@@ -62,19 +62,20 @@ pub enum RequestError {
     /// The request is malformed.
     #[error("malformed request: {0}")]
     Malformed(#[from] WireError),
-    /// Its API or version is not supported.
+    /// The request's API or version is not supported.
     #[error("api {api_key} version {api_version} is not supported")]
     Unsupported {
-        /// Number of the API.
+        /// The numeric key of the requested API.
         api_key: i16,
-        /// The version asked for.
+        /// The requested version of the API.
         api_version: i16,
     },
 }
 
 impl<'a> Request<'a> {
-    /// Decodes one frame, without its size prefix. The result borrows from `frame`. [`SASL`]
-    /// requests are always decoded, and the caller decides whether to allow them.
+    /// Decodes one Kafka request from `frame`, which excludes the size prefix. The result borrows
+    /// from `frame`. [`SASL`] requests are always decoded, and the caller decides whether to allow
+    /// them.
     pub fn decode(frame: &'a [u8]) -> Result<(RequestHeader<'a>, Self), RequestError> {
         let mut reader = Reader::new(frame);
         let header = RequestHeader::decode(&mut reader)?;

@@ -11,20 +11,23 @@ use crate::record::value::{Fields, Value};
 pub(super) const OF_RESOURCE: Number = 1;
 pub(super) const OF_RECORD: Number = 6;
 
-/// Encoded fields of a `Resource` or `InstrumentationScope`, and of the message around it.
+/// The encoded fields of a `Resource` or `InstrumentationScope` (`inner`), and of the
+/// `ResourceLogs` or `ScopeLogs` message that contains it (`outer`).
 #[derive(Default)]
 pub(super) struct Group {
     pub(super) inner: Vec<u8>,
     pub(super) outer: Vec<u8>,
 }
 
-/// The encoding of the latest attributes. Consecutive records often have the same.
+/// The cached protobuf encoding of the most recent set of attributes, because consecutive records
+/// often have the same attributes.
 #[derive(Default)]
 pub(super) struct Attributes {
     source: (Vec<u8>, Naming),
-    /// Fields of the message that has the attributes.
+    /// The encoded fields of the `LogRecord` or `Resource` message that the attributes belong to.
     pub(super) own: Vec<u8>,
-    /// A `KeyValue` of the resource for each of [`ORIGIN`] that is set.
+    /// The encoded resource `KeyValue` for each attribute in [`ORIGIN`]. An entry is empty if that
+    /// attribute is not set.
     pub(super) origin: [Vec<u8>; ORIGIN.len()],
     /// A `KeyValue` that sets `service.instance.id` to a resource's host name. Loki indexes it, and
     /// would otherwise reject the backlog of a host whose peers have kept their stream current.
@@ -37,7 +40,8 @@ pub(super) struct Attributes {
     pub(super) span_id: Option<[u8; 8]>,
     pub(super) is_relayed: bool,
     pub(super) has_id: bool,
-    /// Whether `own` has the body, or the record has none.
+    /// Whether the record's message text must not be sent as the body, because a relayed body is
+    /// already in `own` or the relayed record had none.
     pub(super) replaces_body: bool,
 }
 
@@ -53,7 +57,8 @@ impl Attributes {
         self.has_instance || self.origin.iter().chain([inner, outer]).any(|bytes| !bytes.is_empty())
     }
 
-    /// Replaces the contents. `field` is the number of the attributes in their message.
+    /// Encodes `fields`, replacing the cached encoding. `field` is the protobuf field number of the
+    /// attributes in their message.
     pub(super) fn encode(
         &mut self,
         plans: &mut Plans,
@@ -135,7 +140,8 @@ fn trace_flags(value: Value<'_>) -> Option<u8> {
     }
 }
 
-/// Fills `slot` if `value` is a valid id. Returns whether the slot has that id now.
+/// Stores `value` in `slot` if it is a valid trace or span ID and `slot` is empty. Returns whether
+/// `slot` now holds that ID.
 fn take_id<const N: usize>(slot: &mut Option<[u8; N]>, value: Value<'_>) -> bool {
     let id = match value {
         Value::Bytes(bytes) => bytes.try_into().ok(),

@@ -19,7 +19,8 @@ use crate::outputs::lines::HTTP;
 use crate::outputs::otlp::request::Request;
 use crate::outputs::session::{Answer, Scheme};
 
-/// Any collector takes any batch. The URL's path is the service name.
+/// The scheme of the OTLP output. Any collector accepts any batch, and the URL's path is the
+/// default service name.
 pub(crate) const OTLP: Scheme = Scheme {
     name: "otlp",
     protocol: "OTLP/HTTP",

@@ -1,4 +1,5 @@
-//! Decides once per shape (the names and types of the attributes) where each attribute goes.
+//! Decides where each attribute goes in an OTLP request. The decision is cached for each
+//! combination of attribute names and types.
 
 use crate::outputs::otlp::{protobuf, relay};
 use crate::primitives::names::{ORIGIN, is_reserved};
@@ -12,19 +13,21 @@ pub(super) const INSTANCE_ID: &str = "service.instance.id";
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     Attribute,
-    /// Omitted, because the name is reserved for logdrive.
+    /// The attribute is omitted, because its name is reserved for logdrive.
     Nowhere,
     ScopeName,
-    /// The resource, by index in [`ORIGIN`].
+    /// The attribute goes to the resource. The number is its index in [`ORIGIN`].
     Origin(usize),
-    /// An invalid or conflicting id stays an attribute.
+    /// The attribute becomes the record's trace ID. An invalid or conflicting ID stays an
+    /// attribute.
     TraceId,
     SpanId,
 }
 
 pub(super) struct Step {
     pub(super) place: Place,
-    /// UTF-8, and unique within the plan.
+    /// The key under which the attribute is sent. It is valid UTF-8, and unique among the
+    /// attributes.
     pub(super) key: Vec<u8>,
     /// Whether a string of digits becomes an integer.
     pub(super) is_integer: bool,
@@ -32,7 +35,7 @@ pub(super) struct Step {
 
 #[derive(Default)]
 pub(super) struct Plan {
-    /// One per attribute.
+    /// How to encode each attribute, in the order of the attributes.
     pub(super) steps: Vec<Step>,
     pub(super) naming: Naming,
     pub(super) has_id: bool,
@@ -49,7 +52,7 @@ pub(super) enum Naming {
     Relayed,
 }
 
-/// One cache per [`Naming`].
+/// The cached encoding decisions for sets of attributes, with one cache per [`Naming`].
 #[derive(Default)]
 pub(super) struct Plans([Shapes<Plan>; 3]);
 

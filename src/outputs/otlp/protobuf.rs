@@ -13,17 +13,18 @@ use crate::record::value::{Fields, Value};
 /// Maps up to this size are checked for duplicate keys pairwise, without allocation.
 const PAIRWISE_MAX: usize = 16;
 
-/// A field number below 16, so that its tag is one byte.
+/// A protobuf field number. It must be below 16, so that its tag is one byte.
 pub(super) type Number = u8;
 
-/// A message whose length is not written yet.
+/// A nested protobuf message that is being written. `close` fills in its actual length.
 pub(super) struct Open {
     start: usize,
     length_bytes: usize,
 }
 
 impl Open {
-    /// Starts a message. If its length needs as many bytes as `expected` does, nothing is moved.
+    /// Starts a nested message, and reserves room for a length of `expected` bytes. If the actual
+    /// length has a varint of the same size, `close` need not move the contents.
     #[inline]
     pub(super) fn new(out: &mut Vec<u8>, field: Number, expected: usize) -> Self {
         put_length(out, field, expected);
@@ -127,7 +128,7 @@ pub(super) fn put_map(out: &mut Vec<u8>, field: Number, members: Fields<'_>) {
     }
 }
 
-/// Returns `name` as UTF-8, with a suffix such as `_2` if it is taken.
+/// Returns `name` as UTF-8, with a suffix such as `_2` if `names` already has it.
 pub(super) fn unique_key<'a>(names: &mut UniqueNames, name: &'a [u8]) -> Cow<'a, [u8]> {
     let mut key = utf8(name);
     if let Some(number) = names.number(&key) {

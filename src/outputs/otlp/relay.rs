@@ -1,22 +1,24 @@
 //! The reserved attributes that carry OTLP's own fields from the sidecar's input to the output.
 //!
 //! They are ordinary typed values, so `redact` applies to them. The names are part of the spool
-//! format. The members of a map are the fields of the tables below that the sender has set.
+//! format. Each map has one member for every field in its `Table` that the OTLP client has set.
 
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::record::value::{Fields, Value};
 
-/// A map of [`LOG_RECORD`]. It marks a record as relayed: no alias or default applies to it.
+/// The name of the attribute that holds a map of the [`LOG_RECORD`] fields. It marks a record as
+/// relayed, so that no alias or default applies to the record.
 pub(crate) const RECORD_NAME: &str = "logdrive.otlp";
-/// A map of [`RESOURCE`] and [`RESOURCE_LOGS`].
+/// The name of the attribute that holds a map of the [`RESOURCE`] and [`RESOURCE_LOGS`] fields.
 pub(crate) const RESOURCE_NAME: &str = "logdrive.otlp.resource";
-/// A map of [`SCOPE`] and [`SCOPE_LOGS`].
+/// The name of the attribute that holds a map of the [`SCOPE`] and [`SCOPE_LOGS`] fields.
 pub(crate) const SCOPE_NAME: &str = "logdrive.otlp.scope";
-/// A map of the scope's attributes.
+/// The name of the attribute that holds a map of the instrumentation scope's attributes.
 pub(crate) const SCOPE_ATTRIBUTES_NAME: &str = "logdrive.scope";
-/// An array with the body, or an empty one for no body. Absent if the message is the body.
+/// The name of the attribute that holds the OTLP body as a one-element array, or an empty array if
+/// there is no body. The attribute is absent if the record's message is the body.
 pub(crate) const BODY_NAME: &str = "logdrive.body";
-/// The attribute that identifies the duplicates of a record.
+/// The name of the attribute with a record's unique ID, by which duplicates can be detected.
 pub(crate) const ID_NAME: &str = "log.record.uid";
 
 /// How a field is written in protobuf.
@@ -26,7 +28,7 @@ pub(crate) enum Wire {
     Fixed32,
     Fixed64,
     String,
-    /// This many bytes, stored in hexadecimal.
+    /// An ID of this many bytes, which the spool stores as a hexadecimal string.
     Id(usize),
 }
 
@@ -56,8 +58,8 @@ pub(crate) const LOG_RECORD: &Table = &[
     ("event_name", 12, Wire::String),
 ];
 
-/// Appends the members that `table` lists. Omits an id of the wrong length, for which a Collector
-/// would reject the whole request.
+/// Appends each of `members` that `table` lists as a protobuf field. An ID of the wrong length is
+/// omitted, because an OpenTelemetry Collector would reject the whole request.
 pub(super) fn put_fields(out: &mut Vec<u8>, table: &Table, members: Fields<'_>) {
     for (name, value) in members {
         let found = table.iter().find(|(known, ..)| known.as_bytes() == name);

@@ -18,12 +18,13 @@ use crate::primitives::names::SERVICE_NAME;
 use crate::record::entry::{Entry, severity_number};
 use crate::record::value::{Fields, Value};
 
-/// The scope of a record without a logger.
+/// The instrumentation scope name for a record without a logger name.
 const DEFAULT_SCOPE: &[u8] = b"logdrive";
 /// The usual size of a record without its message and attributes.
 const RECORD_OVERHEAD: usize = 84;
-/// For the resource of a container's log file: the attribute that identifies such a resource, an
-/// attribute of it, and the conventional name under which that is also sent.
+/// Resource attributes of container log files that are also sent under their OpenTelemetry names.
+/// Each entry has an attribute whose presence identifies such a resource, the attribute to copy,
+/// and its OpenTelemetry name.
 const CONVENTIONS: [[&str; 3]; 5] = [
     ["pod_uid", "namespace", "k8s.namespace.name"],
     ["pod_uid", "pod", "k8s.pod.name"],
@@ -32,16 +33,17 @@ const CONVENTIONS: [[&str; 3]; 5] = [
     ["container_id", "container_id", "container.id"],
 ];
 
-/// A resource with one of these is sent with `k8s.pod.name`, which identifies its instance.
+/// A resource with one of these attributes is sent with `k8s.pod.name`, so it needs no default
+/// `service.instance.id`.
 const POD_NAMES: [&str; 2] = ["pod_uid", "k8s.pod.name"];
 
-/// The current `ResourceLogs` or `ScopeLogs`.
+/// The `ResourceLogs` or `ScopeLogs` message that consecutive records are being appended to.
 #[derive(Default)]
 struct Run {
     open: Option<Open>,
-    /// Its fields before the first child.
+    /// The encoded fields of the open message that precede its first child.
     head: Vec<u8>,
-    /// The corresponding fields for the next record.
+    /// The value of `head` that the next record needs. If it differs, a new message is started.
     next: Vec<u8>,
 }
 
@@ -76,9 +78,10 @@ pub(super) struct Request<'a> {
     resource: Attributes,
     resource_logs: Run,
     scope_logs: Run,
-    /// The latest severity and its fields.
+    /// The previous record's severity name, and its encoded protobuf fields.
     severity: (Vec<u8>, Vec<u8>),
-    /// The id attribute up to its value.
+    /// The encoded `log.record.uid` attribute without its value, which is the same for every
+    /// record.
     id_head: Vec<u8>,
 }
 

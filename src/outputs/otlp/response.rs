@@ -48,7 +48,8 @@ pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     answers.collect()
 }
 
-/// The number of rejected records and the server's message, from protobuf or JSON.
+/// Parses the partial success of a protobuf or JSON response. Returns the number of rejected
+/// records and the server's message.
 fn partial_success(body: &[u8]) -> Option<(u64, String)> {
     if let Ok(json) = serde_json::from_slice::<Value>(body) {
         let partial = json.get("partialSuccess")?;
@@ -64,7 +65,8 @@ fn partial_success(body: &[u8]) -> Option<(u64, String)> {
     is_present.then(|| (count.filter(|it| it.cast_signed() > 0).unwrap_or(0), message))
 }
 
-/// The bytes from the value of a field to the end of its message.
+/// Finds the first protobuf field with this number and wire type. Returns the bytes from the start
+/// of its value to the end of `message`.
 fn field(mut message: &[u8], number: u32, kind: WireType) -> Option<&[u8]> {
     loop {
         let (found, found_kind) = decode_key(&mut message).ok()?;

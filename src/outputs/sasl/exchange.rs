@@ -11,12 +11,13 @@ use crate::outputs::sasl::{NONCE_BYTES, PLAIN, SaslError, Secret};
 /// A SASL mechanism and its credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credentials {
-    /// RFC 4616: sends the password itself, so it is only safe with TLS.
+    /// PLAIN (RFC 4616) sends the password itself, so it is only safe with TLS.
     Plain { username: String, password: Secret },
-    /// RFC 5802 and 7677: both sides prove that they know the password, without sending it.
+    /// With SCRAM (RFC 5802 and 7677), both sides prove that they know the password without sending
+    /// it.
     #[cfg(feature = "tls")]
     Scram { hash: Hash, username: String, password: Secret },
-    /// RFC 7628: sends a token from an identity provider, so it is only safe with TLS.
+    /// OAUTHBEARER (RFC 7628) sends a token from an identity provider, so it is only safe with TLS.
     OauthBearer {
         token: Secret,
         /// Extensions, each as `name=value`.
@@ -92,7 +93,7 @@ impl Exchange {
         }
     }
 
-    /// Processes the server's message.
+    /// Processes a SASL message from the server, and returns what the client must do next.
     pub(crate) fn answer(&mut self, message: &[u8]) -> Result<Step, SaslError> {
         match &mut self.0 {
             State::AwaitingResult => Ok(Step::Done),

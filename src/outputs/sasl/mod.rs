@@ -25,10 +25,10 @@ pub(crate) use users::Users;
 #[cfg(feature = "tls")]
 pub(crate) use users::UsersError;
 
-/// The only mechanism that our receiver supports.
+/// The name of the PLAIN mechanism, which is the only one that the receiver supports.
 pub(crate) const PLAIN: &str = "PLAIN";
 
-/// Random bytes of a client's nonce.
+/// The number of random bytes in a client's SCRAM nonce.
 pub(crate) const NONCE_BYTES: usize = 18;
 
 /// Why the exchange failed. The connection must be closed.
@@ -40,7 +40,7 @@ pub(crate) enum SaslError {
     /// A message is malformed or unexpected.
     #[error("malformed SASL message from the server: {0}")]
     Malformed(&'static str),
-    /// The server's iteration count is too weak or too slow.
+    /// The server's SCRAM iteration count is too low to be safe, or too high to compute quickly.
     #[error("the server requests {0} iterations of SCRAM; expected 4096 to 65536")]
     Iterations(u32),
     /// The server has sent a SCRAM error.

@@ -13,14 +13,15 @@ use zeroize::Zeroizing;
 use crate::outputs::sasl::exchange::joined;
 use crate::outputs::sasl::{NONCE_BYTES, SaslError, Secret, Step};
 
-/// Fewer iterations make a recorded exchange too easy to crack (RFC 7677). Kafka has the same
-/// limit.
+/// The lowest SCRAM iteration count that is accepted. Fewer iterations make a recorded exchange too
+/// easy to crack (RFC 7677). Kafka has the same limit.
 const ITERATIONS_MIN: u32 = 4_096;
-/// More would block the sender's thread for over 50 ms or so. Kafka allows 16,384.
+/// The highest SCRAM iteration count that is accepted. More would block the sender's thread for
+/// over 50 ms or so. Kafka allows 16,384.
 const ITERATIONS_MAX: u32 = 65_536;
-/// A server's message normally has a few hundred bytes.
+/// The size limit of a server's SCRAM message, which normally has a few hundred bytes.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
-/// `n,,` in base 64: no channel binding.
+/// The header `n,,` in base64, which says that the client does not use channel binding.
 const NO_BINDING: &str = "biws";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,8 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-/// A password or token. It has no `Display`, `Debug` hides its contents, and dropping it wipes it.
+/// A password or token. It does not implement `Display`, its `Debug` output hides the contents, and
+/// its memory is zeroed on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Zeroizing<Vec<u8>>);
 

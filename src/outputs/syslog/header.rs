@@ -5,11 +5,11 @@ use crate::outputs::records;
 use crate::primitives::clock::UtcMillis;
 use crate::primitives::names::{SEVERITY_HEADER, SYSLOG_HEADER, TIME_HEADER};
 
-/// The value of an unknown field.
+/// Syslog's NILVALUE, which stands for an unknown header field.
 pub(super) const NIL: &str = "-";
 /// The attribute name and maximum length of each field after the timestamp (RFC 5424, section 6).
 const FIELDS: [(&str, usize); 4] = [("host", 255), ("app", 48), ("procid", 128), ("msgid", 32)];
-/// An RFC 3339 timestamp with nanoseconds and a zone offset.
+/// The length of an RFC 3339 timestamp with nanoseconds and a zone offset.
 const TIME_BYTES_MAX: usize = 35;
 const PRIORITY_MAX: u8 = 191;
 /// The longest SD-ID that the syslog listener accepts.
@@ -17,7 +17,7 @@ const ELEMENT_BYTES_MAX: usize = 64;
 
 pub(super) struct Header<'a> {
     priority: u8,
-    /// In RFC 3339 format.
+    /// The timestamp in RFC 3339 format.
     time: String,
     fields: [&'a str; 4],
     topic: &'a str,
@@ -26,7 +26,8 @@ pub(super) struct Header<'a> {
 }
 
 impl<'a> Header<'a> {
-    /// The original header of a relayed message, else one made from the arguments.
+    /// Returns the original header if the record is a relayed syslog message. Otherwise builds a
+    /// header from the record and the other arguments.
     pub(super) fn of(record: &RecordView<'a>, facility: u8, host: &'a str, topic: &'a str) -> Self {
         Self::relayed(record, host, topic).unwrap_or_else(|| Self {
             priority: facility * 8 + severity(record),
@@ -101,7 +102,8 @@ fn sanitize(field: &str, bytes_max: usize) -> impl Iterator<Item = u8> {
     field.bytes().take(bytes_max).map(|byte| if byte.is_ascii_graphic() { byte } else { b'_' })
 }
 
-/// Records of other producers may have no severity, and are informational.
+/// Returns the syslog severity number of a record. A missing or unknown severity, as in records of
+/// other producers, counts as informational.
 fn severity(record: &RecordView<'_>) -> u8 {
     let name = records::header(record, SEVERITY_HEADER).unwrap_or_default();
     [("fatal", 2), ("error", 3), ("warn", 4), ("debug", 7), ("trace", 7)]
@@ -110,7 +112,7 @@ fn severity(record: &RecordView<'_>) -> u8 {
         .map_or(6, |(_, number)| number)
 }
 
-/// The record's time, with microseconds if it has them.
+/// Formats the record's time as in RFC 3339, with microseconds if the record has them.
 fn time(record: &RecordView<'_>) -> String {
     let time = UtcMillis(record.timestamp_ms).to_string();
     let nanos = records::header(record, TIME_HEADER);

@@ -11,20 +11,21 @@ use crate::primitives::checksum::crc32c;
 
 /// The SD-ID that marks the parts of a split record.
 const SPLIT_ID: &str = "split@32473";
-/// Space for the longest marker and the separator before the text.
+/// The bytes to reserve in each part of a split record, for the longest split marker and the
+/// separator before the text.
 const MARKER_BYTES: usize = 80;
 const USER_FACILITY: u8 = 1;
 
 /// The `syslog.*` options.
 #[derive(Clone)]
 pub(super) struct Format {
-    /// RFC 3164 instead of RFC 5424.
+    /// Whether messages use the RFC 3164 (BSD) format instead of RFC 5424.
     pub is_bsd: bool,
-    /// Newline framing instead of octet counting.
+    /// Whether messages end with a newline instead of being preceded by their length.
     pub ends_lines: bool,
     pub facility: u8,
     pub host: String,
-    /// At least 1 KiB, which is about twice the longest header.
+    /// The size limit of a message. It is at least 1 KiB, which is about twice the longest header.
     pub bytes_max: usize,
 }
 
@@ -71,7 +72,7 @@ impl Format {
         if split::fits(message, whole.parameters.len(), self.bytes_max) {
             return self.write_frame(out, message);
         }
-        // A checksum, so that a retry has the same ID.
+        // The parts share a checksum as their ID, so that a retry has the same ID.
         let id = crc32c(message);
         // A relayed part that is split again keeps its marker, and SD-IDs must be unique.
         let is_part = whole.parameters.iter().any(|one| one.element == SPLIT_ID);

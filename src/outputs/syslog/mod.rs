@@ -26,7 +26,8 @@ use crate::outputs::syslog::message::Format;
 use crate::outputs::transmit::{Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
 
-/// Any host takes any batch. The default ports are from RFC 6587 and RFC 5425.
+/// The scheme of the syslog output. Any host accepts any batch. The default ports are from RFC 6587
+/// and RFC 5425.
 pub(crate) const SYSLOG: Scheme = Scheme {
     name: "syslog",
     protocol: "syslog over TCP",
@@ -45,21 +46,23 @@ pub(crate) const SYSLOG: Scheme = Scheme {
 const IDLE_MAX: Duration = Duration::from_millis(250);
 /// A connection is closed at the latest this long after its first batch.
 const LIFETIME_MAX: Duration = Duration::from_secs(5);
-/// The limit on the stored bytes of one connection.
+/// The default limit on the total stored size of the batches that one connection carries.
 const BYTES_MAX: u32 = 2 << 20;
-/// The higher limit that applies while servers confirm full connections within
-/// [`FAST_CONFIRMATION`].
+/// The higher limit on a connection's stored bytes. It applies while servers close full connections
+/// within [`FAST_CONFIRMATION`] of our shutdown.
 const PROVEN_BYTES_MAX: u32 = 3 << 20;
 /// The initial limit on the records of one connection. It adapts to what the servers can read well
 /// within [`SHUTDOWN_DELAY`].
 const RECORDS_AT_START: u32 = 1_000;
-/// A confirmation within this time doubles the record limit.
+/// If the server closes a connection within this time of our shutdown, the limit on records per
+/// connection doubles.
 const FAST_CONFIRMATION: Duration = Duration::from_millis(50);
-/// A confirmation later than this, or none, halves the record limit.
+/// If the server closes a connection later than this after our shutdown, or not cleanly, the limit
+/// on records per connection is halved.
 const SLOW_CONFIRMATION: Duration = Duration::from_millis(250);
 
-/// The fastest confirmation so far, up to this limit, counts as network delay and is subtracted
-/// from the others.
+/// The limit on the estimated network delay. The estimate is the shortest time so far between our
+/// shutdown and the server's close, and is subtracted from later measurements.
 const NETWORK_DELAY_MAX_MS: u32 = 1_500;
 /// The pause between our last byte and our shutdown. A server that is killed while reading then
 /// closes the connection before we do. Behind a load balancer, nothing else distinguishes that from
@@ -72,15 +75,16 @@ struct SyslogSession {
     limits: Arc<AdaptiveLimits>,
     /// Batches that are not written yet.
     outbox: VecDeque<TransmitBatch>,
-    /// The tokens and topics of the unconfirmed batches.
+    /// The tokens and topics of the batches that will count as delivered once the server closes the
+    /// connection cleanly.
     unconfirmed: VecDeque<(u64, String)>,
     bytes: u64,
     records: u32,
-    /// The lowest `batches_max` of its batches.
+    /// The lowest `batches_max` of the batches on this connection.
     batches_max: usize,
     first_at: Moment,
     last_at: Moment,
-    /// Whether it takes no more batches.
+    /// Whether the connection accepts no more batches.
     is_full: bool,
     /// The number of batches that the kernel has not accepted yet.
     unwritten: usize,
@@ -107,7 +111,8 @@ impl AdaptiveLimits {
         }
     }
 
-    /// Returns a confirmation time without the network delay.
+    /// Returns the time that a server took to close a connection after our shutdown, minus the
+    /// network delay. Also updates the estimate of that delay.
     fn server_delay(&self, confirmed_after: Duration) -> Duration {
         let ms = u32::try_from(confirmed_after.as_millis()).unwrap_or(u32::MAX);
         // Relaxed: as in `records_max`.
@@ -124,7 +129,8 @@ impl AdaptiveLimits {
         self.bytes_max.load(Ordering::Relaxed).into()
     }
 
-    /// Adapts the byte limit after a connection with `bytes` was confirmed, or failed (`None`).
+    /// Adapts the byte limit after a connection that carried `bytes` has ended. `confirmed_after`
+    /// is the time from our shutdown to the server's clean close, or `None` after a failure.
     fn adapt_bytes(&self, bytes: u64, confirmed_after: Option<Duration>) {
         let is_fast =
             confirmed_after.is_some_and(|after| self.server_delay(after) <= FAST_CONFIRMATION);
@@ -133,7 +139,8 @@ impl AdaptiveLimits {
         self.bytes_max.store(next, Ordering::Relaxed);
     }
 
-    /// Adapts the record limit after a connection was confirmed, or failed (`None`).
+    /// Adapts the record limit after a connection has ended. `confirmed_after` is the time from our
+    /// shutdown to the server's clean close, or `None` after a failure.
     fn adapt_records(&self, confirmed_after: Option<Duration>) {
         let records = self.records_max();
         let next = match confirmed_after.map(|after| self.server_delay(after)) {

@@ -10,16 +10,17 @@ use crate::primitives::sort::Sort;
 const ATTRIBUTES_ID: &str = "logdrive@32473";
 const NAME_BYTES_MAX: usize = 32;
 
-/// One attribute, or a piece of a long one.
+/// A structured data parameter, which holds one attribute or a piece of a long one.
 #[derive(Clone)]
 pub(super) struct Parameter<'a> {
     pub element: &'a str,
-    /// Empty for an element without parameters.
+    /// The parameter's name, which is empty if this entry stands for an element without parameters.
     pub name: Cow<'a, [u8]>,
     pub value: Cow<'a, str>,
 }
 
-/// Returns the parameters of a record, with those of one element adjacent.
+/// Converts a record's attributes to structured data parameters, ordered so that those of one
+/// element are adjacent.
 pub(super) fn collect<'a>(
     attributes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
     header: &Header<'a>,
@@ -45,7 +46,8 @@ pub(super) fn group(parameters: &mut [Parameter<'_>]) {
     parameters.order_by_key(|one| (one.element == ATTRIBUTES_ID, one.element));
 }
 
-/// The names in use, each with its last suffix. syslog-ng keeps only one value per name.
+/// The parameter names in use, each with its last numeric suffix. Names are made unique because
+/// syslog-ng keeps only one value per name.
 #[derive(Default)]
 struct Names<'a>(BTreeMap<Cow<'a, [u8]>, u32>);
 

@@ -5,9 +5,11 @@ use std::collections::VecDeque;
 use super::parameters::{self, Parameter};
 use crate::primitives::sort::Sort;
 
-/// syslog-ng ignores parameters beyond 255. The rest is left for the split marker and the server.
+/// The maximum number of parameters in a message. syslog-ng ignores those beyond 255, and the
+/// difference is left for the split marker and the server's own parameters.
 const PARAMETERS_MAX: usize = 240;
-/// rsyslog expands a control character to `#012` on receipt, and truncates the result at its limit.
+/// The size that a control character counts as. rsyslog expands one to a sequence such as `#012` on
+/// receipt, and truncates the result at its size limit.
 const CONTROL_BYTES: usize = 4;
 /// The brackets of an element and the punctuation of a parameter.
 const PUNCTUATION: &str = "[ =\"\"]";
@@ -18,7 +20,8 @@ pub(super) struct Part<'a> {
     pub text: &'a [u8],
 }
 
-/// Whether servers with this size limit keep all of an encoded message.
+/// Whether a server with the size limit `bytes_max` stores all of an encoded message that has this
+/// many `parameters`.
 pub(super) fn fits(message: &[u8], parameters: usize, bytes_max: usize) -> bool {
     parameters <= PARAMETERS_MAX
         && (message.len() * CONTROL_BYTES <= bytes_max || size(message, text_size) <= bytes_max)
@@ -64,7 +67,8 @@ pub(super) fn split<'a>(whole: &'a Part<'_>, room: usize) -> Vec<Part<'a>> {
     parts
 }
 
-/// Where to cut `text`: between characters, and not after whitespace, which servers may trim.
+/// Returns the length of a prefix of `text` that fits in `room`. Where possible, the cut is between
+/// characters and not after whitespace, which servers may trim.
 fn text_prefix(text: &[u8], room: usize) -> usize {
     let length = prefix(text, room, text_size);
     let starts_character = |at: &usize| text.get(*at).is_none_or(|byte| byte & 0xc0 != 0x80);
@@ -73,7 +77,7 @@ fn text_prefix(text: &[u8], room: usize) -> usize {
     safe.or_else(|| cuts.next()).unwrap_or(length)
 }
 
-/// The number of leading bytes that fit `room`.
+/// Returns the number of leading bytes that fit in `room`, if each byte counts as `size_of` says.
 fn prefix(bytes: &[u8], room: usize, size_of: impl Fn(u8) -> usize) -> usize {
     let fitting = bytes.iter().scan(room, |room, byte| {
         *room = room.checked_sub(size_of(*byte))?;

@@ -18,8 +18,8 @@ use crate::outputs::kafka::wire::{
 use crate::outputs::sasl;
 use crate::outputs::sasl::Users;
 
-/// The limit on topics or partitions in a request. It bounds the response, which can be 20 times as
-/// long.
+/// The limit on topics or partitions in a request. It bounds the size of the response, which can be
+/// 20 times as long as the request.
 pub(crate) const ENTRIES_MAX: usize = 4096;
 
 /// The node id under which the receiver presents itself.
@@ -71,7 +71,7 @@ pub struct Append<'a> {
     pub answered: bool,
     /// Whether `acks` is -1, 0 or 1. If not, respond with INVALID_REQUIRED_ACKS.
     pub acks_valid: bool,
-    /// The batches by topic, borrowed from the frame and not checked.
+    /// The batches by topic, borrowed from the request's bytes and not validated.
     pub topics: Vec<produce::TopicData<'a>>,
 }
 
@@ -105,7 +105,7 @@ impl ReplyTo {
 pub struct PartitionReply {
     /// The partition index from the request.
     pub index: i32,
-    /// The offset of the first record, or why it was not stored.
+    /// The offset of the batch's first record, or the reason why the batch was not stored.
     pub outcome: Result<u64, ErrorCode>,
 }
 
@@ -140,7 +140,7 @@ impl Broker {
         Self { auth: AuthState::Required(users), ..self }
     }
 
-    /// Whether the client may write.
+    /// Whether the client has authenticated, or does not need to.
     pub fn is_passed(&self) -> bool {
         matches!(self.auth, AuthState::Open | AuthState::Authenticated(_))
     }
@@ -150,7 +150,7 @@ impl Broker {
     ///
     /// # Errors
     ///
-    /// The connection must be closed. Nothing has been appended to `out`.
+    /// After an error, the connection must be closed. Nothing has been appended to `out`.
     pub fn handle<'a>(
         &mut self,
         frame: &'a [u8],
@@ -218,8 +218,9 @@ impl Broker {
         Ok(Handled::Answered)
     }
 
-    /// Consumers that assign their own partitions also look up their group's coordinator. So the
-    /// lookup succeeds, and only joining fails.
+    /// Answers FindCoordinator by naming this receiver as the coordinator of any group. Consumers
+    /// that assign their own partitions also make this lookup, so it succeeds and only joining a
+    /// group fails. A lookup for a transaction is refused.
     fn name_coordinator(
         &self,
         reply_to: ReplyTo,
@@ -327,7 +328,7 @@ impl Broker {
 ///
 /// # Errors
 ///
-/// The response exceeds the protocol's size limits. Nothing has been appended.
+/// Fails if the response exceeds the protocol's size limits. Nothing has then been appended.
 pub fn encode_produce_response<'a>(
     reply_to: ReplyTo,
     topics: impl Iterator<Item = (&'a str, &'a [PartitionReply])>,

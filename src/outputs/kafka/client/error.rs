@@ -9,14 +9,16 @@ use crate::outputs::kafka::wire::frame::FrameError;
 use crate::outputs::kafka::wire::{ApiKey, EncodeError, WireError};
 use crate::outputs::sasl::SaslError;
 
-/// A fatal error. The connection must be closed, and its batches in flight are in doubt.
+/// An error that ends a session. The connection must be closed, and it is unknown whether the
+/// broker has stored the batches in flight.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum SessionError {
     #[error(transparent)]
     Frame(#[from] FrameError),
     #[error("malformed response to {api:?}: {source}")]
     Malformed { api: ApiKey, source: WireError },
-    /// If no broker provides metadata, the sender bootstraps from the URL's hosts again.
+    /// The broker has failed a Metadata request as a whole. If no broker provides metadata, the
+    /// sender bootstraps from the URL's hosts again.
     #[error("the metadata request failed: {0}")]
     MetadataRefused(ErrorCode),
     #[error("a response without a correlation id")]
@@ -24,7 +26,7 @@ pub(crate) enum SessionError {
     /// A response is unsolicited or out of order.
     #[error("received response {received}, expected {}", Due(*expected))]
     UnexpectedResponse {
-        /// Its correlation ID.
+        /// The correlation ID of the response.
         received: i32,
         /// The oldest unanswered request's correlation ID, if there is one.
         expected: Option<i32>,
@@ -57,7 +59,7 @@ pub(crate) enum SessionError {
     Refused(ErrorCode),
 }
 
-/// Why a command was refused. The session is unaffected.
+/// Why a session refused to queue a request. The session is unaffected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub(crate) enum CommandError {
     /// Versions are not negotiated yet: wait for `Event::Ready`.
@@ -66,7 +68,7 @@ pub(crate) enum CommandError {
     /// The session has ended with an error.
     #[error("the session has ended")]
     Ended,
-    /// A broker without InitProducerId does not support idempotence.
+    /// The broker does not support this API. Without InitProducerId, idempotence is unavailable.
     #[error("the broker does not offer {0:?}")]
     NotOffered(ApiKey),
     #[error("{0} requests are unanswered, which is the limit")]

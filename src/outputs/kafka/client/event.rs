@@ -1,4 +1,4 @@
-//! The events of a session. They own their data, so they outlive the response frame.
+//! The events of a session. They own their data, so they outlive the buffer of the response.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{ApiKey, metadata, produce};
 use crate::primitives::sort::Sort;
 
-/// An event that a session reports to its driver.
+/// An event that a Kafka session reports to the code that performs its I/O.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// The SASL session will expire soon. The driver should drain this connection and open another.
+    /// The SASL session will expire soon. The caller should drain this connection and open another.
     Expiring,
     HeartbeatAnswered,
     Metadata(ClusterView),
@@ -23,7 +23,7 @@ pub(crate) enum Event {
     /// The broker has refused a producer ID. After CLUSTER_AUTHORIZATION_FAILED, continue without
     /// idempotence; otherwise retry after a backoff.
     ProducerIdFailed(ErrorCode),
-    /// The handshake is complete, so commands are accepted.
+    /// The handshake is complete, so the session accepts requests.
     Ready,
 }
 
@@ -44,7 +44,7 @@ pub(crate) enum Outcome {
     Answered(Answer),
     /// The response covered other batches of the request, but not this one.
     Omitted,
-    /// It was written with acks=0, so no response follows.
+    /// The batch was written with acks=0, so no response follows.
     Unconfirmed,
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct Answer {
 /// A record that the broker has rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RecordFault {
-    /// Its index in the batch, which is not checked against the record count.
+    /// The record's index in the batch, which is not checked against the record count.
     pub index: u32,
     pub message: Option<String>,
 }
@@ -78,14 +78,14 @@ pub(crate) struct RecordFault {
 pub(crate) struct Leader {
     pub broker_id: i32,
     pub epoch: i32,
-    /// Its address, if the response includes it.
+    /// The leader's address, if the response includes it.
     pub broker: Option<BrokerView>,
 }
 
 /// The brokers and the requested topics from a Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClusterView {
-    /// Reported by Kafka 0.10.1 and later.
+    /// The cluster ID, which Kafka 0.10.1 and later report.
     pub cluster_id: Option<String>,
     /// All live brokers.
     pub brokers: Vec<BrokerView>,
@@ -107,10 +107,10 @@ pub(crate) struct TopicView {
     pub name: String,
     /// The topic ID (Kafka 2.8 and later), which changes when the topic is recreated.
     pub id: Option<[u8; 16]>,
-    /// UNKNOWN_TOPIC_OR_PARTITION and LEADER_NOT_AVAILABLE can be temporary. An invalid name or a
-    /// denied topic needs a configuration change.
+    /// The topic's error code. UNKNOWN_TOPIC_OR_PARTITION and LEADER_NOT_AVAILABLE can be
+    /// temporary. An invalid name or a denied topic needs a configuration change.
     pub error: ErrorCode,
-    /// Sorted by index.
+    /// The topic's partitions, sorted by index.
     pub partitions: Vec<PartitionView>,
 }
 
@@ -120,9 +120,9 @@ pub(crate) struct PartitionView {
     pub index: i32,
     /// The leader's broker ID, or `None` if the partition has no leader.
     pub leader: Option<i32>,
-    /// -1 if unknown.
+    /// The epoch of the partition's leader, or -1 if unknown.
     pub leader_epoch: i32,
-    /// REPLICA_NOT_AVAILABLE does not prevent writing.
+    /// The partition's error code. REPLICA_NOT_AVAILABLE does not prevent writing.
     pub error: ErrorCode,
 }
 
@@ -142,8 +142,8 @@ impl ClusterView {
 }
 
 impl Answer {
-    /// Formats the error with the broker's message. The records' message is preferred if all have
-    /// the same one.
+    /// Formats the error code with the broker's message. If all rejected records have the same
+    /// message, that one is used instead.
     pub(crate) fn reason(&self) -> String {
         let mut of_records = self.record_errors.iter().map(|fault| &fault.message);
         let first = of_records.next().filter(|first| of_records.all(|other| other == *first));

@@ -11,24 +11,28 @@ use crate::outputs::kafka::wire::api_versions::ApiRange;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Versions {
     pub metadata: i16,
-    /// zstd needs version 7.
+    /// The Produce version. zstd compression needs at least version 7.
     pub produce: i16,
-    /// `None` if the broker does not support idempotence.
+    /// The InitProducerId version, or `None` if the broker does not support idempotence.
     pub init_producer_id: Option<i16>,
 }
 
-/// Our range of Produce versions. Version 13 identifies topics by ID.
+/// The range of Produce versions that the client supports. It excludes version 13, which identifies
+/// topics by ID.
 const PRODUCE: (i16, i16) = (3, 12);
-/// Version 0 cannot request an empty topic list, which a heartbeat needs.
+/// The range of Metadata versions that the client supports. It excludes version 0, which cannot
+/// request the empty topic list that a heartbeat needs.
 const METADATA: (i16, i16) = (1, 13);
-/// Version 5 differs only for transactions.
+/// The range of InitProducerId versions that the client supports. Version 5 differs only for
+/// transactions.
 const INIT_PRODUCER_ID: (i16, i16) = (0, 4);
 
 /// The ApiVersions version that a session tries first. An older broker returns an error.
 pub(super) const API_VERSIONS: i16 = 3;
 
 impl Versions {
-    /// Chooses from the broker's ranges.
+    /// Chooses the highest common version of each API from the ranges that the broker has
+    /// `offered`. Fails if there is none for Metadata or Produce.
     pub(super) fn negotiate(offered: &[ApiRange]) -> Result<Self, SessionError> {
         let required = |api: ApiKey, ours: (i16, i16)| {
             highest_common(offered, api, ours).ok_or(SessionError::NotSupported { api })

@@ -8,12 +8,12 @@ use crate::outputs::kafka::wire::{ApiKey, Reader, WireError, Writer};
 
 const API: ApiKey = ApiKey::ApiVersions;
 
-/// The request; empty below version 3.
+/// An ApiVersions request. Its body is empty below version 3.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// Name of the client library (version 3).
+    /// The name of the client library (since version 3).
     pub software_name: &'a str,
-    /// Its version (version 3).
+    /// The version of the client library (since version 3).
     pub software_version: &'a str,
 }
 
@@ -42,21 +42,22 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The versions of one API.
+/// The range of versions that a peer supports for one API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ApiRange {
-    /// Number of the API.
+    /// The numeric key of the API.
     pub api_key: i16,
     /// The lowest version. It is unreliable: Kafka 4 lists versions that it refuses (KAFKA-18659).
     pub version_min: i16,
-    /// Highest version.
+    /// The highest supported version.
     pub version_max: i16,
 }
 
 /// The response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// After UNSUPPORTED_VERSION, `apis` has at most this API's own range.
+    /// The error code. After UNSUPPORTED_VERSION, `apis` has at most the range of ApiVersions
+    /// itself.
     pub error: ErrorCode,
     /// The supported APIs.
     pub apis: Vec<ApiRange>,

@@ -19,16 +19,16 @@ pub struct Request<'a> {
 /// The requested partitions of one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicWanted<'a> {
-    /// The topic.
+    /// The name of the topic.
     pub name: &'a str,
-    /// The partitions.
+    /// The partitions to read from.
     pub partitions: Vec<PartitionWanted>,
 }
 
 /// The request for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionWanted {
-    /// The partition.
+    /// The index of the partition.
     pub index: i32,
     /// The offset of the first record to return.
     pub offset: i64,
@@ -39,15 +39,15 @@ pub struct PartitionWanted {
 /// The response for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionFound {
-    /// The partition.
+    /// The index of the partition.
     pub index: i32,
-    /// The outcome.
+    /// The error code, which is NONE if the partition could be read.
     pub error: ErrorCode,
     /// The log start offset; -1 if unknown.
     pub start: i64,
     /// The high watermark; -1 if unknown.
     pub end: i64,
-    /// Whole batches.
+    /// The fetched data, as a sequence of complete record batches.
     pub records: Vec<u8>,
 }
 

@@ -10,7 +10,7 @@ use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 pub struct Request<'a> {
     /// The group or transactional id.
     pub key: &'a str,
-    /// 0 for a group, 1 for a transaction (version 1).
+    /// The kind of `key`: 0 for a group, 1 for a transaction (since version 1).
     pub key_type: i8,
 }
 

@@ -1,33 +1,34 @@
-//! Splits a byte stream into frames.
+//! Splits a byte stream into Kafka frames, each of which is one request or response.
 //!
 //! A frame is a 32-bit size followed by that many bytes. The size is checked as soon as it arrives,
 //! and memory grows only with the bytes received, never with the announced size.
 
 use thiserror::Error;
 
-/// Why the stream is not a valid sequence of frames. The connection must be closed.
+/// Why a byte stream is not a valid sequence of size-prefixed Kafka messages. The connection must
+/// be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
-    /// The peer announced a frame that is larger than the limit.
+    /// The peer announced a message that is larger than the limit.
     #[error(
         "the peer announced a frame of {announced} bytes, but the limit is {limit}; check that it \
          uses the Kafka protocol"
     )]
     TooLarge {
-        /// What the peer announced.
+        /// The size in bytes that the peer announced.
         announced: u32,
-        /// The limit in force.
+        /// The size limit in bytes.
         limit: u32,
     },
     /// The first bytes belong to another protocol.
     #[error("the peer seems to speak {0}")]
     Foreign(&'static str),
-    /// The peer announced a negative size: it does not speak this protocol.
+    /// The peer announced a negative size, so it does not speak Kafka's protocol.
     #[error("the peer announced a frame of {0} bytes: it does not speak Kafka's protocol")]
     Negative(i32),
 }
 
-/// Buffers received bytes and returns complete frames, without their size prefix.
+/// Buffers received bytes and returns complete Kafka messages (frames), without their size prefix.
 #[derive(Debug)]
 pub struct FrameBuffer {
     bytes: Vec<u8>,
@@ -37,20 +38,20 @@ pub struct FrameBuffer {
 }
 
 impl FrameBuffer {
-    /// An empty buffer; a frame of more than `frame_bytes_max` bytes is an error.
+    /// Creates an empty buffer that rejects messages of more than `frame_bytes_max` bytes.
     pub fn new(frame_bytes_max: u32) -> Self {
         Self { bytes: Vec::new(), start: 0, frame_bytes_max }
     }
 
     /// Appends received bytes. Drain [`FrameBuffer::next_frame`] after every push, so that the
-    /// buffer holds at most one frame plus the last push.
+    /// buffer holds at most one message plus the last push.
     pub fn push(&mut self, bytes: &[u8]) {
         self.bytes.drain(..self.start);
         self.start = 0;
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Returns the next complete frame, if there is one.
+    /// Returns the next complete Kafka message without its size prefix, if there is one.
     pub fn next_frame(&mut self) -> Result<Option<&[u8]>, FrameError> {
         let rest = &self.bytes[self.start..];
         let Some((size, body)) = rest.split_first_chunk::<4>() else { return Ok(None) };
@@ -67,7 +68,8 @@ impl FrameBuffer {
     }
 }
 
-/// The size of a frame from its first four bytes, checked against `frame_bytes_max`.
+/// Decodes the size of a Kafka message from its first four bytes, and checks it against
+/// `frame_bytes_max`.
 pub fn frame_size(prefix: [u8; 4], frame_bytes_max: u32) -> Result<usize, FrameError> {
     let size = i32::from_be_bytes(prefix);
     let announced = u32::try_from(size).map_err(|_| FrameError::Negative(size))?;

@@ -1,13 +1,13 @@
 //! API keys, and the headers of requests and responses.
 //!
-//! A request header has the same four fields in every version; the flexible one adds tagged
-//! fields, and its client id keeps the classic length. A response header is the correlation id,
-//! plus tagged fields where the body is flexible; except for ApiVersions, whose response header is
-//! classic in every version (KIP-511), because the client does not know the version yet.
+//! A request header has the same four fields in every version. The flexible header adds tagged
+//! fields, but its client ID keeps the classic `int16` length. A response header is the correlation
+//! ID, plus tagged fields if the body is flexible. ApiVersions is the exception: its response
+//! header is classic in every version (KIP-511), because the client does not know the version yet.
 
 use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 
-/// The requests that a producer or our receiver speaks.
+/// The Kafka APIs that the producer or the receiver uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(i16)]
 pub enum ApiKey {
@@ -17,9 +17,9 @@ pub enum ApiKey {
     Fetch = 1,
     /// Look up the offsets of partitions.
     ListOffsets = 2,
-    /// Brokers, topics, partitions and their leaders.
+    /// Describe brokers, topics, partitions and their leaders.
     Metadata = 3,
-    /// Which broker coordinates a group.
+    /// Find the broker that coordinates a group.
     FindCoordinator = 10,
     /// Join a consumer group; the receiver refuses it.
     JoinGroup = 11,
@@ -27,7 +27,7 @@ pub enum ApiKey {
     SaslHandshake = 17,
     /// List the supported APIs and versions.
     ApiVersions = 18,
-    /// A producer id for idempotence.
+    /// Obtain a producer ID for idempotence.
     InitProducerId = 22,
     /// One step of a SASL exchange.
     SaslAuthenticate = 36,
@@ -48,7 +48,7 @@ impl ApiKey {
         ApiKey::SaslAuthenticate,
     ];
 
-    /// The number on the wire.
+    /// Returns the API's numeric key in Kafka's protocol.
     pub const fn number(self) -> i16 {
         self as i16
     }
@@ -78,7 +78,7 @@ pub struct RequestHeader<'a> {
     pub api_key: i16,
     /// Version of the API.
     pub api_version: i16,
-    /// Chosen by the client, echoed by the response.
+    /// An ID that the client chooses and the response echoes, so that the two can be matched.
     pub correlation_id: i32,
     /// Identifies the client in the broker's logs and quotas.
     pub client_id: Option<&'a str>,
@@ -114,10 +114,10 @@ impl<'a> RequestHeader<'a> {
     }
 }
 
-/// Reads a response's correlation id and leaves the reader at the body.
+/// Reads the correlation ID at the start of a response.
 ///
-/// The client takes it first, looks up which request it answers, then calls
-/// [`skip_response_tags`] with that request's API and version.
+/// The client then looks up the matching request, and calls [`skip_response_tags`] with that
+/// request's API and version to reach the body.
 pub fn decode_correlation_id(reader: &mut Reader<'_>) -> Result<i32, WireError> {
     reader.i32()
 }

@@ -5,17 +5,19 @@ use crate::outputs::kafka::wire::{ApiKey, Reader, WireError, Writer};
 
 const API: ApiKey = ApiKey::InitProducerId;
 
-/// The request for a new id.
+/// A request for a new producer ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// Null for a producer without transactions, which any broker can serve.
+    /// The transactional ID, or `None` for a producer without transactions, which any broker can
+    /// serve.
     pub transactional_id: Option<&'a str>,
-    /// Unused without transactions. Java sends the maximum.
+    /// The transaction timeout, which is unused without transactions. The Java client then sends
+    /// the maximum.
     pub transaction_timeout_ms: i32,
 }
 
 impl<'a> Request<'a> {
-    /// A request for a new id without transactions.
+    /// A request for a new producer ID without transactions.
     pub const IDEMPOTENT: Request<'static> =
         Request { transactional_id: None, transaction_timeout_ms: i32::MAX };
 
@@ -54,11 +56,11 @@ impl<'a> Request<'a> {
 pub struct Response {
     /// How long the client must send nothing, in ms.
     pub throttle_ms: i32,
-    /// The outcome.
+    /// The error code, which is NONE if a producer ID was issued.
     pub error: ErrorCode,
-    /// The id; -1 with an error.
+    /// The new producer ID, or -1 after an error.
     pub producer_id: i64,
-    /// Its first epoch.
+    /// The first epoch of the producer ID.
     pub producer_epoch: i16,
 }
 

@@ -2,7 +2,8 @@
 
 use crate::outputs::kafka::wire::Writer;
 
-/// Clients pass this error to the application instead of retrying silently.
+/// The error code with which the receiver refuses JoinGroup. Clients pass this error to the
+/// application instead of retrying silently.
 const GROUP_AUTHORIZATION_FAILED: i16 = 30;
 
 /// Writes the body of a response that refuses the member.

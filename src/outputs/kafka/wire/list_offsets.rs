@@ -3,9 +3,9 @@
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 
-/// The special timestamp for the end of a partition.
+/// The special timestamp that requests the offset at the end of a partition.
 pub const LATEST: i64 = -1;
-/// The special timestamp for its beginning.
+/// The special timestamp that requests the first offset of a partition.
 pub const EARLIEST: i64 = -2;
 
 /// The request.
@@ -18,7 +18,7 @@ pub struct Request<'a> {
 /// The requested partitions of one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicWanted<'a> {
-    /// The topic.
+    /// The name of the topic.
     pub name: &'a str,
     /// Each partition with the time to look up: [`LATEST`], [`EARLIEST`], or ms since 1970.
     pub partitions: Vec<(i32, i64)>,

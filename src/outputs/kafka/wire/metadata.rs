@@ -67,50 +67,50 @@ impl<'a> Request<'a> {
     }
 }
 
-/// One broker.
+/// A broker's ID and address in a Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker<'a> {
-    /// The id that partitions name as their leader.
+    /// The broker's ID, by which partitions name their leader and replicas.
     pub node_id: i32,
     /// Host name or address.
     pub host: &'a str,
     /// The port, which is not validated.
     pub port: i32,
-    /// Rack (version 1).
+    /// The broker's rack, if it has one (since version 1).
     pub rack: Option<&'a str>,
 }
 
-/// One partition.
+/// A partition's leader and replicas in a Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
     /// The partition's error. LEADER_NOT_AVAILABLE and LISTENER_NOT_FOUND come with leader -1.
     pub error: ErrorCode,
-    /// Number of the partition.
+    /// The index of the partition.
     pub index: i32,
-    /// Broker that leads it; -1 for none.
+    /// The ID of the broker that leads the partition, or -1 if there is none.
     pub leader_id: i32,
-    /// Epoch of that leader (version 7); -1 for unknown.
+    /// The epoch of the partition's leader (since version 7), or -1 if unknown.
     pub leader_epoch: i32,
-    /// All replicas.
+    /// The IDs of all brokers that have a replica of the partition.
     pub replicas: Vec<i32>,
-    /// Replicas in sync.
+    /// The IDs of the brokers whose replicas are in sync.
     pub in_sync_replicas: Vec<i32>,
-    /// Replicas that are offline (version 5).
+    /// The IDs of the brokers whose replicas are offline (since version 5).
     pub offline_replicas: Vec<i32>,
 }
 
-/// One topic.
+/// A topic and its partitions in a Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic<'a> {
     /// The topic's error.
     pub error: ErrorCode,
-    /// Its name.
+    /// The name of the topic.
     pub name: &'a str,
     /// The topic ID (version 10), which changes when the topic is recreated; zeros if unknown.
     pub id: [u8; 16],
-    /// Whether it is one of Kafka's internal topics (version 1).
+    /// Whether the topic is internal to Kafka (since version 1).
     pub is_internal: bool,
-    /// Its partitions, in any order.
+    /// The topic's partitions, in any order.
     pub partitions: Vec<Partition>,
 }
 
@@ -119,13 +119,13 @@ pub struct Topic<'a> {
 pub struct Response<'a> {
     /// How long the client must send nothing, in ms (version 3).
     pub throttle_ms: i32,
-    /// The brokers.
+    /// The live brokers of the cluster.
     pub brokers: Vec<Broker<'a>>,
     /// The cluster ID (version 2).
     pub cluster_id: Option<&'a str>,
-    /// Broker that is the controller (version 1); -1 for unknown.
+    /// The ID of the controller broker (since version 1), or -1 if unknown.
     pub controller_id: i32,
-    /// The topics.
+    /// The metadata of the requested topics.
     pub topics: Vec<Topic<'a>>,
     /// The error of the whole request (version 13), such as a proxy's REBOOTSTRAP_REQUIRED.
     pub error: ErrorCode,

@@ -8,14 +8,15 @@ use crate::outputs::kafka::wire::{ApiKey, EncodeError, Reader, RequestHeader, Wi
 
 const API: ApiKey = ApiKey::Produce;
 
-/// A request without the bytes of its batches.
+/// The fields of a Produce request, without the bytes of its batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestHead<'a> {
-    /// Echoed by the response.
+    /// An ID that the response echoes, so that it can be matched with this request.
     pub correlation_id: i32,
     /// Identifies the client in the broker's logs and quotas.
     pub client_id: &'a str,
-    /// -1: all replicas in sync, 1: the leader, 0: no response at all.
+    /// The acknowledgement to wait for: -1 for all in-sync replicas, 1 for the leader only, or 0
+    /// for no response.
     pub acks: i16,
     /// How long the broker may wait for replicas.
     pub timeout_ms: i32,
@@ -26,16 +27,17 @@ pub struct RequestHead<'a> {
 /// Destination and size of one batch of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHead<'a> {
-    /// The topic.
+    /// The name of the destination topic.
     pub topic: &'a str,
-    /// The partition.
+    /// The index of the destination partition.
     pub partition: i32,
     /// The length of the batch, including its 61-byte header.
     pub batch_bytes: u32,
 }
 
 impl RequestHead<'_> {
-    /// Appends the frame up to its last batch. Returns where in `out` each batch belongs.
+    /// Appends the request to `out`, without the bytes of its batches and the tail after the last
+    /// one. Returns the offset in `out` at which each batch must be inserted.
     pub fn encode(&self, version: i16, out: &mut Vec<u8>) -> Result<Vec<usize>, EncodeError> {
         let mut writer = Writer::frame(out);
         RequestHeader {
@@ -53,7 +55,7 @@ impl RequestHead<'_> {
         let mut positions = Vec::with_capacity(self.batches.len());
         for batches in topics {
             if !positions.is_empty() {
-                // The previous partition and its topic end.
+                // End the previous partition and its topic.
                 writer.no_tags();
                 writer.no_tags();
             }
@@ -74,39 +76,41 @@ impl RequestHead<'_> {
     }
 }
 
-/// What follows the batch: the empty tagged fields of partition, topic and request, or nothing.
+/// Returns the bytes that follow the last batch of a Produce request. In flexible versions these
+/// are the empty tagged fields of the partition, topic and request; otherwise there are none.
 pub const fn request_tail(version: i16) -> &'static [u8] {
     if API.is_flexible(version) { &[0, 0, 0] } else { &[] }
 }
 
-/// A request as a server reads it.
+/// A Produce request as a server decodes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// Null for a producer without transactions.
+    /// The transactional ID, or `None` for a producer without transactions.
     pub transactional_id: Option<&'a str>,
-    /// -1: all replicas in sync, 1: the leader, 0: no response at all.
+    /// The acknowledgement to wait for: -1 for all in-sync replicas, 1 for the leader only, or 0
+    /// for no response.
     pub acks: i16,
     /// How long the broker may wait for replicas.
     pub timeout_ms: i32,
-    /// What to append, by topic.
+    /// The batches to append, by topic.
     pub topics: Vec<TopicData<'a>>,
 }
 
-/// What to append to one topic.
+/// The batches that a Produce request appends to one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicData<'a> {
     /// The topic name, which is not validated.
     pub name: &'a str,
-    /// What to append, by partition.
+    /// The batches to append, by partition.
     pub partitions: Vec<PartitionData<'a>>,
 }
 
-/// What to append to one partition.
+/// The batch that a Produce request appends to one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionData<'a> {
-    /// The partition; not checked.
+    /// The index of the partition, which is not validated.
     pub index: i32,
-    /// The record batch, borrowed from the frame; not checked.
+    /// The record batch, borrowed from the request's bytes and not validated.
     pub records: Option<&'a [u8]>,
 }
 
@@ -147,10 +151,10 @@ pub struct Response<'a> {
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
-/// The outcomes of one topic.
+/// The outcomes of one topic's batches in a Produce response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicOutcome<'a> {
-    /// The topic.
+    /// The name of the topic.
     pub name: &'a str,
     /// The outcomes, by partition.
     pub partitions: Vec<PartitionOutcome<'a>>,
@@ -159,9 +163,9 @@ pub struct TopicOutcome<'a> {
 /// The outcome of one partition's batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionOutcome<'a> {
-    /// The partition.
+    /// The index of the partition.
     pub index: i32,
-    /// The outcome.
+    /// The error code, which is NONE if the batch was appended.
     pub error: ErrorCode,
     /// Offset of the first record; -1 for unknown.
     pub base_offset: i64,
@@ -180,7 +184,7 @@ pub struct PartitionOutcome<'a> {
 /// A record that the broker has rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordError<'a> {
-    /// Its index in the batch.
+    /// The record's index in the batch.
     pub batch_index: i32,
     /// The broker's reason.
     pub message: Option<&'a str>,
@@ -189,7 +193,7 @@ pub struct RecordError<'a> {
 /// A partition's current leader (KIP-951).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderHint {
-    /// The broker.
+    /// The broker ID of the leader.
     pub leader_id: i32,
     /// The leader's epoch. The hint applies only if this is newer than the known one.
     pub leader_epoch: i32,
@@ -198,13 +202,13 @@ pub struct LeaderHint {
 /// The address of a broker (KIP-951).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeEndpoint<'a> {
-    /// The broker.
+    /// The broker's ID.
     pub node_id: i32,
     /// Host name or address.
     pub host: &'a str,
-    /// Port.
+    /// The broker's port, which is not validated.
     pub port: i32,
-    /// Rack.
+    /// The broker's rack, if it has one.
     pub rack: Option<&'a str>,
 }
 

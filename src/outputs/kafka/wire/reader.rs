@@ -10,9 +10,9 @@ pub enum WireError {
     /// A length or a fixed field reaches beyond the end.
     #[error("the message ends early: {needed} bytes needed, {remaining} left")]
     Truncated {
-        /// Bytes that the field takes.
+        /// The number of bytes that the field needs.
         needed: u64,
-        /// Bytes that are left.
+        /// The number of bytes left in the message.
         remaining: u64,
     },
     /// An array announces more elements than the rest of the message can hold.
@@ -20,19 +20,19 @@ pub enum WireError {
     CountTooLarge {
         /// The announced count.
         count: u64,
-        /// Bytes that are left.
+        /// The number of bytes left in the message.
         remaining: u64,
     },
-    /// A length below -1.
+    /// A length is below -1, the value that means null.
     #[error("a length of {0} is negative")]
     NegativeLength(i64),
-    /// A null where the layout does not allow one.
+    /// A field that is not nullable is null.
     #[error("a field that must have a value is null")]
     UnexpectedNull,
     /// A string is not UTF-8.
     #[error("a string is not UTF-8")]
     NotUtf8,
-    /// A varint of more than 32 bits.
+    /// A varint has more than 32 bits.
     #[error("a variable-length integer has more than 32 bits")]
     VarintTooLong,
     /// Bytes are left over after the last field.
@@ -40,7 +40,7 @@ pub enum WireError {
     TrailingBytes(u64),
 }
 
-/// A cursor over one message.
+/// A cursor that decodes the fields of one Kafka message.
 ///
 /// Strings, byte fields and arrays follow the encoding chosen by [`Reader::set_flexible`]; a new
 /// reader is in the classic one.
@@ -51,7 +51,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// A cursor at the start of `bytes`, in the classic encoding.
+    /// Creates a cursor at the start of `bytes`, in the classic (non-flexible) encoding.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, flexible: false }
     }
@@ -61,7 +61,7 @@ impl<'a> Reader<'a> {
         self.flexible = flexible;
     }
 
-    /// Bytes not read yet.
+    /// Returns the number of bytes that have not been read yet.
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The next `length` bytes.
+    /// Reads the next `length` bytes without copying them.
     pub fn take(&mut self, length: usize) -> Result<&'a [u8], WireError> {
         match self.rest.split_at_checked(length) {
             Some((taken, rest)) => {
@@ -100,32 +100,32 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// An `int8`.
+    /// Reads an `int8`.
     pub fn i8(&mut self) -> Result<i8, WireError> {
         self.fixed().map(i8::from_be_bytes)
     }
 
-    /// An `int16`.
+    /// Reads a big-endian `int16`.
     pub fn i16(&mut self) -> Result<i16, WireError> {
         self.fixed().map(i16::from_be_bytes)
     }
 
-    /// An `int32`.
+    /// Reads a big-endian `int32`.
     pub fn i32(&mut self) -> Result<i32, WireError> {
         self.fixed().map(i32::from_be_bytes)
     }
 
-    /// An `int64`.
+    /// Reads a big-endian `int64`.
     pub fn i64(&mut self) -> Result<i64, WireError> {
         self.fixed().map(i64::from_be_bytes)
     }
 
-    /// A boolean: one byte, 0 is false, as Kafka reads it.
+    /// Reads a one-byte boolean. As in Kafka, any value other than 0 is true.
     pub fn bool(&mut self) -> Result<bool, WireError> {
         self.i8().map(|byte| byte != 0)
     }
 
-    /// An unsigned LEB128 integer of at most 32 bits.
+    /// Reads an unsigned LEB128 integer of at most 32 bits.
     pub fn uvarint(&mut self) -> Result<u32, WireError> {
         let mut value = 0u32;
         for shift in [0, 7, 14, 21, 28] {
@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
         Err(WireError::VarintTooLong)
     }
 
-    /// A string that may be null.
+    /// Reads a string that may be null.
     pub fn nullable_string(&mut self) -> Result<Option<&'a str>, WireError> {
         if self.flexible {
             return match self.compact_length()? {
@@ -153,7 +153,8 @@ impl<'a> Reader<'a> {
         self.classic_nullable_string()
     }
 
-    /// A string with an `int16` length whatever the encoding: the header's client id.
+    /// Reads a nullable string with an `int16` length even in the flexible encoding, as the client
+    /// ID in a request header has.
     pub(super) fn classic_nullable_string(&mut self) -> Result<Option<&'a str>, WireError> {
         match length_or_null(i64::from(self.i16()?))? {
             Some(length) => self.text(length).map(Some),
@@ -161,12 +162,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A string.
+    /// Reads a string that must not be null.
     pub fn string(&mut self) -> Result<&'a str, WireError> {
         self.nullable_string()?.ok_or(WireError::UnexpectedNull)
     }
 
-    /// A byte field that may be null; borrowed, not copied.
+    /// Reads a byte field that may be null, without copying it.
     pub fn nullable_bytes(&mut self) -> Result<Option<&'a [u8]>, WireError> {
         match self.long_length()? {
             Some(length) => self.take(length).map(Some),
@@ -174,13 +175,14 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A byte field; borrowed, not copied.
+    /// Reads a byte field that must not be null, without copying it.
     pub fn bytes(&mut self) -> Result<&'a [u8], WireError> {
         self.nullable_bytes()?.ok_or(WireError::UnexpectedNull)
     }
 
-    /// The count of an array that may be null, whose elements take at least `element_bytes_min`
-    /// bytes each; so a count cannot make the caller allocate more than the message justifies.
+    /// Reads the element count of an array that may be null. Fails unless the rest of the message
+    /// can hold that many elements of `element_bytes_min` bytes, so that a false count cannot cause
+    /// a large allocation.
     pub fn nullable_array_count(
         &mut self,
         element_bytes_min: usize,
@@ -195,7 +197,8 @@ impl<'a> Reader<'a> {
         Ok(Some(count))
     }
 
-    /// An array; `element` reads one of its elements, which take at least `element_bytes_min`.
+    /// Reads an array by calling `element` for each element. `element_bytes_min` is the smallest
+    /// encoded size of an element, which is used to validate the count.
     pub fn array<T>(
         &mut self,
         element_bytes_min: usize,
@@ -204,7 +207,7 @@ impl<'a> Reader<'a> {
         self.nullable_array(element_bytes_min, element)?.ok_or(WireError::UnexpectedNull)
     }
 
-    /// An array that may be null; see [`Reader::array`].
+    /// Reads an array that may be null; see [`Reader::array`].
     pub fn nullable_array<T>(
         &mut self,
         element_bytes_min: usize,
@@ -214,7 +217,8 @@ impl<'a> Reader<'a> {
         (0..count).map(|_| element(self)).collect::<Result<Vec<T>, WireError>>().map(Some)
     }
 
-    /// Skips the tagged fields that end a structure in the flexible encoding; none in the classic.
+    /// Skips the tagged fields that end a structure in the flexible encoding. Does nothing in the
+    /// classic encoding.
     pub fn skip_tags(&mut self) -> Result<(), WireError> {
         self.tags(|_, _| Ok(()))
     }
@@ -236,7 +240,8 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// The length of a byte field or array: `int32`, or a varint of length + 1.
+    /// Reads the length of a byte field or array: an `int32`, or in the flexible encoding a varint
+    /// of the length plus 1.
     fn long_length(&mut self) -> Result<Option<usize>, WireError> {
         if self.flexible { self.compact_length() } else { length_or_null(i64::from(self.i32()?)) }
     }
@@ -250,7 +255,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A signed length as a size, -1 as null.
+/// Converts a signed length to a size, or to `None` if it is -1, which means null.
 fn length_or_null(length: i64) -> Result<Option<usize>, WireError> {
     match length {
         -1 => Ok(None),

@@ -8,7 +8,7 @@ const API: ApiKey = ApiKey::SaslAuthenticate;
 /// The request. Its `Debug` output omits the message, which is secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// The mechanism's message.
+    /// The client's message, whose format depends on the SASL mechanism.
     pub message: &'a [u8],
 }
 
@@ -39,9 +39,9 @@ impl<'a> Request<'a> {
 /// The response. It has no `Debug`, because its contents could help to guess a secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Response<'a> {
-    /// SASL_AUTHENTICATION_FAILED if the credentials are wrong.
+    /// The error code, which is SASL_AUTHENTICATION_FAILED if the credentials are wrong.
     pub error: ErrorCode,
-    /// Why it failed.
+    /// The broker's explanation of the error, if any.
     pub error_message: Option<&'a str>,
     /// The server's SASL message.
     pub message: &'a [u8],

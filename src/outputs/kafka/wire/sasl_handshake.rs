@@ -27,7 +27,8 @@ impl<'a> Request<'a> {
 /// The response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
-    /// UNSUPPORTED_SASL_MECHANISM if the broker lacks the requested mechanism.
+    /// The error code, which is UNSUPPORTED_SASL_MECHANISM if the broker lacks the requested
+    /// mechanism.
     pub error: ErrorCode,
     /// The mechanisms that the broker supports.
     pub mechanisms: Vec<&'a str>,

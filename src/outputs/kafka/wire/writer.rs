@@ -1,25 +1,27 @@
-//! Appends big-endian primitives and whole frames to a vector.
+//! Appends big-endian primitives and whole frames to a vector. A frame is one size-prefixed Kafka
+//! request or response.
 //!
 //! If a frame cannot be encoded, for example because a string is too long, [`Writer::finish`]
 //! reports that and removes its bytes, so a partial frame is never sent.
 
 use thiserror::Error;
 
-/// Why a frame could not be written.
+/// Why a Kafka message could not be encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum EncodeError {
     /// A string, byte field or array is too long for its length field.
     #[error("a field of {0} bytes or elements is longer than the protocol can express")]
     FieldTooLong(usize),
-    /// The frame is too long for its 32-bit size.
+    /// The message is too long for its 32-bit size prefix.
     #[error("a frame of {0} bytes is longer than the protocol can express")]
     FrameTooLong(u64),
 }
 
-/// The most bytes that follow a request's last byte field: the counts of tagged fields.
+/// An upper bound on the bytes that follow a request's last byte field, which are the counts of
+/// tagged fields.
 const TRAILER_BYTES: usize = 8;
 
-/// Appends one frame to a vector.
+/// Appends one size-prefixed Kafka message (a frame) to a vector.
 ///
 /// Strings, byte fields and arrays follow the encoding chosen by [`Writer::set_flexible`]; a new
 /// writer is in the classic one.
@@ -32,15 +34,16 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Starts a frame at the end of `out`. [`Writer::finish`] fills in its size.
+    /// Starts a message at the end of `out`. [`Writer::finish`] fills in its size prefix.
     pub fn frame(out: &'a mut Vec<u8>) -> Self {
         let frame_start = out.len();
         out.extend_from_slice(&[0; SIZE_BYTES]);
         Self { out, frame_start, flexible: false, failed: None }
     }
 
-    /// Ends the frame. Its size includes `bytes_elsewhere` that are sent from other buffers, such
-    /// as record batches. After an error, the frame is removed from the vector.
+    /// Ends the message and fills in its size prefix. The size includes `bytes_elsewhere` that are
+    /// sent from other buffers, such as record batches. After an error, the message is removed from
+    /// the vector.
     pub fn finish(self, bytes_elsewhere: u64) -> Result<(), EncodeError> {
         let bytes = (self.out.len() - self.frame_start - SIZE_BYTES) as u64 + bytes_elsewhere;
         let outcome = match self.failed {
@@ -60,7 +63,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Length of the vector so far.
+    /// Returns the current length of the output vector.
     pub(super) fn position(&self) -> usize {
         self.out.len()
     }
@@ -75,32 +78,32 @@ impl<'a> Writer<'a> {
         self.out.extend_from_slice(bytes);
     }
 
-    /// An `int8`.
+    /// Writes an `int8`.
     pub fn i8(&mut self, value: i8) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// An `int16`.
+    /// Writes a big-endian `int16`.
     pub fn i16(&mut self, value: i16) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// An `int32`.
+    /// Writes a big-endian `int32`.
     pub fn i32(&mut self, value: i32) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// An `int64`.
+    /// Writes a big-endian `int64`.
     pub fn i64(&mut self, value: i64) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// A boolean: one byte, 0 or 1.
+    /// Writes a boolean as one byte, 0 or 1.
     pub fn bool(&mut self, value: bool) {
         self.i8(i8::from(value));
     }
 
-    /// An unsigned LEB128 integer.
+    /// Writes an unsigned LEB128 integer.
     pub fn uvarint(&mut self, value: u32) {
         let mut rest = value;
         while rest >= 0x80 {
@@ -110,7 +113,7 @@ impl<'a> Writer<'a> {
         self.out.push(rest as u8);
     }
 
-    /// A string that may be null.
+    /// Writes a string that may be null.
     pub fn nullable_string(&mut self, text: Option<&str>) {
         if self.flexible {
             self.compact_length(text.map(str::len));
@@ -120,7 +123,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// A string with an `int16` length whatever the encoding: the header's client id.
+    /// Writes a nullable string with an `int16` length even in the flexible encoding, as the client
+    /// ID in a request header has.
     pub(super) fn classic_nullable_string(&mut self, text: Option<&str>) {
         let length = text.map_or(Ok(-1), |text| i16::try_from(text.len()));
         match length {
@@ -132,12 +136,12 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// A string.
+    /// Writes a string, preceded by its length.
     pub fn string(&mut self, text: &str) {
         self.nullable_string(Some(text));
     }
 
-    /// A byte field.
+    /// Writes a byte field, preceded by its length.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.length(Some(bytes.len()));
         // Room for the rest is reserved now, because a reallocation would leave a secret in freed
@@ -146,7 +150,8 @@ impl<'a> Writer<'a> {
         self.raw(bytes);
     }
 
-    /// The length of a byte field or the count of an array, whose contents the caller writes next.
+    /// Writes the length of a byte field or the count of an array, whose contents the caller writes
+    /// next. `None` means null.
     pub fn length(&mut self, length: Option<usize>) {
         if self.flexible {
             return self.compact_length(length);
@@ -157,7 +162,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// An array; `element` writes one of its elements.
+    /// Writes an array: the count of `items`, then each item by calling `element`.
     pub fn array<T>(&mut self, items: &[T], mut element: impl FnMut(&mut Self, &T)) {
         self.length(Some(items.len()));
         for item in items {
@@ -165,7 +170,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Ends a structure that has no tagged fields: a zero in the flexible encoding, else nothing.
+    /// Ends a structure that has no tagged fields. Writes a zero count in the flexible encoding,
+    /// and nothing in the classic one.
     pub fn no_tags(&mut self) {
         if self.flexible {
             self.uvarint(0);
@@ -200,7 +206,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// The 32-bit size in front of every frame; it does not count itself.
+/// The length of the size prefix of a Kafka message. The size does not include the prefix itself.
 const SIZE_BYTES: usize = 4;
 
 #[cfg(test)]

@@ -8,13 +8,15 @@ use crate::outputs::kafka::client::{Answer, Outcome, ProduceRequest, SessionOpti
 use crate::outputs::kafka::wire::{ApiKey, EncodeError, produce};
 use crate::outputs::transmit::{Transmit, TransmitBatch};
 
-/// Batches per request: a quarter of what a receiver accepts.
+/// The maximum number of batches in a Produce request, which is a quarter of what a receiver
+/// accepts.
 const BATCHES_MAX: usize = 1024;
 
-/// Upper bound on the protocol's bytes per batch, apart from the topic name.
+/// An upper bound on the protocol overhead per batch in bytes, apart from the topic name.
 const FRAMING_BYTES: usize = 16;
 
-/// At most one batch per partition, as the protocol requires.
+/// The batches of one Produce request. There is at most one per partition, as the protocol
+/// requires.
 #[derive(Debug, Default)]
 pub(super) struct Batches {
     by_topic: BTreeMap<String, BTreeMap<i32, TransmitBatch>>,
@@ -42,7 +44,7 @@ impl Batches {
         self.bytes
     }
 
-    /// The tokens, in the order of transmission.
+    /// Returns the tokens that identify the batches, in the order of transmission.
     pub(super) fn tokens(&self) -> impl DoubleEndedIterator<Item = u64> {
         self.iter().map(|(.., batch)| batch.token)
     }
@@ -53,7 +55,7 @@ impl Batches {
         })
     }
 
-    /// The request, as one transmit per batch.
+    /// Encodes the Produce request as one `Transmit` per batch.
     pub(super) fn encode(
         &self,
         options: &SessionOptions,
@@ -82,7 +84,8 @@ impl Batches {
         Ok(transmits.collect())
     }
 
-    /// The outcome for each token. The response must not add or repeat a partition.
+    /// Returns each batch's outcome in `response`, by token. Fails if the response is empty,
+    /// repeats a partition, or has one that was not in the request.
     pub(super) fn answers(
         &self,
         response: &produce::Response<'_>,

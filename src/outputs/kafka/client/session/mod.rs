@@ -51,18 +51,19 @@ pub(crate) struct SessionOptions {
     /// Identifies the client in the broker's logs and quotas; at most 32,767 bytes.
     pub client_id: String,
     pub acks: Acks,
-    /// How long a response may take; also how long the broker may wait for replicas.
+    /// How long to wait for a response, and how long the broker may wait for its replicas.
     pub request_timeout: Duration,
     /// The size limit of a response.
     pub frame_bytes_max: u32,
-    /// A Produce request takes no further batch once it has this many bytes.
+    /// The size limit of a Produce request in bytes. A single batch may exceed it.
     pub request_bytes_max: usize,
-    /// Produce requests that may be in flight however small they are; see [`Session::has_room`].
+    /// The number of Produce requests that may be in flight however small they are; see
+    /// [`Session::has_room`].
     pub small_requests_max: usize,
     /// Whether to send ApiVersions as version 0. Some services disconnect at an unknown version
     /// instead of returning an error.
     pub uses_api_versions_v0: bool,
-    /// `None` without SASL.
+    /// The SASL parameters, or `None` if the connection does not authenticate.
     pub authentication: Option<Authentication>,
 }
 
@@ -71,25 +72,28 @@ pub(crate) struct SessionOptions {
 pub(crate) struct ProduceRequest<'a> {
     pub topic: &'a str,
     pub partition: i32,
-    /// Identifies this attempt among those in flight.
+    /// Identifies this attempt to send the batch among all attempts in flight.
     pub token: u64,
     /// The batch's header, including its producer fields.
     pub header: [u8; HEADER_BYTES],
-    /// The length of its body, which the driver supplies by `token`.
+    /// The length of the batch's body in bytes. The caller looks up the body by `token` when it
+    /// writes the request.
     pub body_bytes: u32,
 }
 
-/// Our SaslHandshake versions. After version 0, messages would have no Kafka header.
+/// The range of SaslHandshake versions that the client supports. It excludes version 0, with which
+/// the SASL messages that follow have no Kafka header.
 const SASL_HANDSHAKE: (i16, i16) = (1, 1);
-/// Our SaslAuthenticate versions. Version 0 reports no session lifetime.
+/// The range of SaslAuthenticate versions that the client supports. Version 0 reports no session
+/// lifetime.
 const SASL_AUTHENTICATE: (i16, i16) = (0, 2);
 /// A safety limit on unanswered requests, far above what the sender's windows allow.
 const REQUESTS_MAX: usize = 1024;
 
-/// Keeps a request well within the protocol's 31-bit frame size.
+/// The size limit of a batch, which keeps a request well within the protocol's 31-bit size prefix.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
-/// The longest throttle that is honoured.
+/// The longest pause that the session makes when a broker asks it to throttle.
 const THROTTLE_MAX: Duration = Duration::from_secs(300);
 
 /// The limit on request buffers that are kept for reuse.
@@ -109,7 +113,7 @@ const SPARE_HEADS_MAX: usize = 8;
 /// After any event or command, drain `poll_transmit` and `poll_event`, then call `poll_timeout`.
 /// Transmits must be written in the order in which they are polled, and `now` must never decrease.
 /// If a `handle_*` method returns an error, the session has ended: drain its events and close the
-/// connection. The batches in flight are then in doubt.
+/// connection. It is then unknown whether the broker has stored the batches in flight.
 #[derive(Debug)]
 pub(crate) struct Session {
     options: SessionOptions,
@@ -118,17 +122,19 @@ pub(crate) struct Session {
     next_correlation_id: i32,
     /// Requests that await a response, in order of correlation ID and deadline.
     unanswered: VecDeque<Request>,
-    /// Produce requests with acks=0 that are not completely written, in the same order.
+    /// Produce requests with acks=0 that are not completely written, in order of correlation ID and
+    /// deadline.
     unwritten: VecDeque<Request>,
-    /// The transmits that the driver has not polled yet, with their correlation IDs.
+    /// The outgoing bytes that `poll_transmit` has not returned yet, with the correlation IDs of
+    /// their requests.
     outbox: VecDeque<(i32, Transmit)>,
-    /// The Produce request that still takes batches, and when it got its first one.
+    /// The Produce request that still accepts batches, and the time when its first batch was added.
     open: Option<(Moment, Batches)>,
-    /// Correlation id of the last transmit.
+    /// The correlation ID of the request whose bytes `poll_transmit` returned last.
     transmitted: Option<i32>,
     events: VecDeque<Event>,
     muted_until: Option<Moment>,
-    /// Added to the timeout of new requests.
+    /// Extra time that is added to the timeout of new requests.
     pub(crate) extra_timeout: Duration,
     /// When to emit [`Event::Expiring`].
     expires_at: Option<Moment>,
@@ -187,7 +193,7 @@ impl Session {
         Ok(session)
     }
 
-    /// Processes received bytes, which need not be whole frames.
+    /// Processes received bytes, which need not be whole responses.
     pub(crate) fn handle_bytes(&mut self, now: Moment, bytes: &[u8]) -> Result<(), SessionError> {
         self.check_alive()?;
         self.unmute(now);
@@ -199,7 +205,8 @@ impl Session {
         outcome.map_err(|error| self.end(error))
     }
 
-    /// Ends an expired throttle, and fails if a response is overdue.
+    /// Handles the timers that are due: ends an expired throttle, reports an expiring SASL session,
+    /// and fails if a response is overdue.
     pub(crate) fn handle_timeout(&mut self, now: Moment) -> Result<(), SessionError> {
         self.check_alive()?;
         self.unmute(now);
@@ -256,10 +263,12 @@ impl Session {
         Ok(())
     }
 
-    /// Whether a batch of `bytes` fits in the open request, or another request may be started.
+    /// Whether a batch of `bytes` fits in the Produce request that is being assembled, or another
+    /// request may be started.
     ///
-    /// Beyond `small_requests_max`, requests must be half full on average. So the bytes in flight
-    /// are not limited here.
+    /// Beyond `small_requests_max`, one more request is allowed for each half of
+    /// `request_bytes_max` that is in flight. This limits the number of small requests, not the
+    /// bytes in flight.
     pub(crate) fn has_room(&self, topic: &str, partition: i32, bytes: usize) -> bool {
         let SessionOptions { request_bytes_max, small_requests_max, .. } = self.options;
         let queued = self.unanswered.len() + self.unwritten.len();
@@ -283,7 +292,8 @@ impl Session {
         queued.filter_map(|request| request.kind.batches()).chain(open)
     }
 
-    /// Adds a batch to the open Produce request, or starts the next request with it.
+    /// Adds a batch to the Produce request that is being assembled, or starts the next request with
+    /// it.
     pub(crate) fn produce(
         &mut self,
         now: Moment,
@@ -304,7 +314,8 @@ impl Session {
         Ok(())
     }
 
-    /// Encodes the open Produce request into the outbox.
+    /// Encodes and queues the Produce request that is being assembled, if there is one. Later
+    /// batches go into a new request.
     pub(crate) fn close_request(&mut self) {
         let Some(Versions { produce: version, .. }) = self.versions() else { return };
         let Some((since, batches)) = self.open.take() else { return };
@@ -314,7 +325,7 @@ impl Session {
     }
 
     /// Returns the next bytes to write, or `None` if there are none or the broker is throttling.
-    /// The driver may return a written `head` with [`Session::recycle`].
+    /// The caller may return a written `head` with [`Session::recycle`].
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit> {
         self.check_alive().ok()?;
         self.close_request();
@@ -334,7 +345,7 @@ impl Session {
     /// Returns when to call [`Session::handle_timeout`], if at all.
     pub(crate) fn poll_timeout(&self) -> Option<Moment> {
         self.check_alive().ok()?;
-        // Even with nothing queued, the driver may be waiting for the throttle to end.
+        // Even with nothing queued, the caller may be waiting for the throttle to end.
         let silence_ends = self.muted_until;
         let due = |requests: &VecDeque<Request>| requests.front().map(|request| request.deadline);
         let due = [due(&self.unanswered), due(&self.unwritten)];
@@ -357,7 +368,7 @@ impl Session {
         }
     }
 
-    /// Whether it is waiting for the ApiVersions response.
+    /// Whether the session is waiting for the ApiVersions response.
     pub(crate) fn is_negotiating(&self) -> bool {
         matches!(self.phase, Phase::Negotiating)
     }
@@ -414,7 +425,7 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the negotiated versions, or why the session cannot take a command.
+    /// Returns the negotiated versions, or the reason why the session cannot queue a request now.
     fn accept_command(&mut self, now: Moment) -> Result<Versions, CommandError> {
         self.unmute(now);
         match &self.phase {
@@ -475,8 +486,8 @@ impl Session {
             let mut reader = Reader::new(frame);
             let request = self.match_request(&mut reader)?;
             if let Err(error) = self.handle_answer(now, &request, &mut reader) {
-                // The response is unusable, so the request stays unanswered and its batches in
-                // doubt.
+                // The response is unusable, so the request stays unanswered and the outcome of its
+                // batches is unknown.
                 self.unanswered.push_front(request);
                 return Err(error);
             }
@@ -484,7 +495,8 @@ impl Session {
         Ok(())
     }
 
-    /// Removes and returns the request for a response, which must be the oldest one and fully sent.
+    /// Reads a response's correlation ID, and removes and returns the matching request. That must
+    /// be the oldest unanswered request, and fully sent.
     fn match_request(&mut self, reader: &mut Reader<'_>) -> Result<Request, SessionError> {
         let received =
             header::decode_correlation_id(reader).map_err(|_| SessionError::NoCorrelationId)?;

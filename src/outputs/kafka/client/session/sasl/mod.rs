@@ -2,8 +2,8 @@
 //! command.
 //!
 //! Each connection authenticates once. If the broker limits the session's lifetime (KIP-368),
-//! `Event::Expiring` makes the driver replace the connection in time, so requests never
-//! interleave with a re-authentication.
+//! `Event::Expiring` makes the sender replace the connection in time, so requests never interleave
+//! with a re-authentication.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(crate) struct Authentication {
     pub renew_percent: u32,
 }
 
-/// An authentication in progress, and the versions to use after it.
+/// A SASL authentication in progress, and the API versions to use once it succeeds.
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) versions: Versions,
