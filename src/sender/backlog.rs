@@ -27,13 +27,14 @@ use crate::spool::{
 use crate::stats::Counters;
 use crate::stats::refusal_reports::Fate;
 
-/// With `fresh_first`, unread records become backlog after one to two of these intervals.
+/// With `spool.order=fresh_first`, an unread record stops counting as recent after one to two of
+/// these intervals.
 const FRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a spool that cannot be indexed, for lack of descriptors, holds back newer ones.
+/// How long newer spools wait for a spool that cannot be indexed for lack of file descriptors.
 const INDEXING_WAIT_MAX: Duration = Duration::from_secs(5);
-/// How many parked spools are recalled together, and how long a spool stays open after its last
-/// use.
+/// The maximum number of parked (temporarily closed) spools that one read asks to reopen.
 const RECALLED_MAX: usize = 4;
+/// How long an adopted spool stays open after its last use before it may be parked.
 const PARK_AFTER: Duration = Duration::from_millis(100);
 
 /// Identifies a spool. Older spools have lower IDs.
@@ -52,15 +53,17 @@ pub(super) const ADOPTED: SpoolId = SpoolId { created_ms: 0, ..OWN };
 /// A record's position in the backlog: its spool and its record number.
 pub(super) type Position = (SpoolId, u64);
 
-/// A frame with records that are neither resolved nor claimed.
+/// A spool frame that is available to a router, because some of its records are neither resolved
+/// nor claimed for sending.
 #[derive(Clone, Debug)]
 pub(super) struct Offer {
     pub(super) entry: Entry,
     /// The frame's unresolved, unclaimed records.
     pub(super) selection: Selection,
-    /// With `fresh_first`: whether the frame is a recent one that overtakes the backlog, and
-    /// whether it is a backlog frame that is offered only because no recent one is waiting.
+    /// With `fresh_first`, whether this is a recent frame that overtakes older ones.
     is_fresh: bool,
+    /// With `fresh_first`, whether this is an old frame that exceeds the share for old frames, and
+    /// is offered only because no recent one is waiting.
     pub(super) is_out_of_turn: bool,
 }
 
@@ -68,14 +71,15 @@ pub(super) struct Offer {
 #[derive(Clone, Copy, Default)]
 struct Cursor {
     next: u64,
-    /// With `fresh_first`, the record at which recent frames are read while `next` is behind.
+    /// With `fresh_first`, the record number at which reading of recent frames continues, while
+    /// `next` is still among the older ones.
     fresh: u64,
 }
 
 enum State {
     Open(Box<SpoolHandle>),
-    /// Closed to stay within `adoption.slots_max`. Its queues keep their place in the order, and it
-    /// is *recalled* (adopted again) when a router needs them.
+    /// The spool is closed to stay within `adoption.slots_max`. Its queues keep their place in the
+    /// order, and it is *recalled* (adopted again) when a router needs them.
     Parked {
         queues: BTreeMap<QueueKey, QueueInfo>,
         totals: Box<Totals>,
@@ -86,15 +90,18 @@ enum State {
 struct Spool {
     state: State,
     instance: InstanceId,
-    /// The end of each claimed range, by its start.
+    /// The ranges of record numbers that a router has claimed, as a map from start to end.
     claims: BTreeMap<u64, u64>,
     cursors: BTreeMap<QueueKey, Cursor>,
-    /// Whether the batches that its previous owner may have sent were read from its send log.
+    /// Whether the batches that the spool's previous owner may have sent have been loaded from its
+    /// send log.
     is_restored: bool,
-    /// Whether it has lost records, so that its files must stay until the loss report is delivered.
+    /// Whether the spool has lost records. If so, its files must stay until the loss report is
+    /// delivered.
     has_losses: bool,
-    /// When it was last read, and when indexing last made progress.
+    /// When a router last read from the spool.
     used_at: Option<Moment>,
+    /// When indexing of the spool last made progress.
     indexed_at: Moment,
 }
 
@@ -138,13 +145,14 @@ impl Spool {
         self.cursors.get(key).copied().unwrap_or_default()
     }
 
-    /// Whether newer spools must wait, because older records of any queue may still be found.
+    /// Whether this spool is still being indexed. Newer spools must wait meanwhile, because this
+    /// one may hold older records of any queue.
     fn is_loading(&self, now: Moment) -> bool {
         matches!(&self.state, State::Open(source) if !source.reader.is_indexed())
             && now.since(self.indexed_at) < INDEXING_WAIT_MAX
     }
 
-    /// The parts of `ranges` that are not claimed.
+    /// Returns the parts of `ranges` that no router has claimed.
     fn unclaimed(&self, ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
         let mut free = Vec::with_capacity(ranges.len());
         for mut rest in ranges {
@@ -171,12 +179,13 @@ impl Spool {
 
 /// Alternates between recent frames and the backlog, for `spool.order=fresh_first`.
 struct FreshFirst {
-    /// The backlog's share of the frames in percent, and its credit in hundredths of a frame.
+    /// The percentage of sent frames that is reserved for old records.
     share: i64,
+    /// The credit of the old records, in hundredths of a frame. They go next while it is positive.
     owed: i64,
-    /// Our spool's record count at the start of the last two intervals, and when the last one
-    /// began.
+    /// The record count of this process's spool at the start of each of the last two intervals.
     marks: [u64; 2],
+    /// When the current interval began.
     marked_at: Moment,
 }
 
@@ -193,8 +202,9 @@ pub(super) struct Backlog {
     /// Batches of earlier runs that may have been sent, until the router takes them.
     pub(super) restored: Vec<(Selection, EntryId, SavedBatch)>,
     losses: Vec<Loss>,
-    /// Records of adopted spools that this process has delivered and dropped.
+    /// The number of records from adopted spools that this process has delivered.
     pub(super) adopted_delivered: u64,
+    /// The number of records from adopted spools that this process has dropped.
     pub(super) adopted_dropped: u64,
 }
 
@@ -240,7 +250,7 @@ impl Backlog {
         for id in self.open_spools() {
             let Some(spool) = self.spools.get_mut(&id) else { continue };
             let State::Open(source) = &mut spool.state else { continue };
-            // One recovered segment per turn, so that responses are read in between.
+            // Index one recovered segment per call, so that responses are read in between.
             if id == OWN || !has_more && !source.reader.is_indexed() {
                 has_more |= source.reader.index();
             }
@@ -273,7 +283,7 @@ impl Backlog {
         let instance = source.slot.instance();
         if let Some(parked) = self.spools.values_mut().find(|it| it.instance == instance) {
             let spool = Spool::new(source, self.now);
-            // Another process may have sent some of it meanwhile, and left saved batches.
+            // Another process may have sent some records meanwhile, and left saved batches.
             let cursors = std::mem::take(&mut parked.cursors);
             *parked = Spool { cursors, used_at: Some(self.now), ..spool };
             return;
@@ -297,14 +307,15 @@ impl Backlog {
         self.reader(spool).into_iter().for_each(|reader| reader.remove_batch(id, false));
     }
 
-    /// Whether the saved batches of every open spool have been restored.
+    /// Whether sending may start: no spool that is being indexed still has batches to load from its
+    /// send log.
     pub(super) fn is_restored(&self) -> bool {
         self.spools.values().all(|spool| spool.is_restored || !spool.is_loading(self.now))
     }
 
-    /// Parks an idle spool if an orphan is waiting to be adopted, and recalls parked spools if
-    /// there is room. Returns false if an orphan is waiting and no spool can be parked now or
-    /// later.
+    /// Rotates adopted spools through the `adoption.slots_max` that may be open. Parks (closes) an
+    /// idle spool if an orphan is waiting to be adopted, and reopens parked spools if there is
+    /// room. Returns false if an orphan is waiting and no spool can be parked now or later.
     pub(super) fn rotate(&mut self, mut compact: impl FnMut(&mut Reader)) -> bool {
         if !self.mailbox.parking().wants_slot {
             if self.mailbox.adoption_done() {
@@ -341,8 +352,9 @@ impl Backlog {
         true
     }
 
-    /// Recalls the oldest parked spools that hold a `wanted` queue. Returns whether one of them
-    /// will be open in a moment, which needs a free place or an open spool that can be parked.
+    /// Asks to reopen the oldest parked spools that hold a `wanted` queue. Returns whether one of
+    /// them will open soon, which requires room under `adoption.slots_max` or an open spool that
+    /// can be parked.
     pub(super) fn recall_queues(&mut self, wanted: impl Fn(&QueueKey) -> bool) -> bool {
         let is_wanted = |spool: &Spool| match &spool.state {
             State::Parked { queues, .. } => queues.keys().any(&wanted),
@@ -370,8 +382,8 @@ impl Backlog {
         }
     }
 
-    /// Removes and returns the fully resolved adopted spools. With `keeps_losses`, those with lost
-    /// records stay.
+    /// Removes and returns the adopted spools whose records are all resolved. If `keeps_losses` is
+    /// set, spools that have lost records are not removed.
     pub(super) fn take_drained(&mut self, keeps_losses: bool) -> Vec<SpoolHandle> {
         let is_drained = |_: &SpoolId, spool: &mut Spool| {
             let is_needed = !spool.claims.is_empty() || keeps_losses && spool.has_losses;
@@ -390,7 +402,7 @@ impl Backlog {
         }
     }
 
-    /// The spools that are open, oldest first.
+    /// Returns the IDs of the open spools, oldest first.
     pub(super) fn open_spools(&self) -> Vec<SpoolId> {
         let open = self.spools.iter().filter(|(_, it)| matches!(it.state, State::Open(_)));
         open.map(|(id, _)| *id).collect()
@@ -404,7 +416,7 @@ impl Backlog {
         Some(&mut self.source(spool)?.reader)
     }
 
-    /// Whether a spool is on the same file system as ours.
+    /// Whether `spool` is on the same file system as the spool of this process.
     pub(super) fn is_beside_own(&self, spool: SpoolId) -> bool {
         match [spool, OWN].map(|id| self.spools.get(&id).map(|it| &it.state)) {
             [Some(State::Open(other)), Some(State::Open(own))] => other.slot.lies_beside(&own.slot),
@@ -428,18 +440,20 @@ impl Backlog {
         })
     }
 
-    /// Each queue of each spool that has unresolved records.
+    /// Returns the queues that have unresolved records. A queue appears once for each spool that
+    /// holds some of them.
     pub(super) fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
         self.spools.values().flat_map(Spool::queues)
     }
 
-    /// The spool bytes of a queue's unresolved frames, if it has any.
+    /// Returns the bytes that a queue's unresolved frames occupy in all spools, or `None` if the
+    /// queue is empty.
     pub(super) fn queued_bytes(&self, key: &QueueKey) -> Option<usize> {
         let queues = self.spools.values().filter_map(|spool| spool.queue(key));
         queues.map(|queue| queue.bytes as usize).reduce(usize::saturating_add)
     }
 
-    /// The queues that have unresolved records in any spool.
+    /// Returns the keys of the queues that have unresolved records in any spool.
     pub(super) fn keys(&self) -> BTreeSet<QueueKey> {
         self.queues().map(|(key, _)| key.clone()).collect_tree()
     }
@@ -447,7 +461,8 @@ impl Backlog {
 
 /// Pulling records.
 impl Backlog {
-    /// Returns the next frame of a queue, if one can be read now.
+    /// Returns the next spool frame of a queue without advancing its cursor, or `None` if no frame
+    /// can be read now.
     pub(super) fn peek(&mut self, key: &QueueKey) -> Option<Offer> {
         let oldest = self.peek_oldest(key);
         let Some(FreshFirst { owed, marks: [stale, recent], .. }) = self.fresh_first else {
@@ -489,7 +504,7 @@ impl Backlog {
         None
     }
 
-    /// The frame that follows `previous` in its spool.
+    /// Returns the next frame with unclaimed records after `previous`, in the same spool and queue.
     pub(super) fn peek_after(&mut self, previous: &Offer) -> Option<Offer> {
         let Selection { spool, queue, .. } = &previous.selection;
         let Offer { entry, selection, .. } =
@@ -497,8 +512,9 @@ impl Backlog {
         Some(Offer { entry, selection, ..*previous })
     }
 
-    /// Returns the first unclaimed frame at or after a position, but before the queue's cursor.
-    /// Partitions that have fallen behind catch up with this.
+    /// Returns the first frame with unclaimed records from the given position on, among the frames
+    /// that the queue's cursor has already passed. Kafka partitions whose records were skipped use
+    /// this to catch up.
     pub(super) fn peek_passed(
         &mut self,
         key: &QueueKey,
@@ -519,15 +535,15 @@ impl Backlog {
         Ok(None)
     }
 
-    /// The newest frame of a queue, if it is unclaimed.
+    /// Returns the newest spool frame of a queue, if it has unclaimed records.
     pub(super) fn peek_newest(&mut self, key: &QueueKey) -> Option<Offer> {
         let newest = |(id, spool): (&SpoolId, &Spool)| Some((*id, spool.queue(key)?.newest));
         let (id, entry) = self.spools.iter().rev().find_map(newest)?;
         self.offer(id, key, entry.first_record).ok()?
     }
 
-    /// Returns the first frame from `record` on that has unclaimed records. If the spool is parked,
-    /// recalls it and returns `Unavailable`.
+    /// Returns a queue's first frame from `record` on that has unclaimed records. If the spool is
+    /// parked (temporarily closed), asks to reopen it and returns `Unavailable`.
     pub(super) fn offer(
         &mut self,
         id: SpoolId,
@@ -577,7 +593,7 @@ impl Backlog {
         Some(self.spools.get_mut(&spool)?.cursors.entry(key.clone()).or_default())
     }
 
-    /// Offers every unclaimed record of a queue again.
+    /// Resets a queue's cursors, so that all its unclaimed records are offered again.
     pub(super) fn rewind(&mut self, key: &QueueKey) {
         for spool in self.spools.values_mut() {
             spool.cursors.remove(key);
@@ -590,15 +606,16 @@ impl Backlog {
         }
     }
 
-    /// Gives up a claim without rewinding the cursor. The caller must fetch the records again with
-    /// [`Backlog::peek_passed`].
+    /// Releases the claim on `selection` without rewinding the queue's cursor. The caller must
+    /// fetch the records again with [`Backlog::peek_passed`].
     pub(super) fn unclaim(&mut self, selection: &Selection) {
         if let Some(spool) = self.spools.get_mut(&selection.spool) {
             selection.ranges.iter().for_each(|records| spool.unclaim(records));
         }
     }
 
-    /// Gives up a claim, and offers the records again.
+    /// Releases the claim on `selection`, and rewinds the queue's cursor so that the records are
+    /// offered again.
     pub(super) fn release(&mut self, selection: &Selection) {
         self.unclaim(selection);
         if let Some(cursor) = self.cursor_mut(selection.spool, &selection.queue) {
@@ -659,8 +676,8 @@ impl Backlog {
         }
     }
 
-    /// Drops the unclaimed records of a queue among `records` for lack of space. Returns the bytes
-    /// of their frames.
+    /// Drops a queue's unclaimed records within `records` to free space. Returns the total size in
+    /// bytes of the affected spool frames.
     pub(super) fn evict(&mut self, id: SpoolId, key: &QueueKey, mut records: Range<u64>) -> u64 {
         let mut bytes = 0;
         while let Ok(Some(Offer { entry, selection, .. })) = self.offer(id, key, records.start)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-/// The bounds of the delay.
+/// The bounds of a backoff delay.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     /// The upper bound of the first delay.
@@ -22,18 +22,19 @@ impl Limits {
         self.shortest.saturating_mul(factor).min(self.longest)
     }
 
-    /// Returns a delay between half the bound and the bound, for cases where an immediate retry
-    /// would fail.
+    /// Returns a random delay between half of `ceiling(failures)` and all of it. Use this where an
+    /// immediate retry would fail.
     pub(super) fn half_jitter(self, failures: u32, random: &mut Rng) -> Duration {
         self.ceiling(failures).mul_f64(0.5 + random.f64() / 2.0)
     }
 }
 
-/// Java's `retry.backoff.ms` and `retry.backoff.max.ms`.
+/// The backoff between retries of a request. The values are the defaults of `retry.backoff.ms` and
+/// `retry.backoff.max.ms` in Kafka's Java producer.
 pub(super) const RETRY: Limits =
     Limits { shortest: Duration::from_millis(100), longest: Duration::from_secs(1) };
 
-/// Counts consecutive failures.
+/// The state of an exponential backoff: the number of consecutive failures.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Backoff {
     failures: u32,
@@ -47,7 +48,8 @@ impl Backoff {
         ceiling
     }
 
-    /// The next delay with full jitter, which spreads the reconnections of many clients evenly.
+    /// Returns a random delay between zero and the next upper bound. This "full jitter" spreads the
+    /// reconnects of many clients evenly.
     pub(super) fn next_delay(&mut self, limits: Limits, random: &mut Rng) -> Duration {
         self.next_ceiling(limits).mul_f64(random.f64())
     }

@@ -1,10 +1,11 @@
 //! The router for destinations where any server takes any batch.
 //!
-//! A batch is one frame. It is in exactly one place: ready in its queue, backing off, or in flight.
-//! A queue that is paused on every server is not pulled from, except for probes.
+//! Each batch holds the records of one spool frame. It is in exactly one place: ready in its queue,
+//! backing off, or in flight. While a queue is paused on every server, the router reads from it
+//! only to send *probes*, single batches that test whether a server accepts the queue again.
 //!
-//! Receivers share one sequence. They ignore gaps in it and only detect repeats, so a retry keeps
-//! its numbers whichever receiver gets it.
+//! All logdrive receivers share one series of sequence numbers. They ignore gaps in it and only
+//! detect repeats, so a retry keeps its numbers whichever receiver gets it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -27,27 +28,29 @@ use crate::sender::router;
 use crate::spool::{DropReason, Entry, QueueKey, Resolution, SendState, SplitProgress};
 use crate::stats::blocked::BlockedQueue;
 
-/// The only partition of a receiver.
+/// The partition index of every batch, since a receiver has only one partition.
 const PARTITION: i32 = 0;
-/// The most batches that may be backing off, and the most that a paused queue pulls for probes.
+/// The number of batches in backoff at which the router stops reading from the backlog.
 const DELAYED_MAX: usize = 1 << 14;
+/// The number of ready batches at which a paused queue stops reading newer ones for probes.
 const PROBED_MAX: usize = 1024;
 /// With `spool.order=strict`, how far in event time a request may be ahead of an unacknowledged
 /// one. Loki refuses records that are more than an hour behind the newest of their stream.
 const REORDER_MS_MAX: i64 = 10 * 60 * 1000;
-/// Newer batches may overtake one that has failed this often while its queue was not paused.
+/// The number of failures after which a batch no longer holds back newer ones. Failures while its
+/// queue is paused do not count.
 const HOLDING_FAILURES_MAX: u32 = 4;
 
-/// A claimed batch and the history of its attempts.
+/// A batch that the router has claimed from the backlog, and the history of its attempts.
 struct PendingBatch {
     batch: Batch,
-    /// Its position when it was pulled. Batches are sent in this order.
+    /// The batch's original position in the backlog. Batches are sent in this order.
     position: Position,
     entry: Entry,
     history: RetryHistory,
     is_divisible: Option<bool>,
     sequence: Option<Sequence>,
-    /// Failures that count towards [`HOLDING_FAILURES_MAX`].
+    /// The number of failures that count towards [`HOLDING_FAILURES_MAX`].
     own_failures: u32,
 }
 
@@ -79,15 +82,15 @@ struct InFlight {
 #[derive(Default)]
 struct Queue {
     ready: BTreeMap<Position, PendingBatch>,
-    /// The number of its batches that are in flight or backing off.
+    /// The number of this queue's batches that are in flight or backing off.
     outstanding: usize,
     /// The first timestamp and the lane of each unacknowledged batch. Newer batches may be at most
     /// [`REORDER_MS_MAX`] ahead of these.
     holding: BTreeMap<Position, (i64, Option<LaneId>)>,
     /// When the queue began to fail, and the latest error.
     failure: Option<(Moment, String)>,
-    /// Set after a pause. The queue then has the oldest records and would starve the others, so it
-    /// gets only every second turn.
+    /// Whether the queue is catching up after a pause. It then has the oldest records and would
+    /// starve the other queues, so it sends at most every second batch while they have work.
     is_catching_up: bool,
 }
 
@@ -97,16 +100,16 @@ struct ReadSummary {
     /// The number of batches that were in flight, which share the status of their request.
     batches: usize,
     is_overloaded: bool,
-    /// Whether the server as a whole is failing, and a queue is paused on it.
+    /// Whether the server as a whole is failing, which has paused a queue on it.
     is_failing: bool,
 }
 
-/// Which batches have to wait because no lane accepts this one.
+/// Which other batches must wait after no lane has accepted a batch.
 #[derive(PartialEq, Eq)]
 enum NoRoom {
-    /// Only this queue is affected.
+    /// Only the batches of the same queue must wait.
     Queue,
-    /// Every lane is full.
+    /// All batches must wait, because every lane is full.
     All,
 }
 
@@ -116,12 +119,13 @@ pub(super) struct BalancedRouter {
     delayed: BTreeMap<(Moment, Position), PendingBatch>,
     in_flight: HashMap<u64, InFlight>,
     breakers: Breakers,
-    /// The probes that are due in this dispatch.
+    /// The probes of paused queues that are due in the current dispatch.
     probes: Vec<Probe>,
     read_summary: Option<ReadSummary>,
     pub(super) producer: ProducerIdManager,
     next_sequence: Option<Sequence>,
-    /// Whether [`REORDER_MS_MAX`] applies. Daily indices have no time window.
+    /// Whether [`REORDER_MS_MAX`] applies. It does not for daily indices, which accept records of
+    /// any age.
     limits_reordering: bool,
     /// Whether the last batch came from a queue that is catching up.
     was_catching_up: bool,
@@ -209,7 +213,7 @@ impl BalancedRouter {
         }
     }
 
-    /// The rank and position of a queue's next batch, and its frame if it is not pulled yet.
+    /// Returns the next batch of a queue as a `Head`, or `None` if the queue has nothing to send.
     fn head(&mut self, cx: &mut Context, key: &QueueKey) -> Option<Head> {
         let has_room = self.delayed.len() < DELAYED_MAX;
         let queue = self.queue(key);
@@ -233,7 +237,8 @@ impl BalancedRouter {
         })
     }
 
-    /// Claims an offered frame, or else takes the queue's oldest ready batch.
+    /// Claims the records of `offer` as a new batch. Without an offer, takes the queue's oldest
+    /// ready batch.
     fn take(
         &mut self,
         cx: &mut Context,
@@ -245,7 +250,7 @@ impl BalancedRouter {
         Some(PendingBatch::new(Batch::new(offer.selection.clone()), offer.entry))
     }
 
-    /// Returns an unsent batch to its queue, or to the backlog if it was just pulled (`is_new`).
+    /// Returns an unsent batch to its queue, or to the backlog if it was just claimed (`is_new`).
     fn put_back(&mut self, cx: &mut Context, pending: PendingBatch, is_new: bool) {
         match is_new {
             true => cx.backlog.unclaim(&pending.batch.selection),
@@ -281,7 +286,7 @@ impl BalancedRouter {
         }
     }
 
-    /// Sends one batch for each due probe of a queue that is paused everywhere.
+    /// Sends one batch for each due probe whose queue is paused on all connected servers.
     fn send_probes(&mut self, cx: &mut Context) {
         for probe in std::mem::take(&mut self.probes) {
             let is_idle = |it: LaneView| {
@@ -305,7 +310,8 @@ impl BalancedRouter {
         }
     }
 
-    /// Chooses the batch for a probe. Also returns whether it was just pulled from the backlog.
+    /// Chooses the batch with which to probe a paused queue. The flag in the result is true if the
+    /// batch was just claimed from the backlog.
     fn choose_probe(
         &mut self,
         cx: &mut Context,
@@ -333,7 +339,7 @@ impl BalancedRouter {
         Some((self.take(cx, &probe.queue, offer.as_ref())?, offer.is_some()))
     }
 
-    /// Sends a batch if a lane accepts it, and otherwise returns it.
+    /// Sends a batch if a lane has room for it. Otherwise returns the batch in the error.
     fn send(
         &mut self,
         cx: &mut Context,
@@ -414,7 +420,8 @@ impl BalancedRouter {
         }
     }
 
-    /// Updates whether a batch holds back newer ones.
+    /// Updates the batch's entry in `Queue::holding`, which limits how far newer batches may get
+    /// ahead of it.
     fn hold(&mut self, pending: &PendingBatch, lane: Option<LaneId>) {
         let holds = self.limits_reordering
             && pending.own_failures < HOLDING_FAILURES_MAX
@@ -426,8 +433,9 @@ impl BalancedRouter {
         };
     }
 
-    /// Builds the payload of the next attempt, and returns whether to flatten its records. Drops
-    /// the batch if it is unreadable.
+    /// Builds the payload of a batch's next attempt. The flag in the result is true if the records'
+    /// attributes must be flattened into one string field. Returns `None` if the spool is
+    /// unavailable, or if the batch is unreadable and was therefore dropped.
     fn build(
         &mut self,
         cx: &mut Context,
@@ -461,9 +469,11 @@ impl BalancedRouter {
         }
     }
 
-    /// Assigns a batch its sequence number, or reuses the one that an earlier process saved. For a
-    /// whole frame, the number is saved in the frame's send state (I4). Duplicates of a partial
-    /// frame are recognized by their record identity instead.
+    /// Assigns a batch its sequence number, or reuses the one that an earlier process saved.
+    ///
+    /// If the batch is a whole spool frame, the number is saved in the frame's send state, so that
+    /// a retry after a crash uses the same number (invariant I4). Duplicates of a partial frame are
+    /// recognized by their record identity instead.
     fn number_batch(&mut self, cx: &mut Context, pending: &mut PendingBatch, payload: &Payload) {
         let frame = if let Payload::Stored(frame) = payload { Some(frame) } else { None };
         let is_numbered = cx.settings.target.scheme.is_numbered;
@@ -513,7 +523,8 @@ impl BalancedRouter {
     }
 }
 
-/// Whether a queue's head is out of turn, its position, and its frame if it is not pulled yet.
+/// The next batch of a queue: its `Offer::is_out_of_turn` flag, which lowers its priority, its
+/// position, and its spool frame if the batch is still in the backlog.
 type Head = (bool, Position, Option<backlog::Offer>);
 
 /// Whether a send state was saved for a whole frame and a logdrive receiver, rather than for Kafka.
@@ -670,8 +681,8 @@ impl BalancedRouter {
         self.requeue(cx, pending, outcome.pause);
     }
 
-    /// Applies the verdict on a numbered batch. The circuit breakers' `pause` overrides the
-    /// verdict's.
+    /// Applies the retry policy's verdict on a batch with sequence numbers. A retry waits for
+    /// `pause`, which comes from the circuit breakers, instead of the pause in the verdict.
     fn apply_verdict(
         &mut self,
         cx: &mut Context,
@@ -732,7 +743,7 @@ impl BalancedRouter {
         self.requeue(cx, pending, pause);
     }
 
-    /// The queues that are paused.
+    /// Returns the paused queues, each with the cause and duration of its failure.
     pub(super) fn blocked(&self, cx: &Context) -> Vec<BlockedQueue> {
         let failing = self.queues.iter().filter_map(|(key, it)| Some((key, it.failure.as_ref()?)));
         let describe = |(key, (since, cause)): (&QueueKey, &(Moment, String))| BlockedQueue {

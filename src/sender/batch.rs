@@ -7,12 +7,12 @@ use crate::sender::backlog::{Position, SpoolId};
 use crate::sender::backoff::Backoff;
 use crate::spool::QueueKey;
 
-/// Records of one queue in one spool.
+/// A set of records from one queue of one spool, identified by their record numbers.
 #[derive(Clone, Debug)]
 pub(crate) struct Selection {
     pub(super) spool: SpoolId,
     pub(super) queue: QueueKey,
-    /// In ascending order. No range is empty or spans two frames.
+    /// The record numbers, in ascending order. No range is empty or spans two spool frames.
     pub(super) ranges: Vec<Range<u64>>,
 }
 
@@ -21,12 +21,12 @@ impl Selection {
         self.ranges.iter().map(|range| range.end - range.start).sum::<u64>() as u32
     }
 
-    /// The record numbers.
+    /// Returns the record numbers in ascending order.
     pub(super) fn records(&self) -> impl Iterator<Item = u64> {
         self.ranges.iter().cloned().flatten()
     }
 
-    /// The position of the first record.
+    /// Returns the backlog position of the first record.
     pub(super) fn position(&self) -> Position {
         (self.spool, self.ranges.first().map_or(0, |range| range.start))
     }
@@ -75,7 +75,7 @@ impl Selection {
 /// How a batch is re-encoded after the destination has refused its stored codec or timestamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Encoding {
-    /// `None` keeps the codec of the frames.
+    /// The codec to use. `None` selects the codec with which the records are stored in the spool.
     pub(super) codec: Option<Codec>,
     pub(super) times: Times,
 }
@@ -107,25 +107,26 @@ impl Encoding {
 pub(super) struct Sent {
     pub(super) bytes: usize,
     pub(super) codec: Option<Codec>,
-    /// The first and the latest timestamp.
+    /// The timestamp of the first record, in milliseconds since 1970.
     pub(super) first_ms: i64,
+    /// The highest timestamp of any record, in milliseconds since 1970.
     pub(super) max_ms: i64,
 }
 
-/// Records that are sent together. They stay claimed in the backlog until they are settled or
-/// released.
+/// Records that are sent together. They stay claimed in the backlog until their final outcome is
+/// stored or the router releases them.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) selection: Selection,
     pub(super) encoding: Encoding,
     pub(super) attempts: u32,
-    /// Attempts that ended without a response.
+    /// The number of attempts whose connection closed without a response.
     pub(super) losses: u32,
     pub(super) sent: Sent,
     pub(super) retry: RetryState,
 }
 
-/// The retry policy's state for a numbered batch.
+/// The retry policy's state for a batch with sequence numbers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RetryState {
     pub(super) backoff: Backoff,

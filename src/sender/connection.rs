@@ -1,8 +1,8 @@
 //! One connection: its socket, its protocol session and its write queue.
 //!
-//! It moves bytes between socket and session, and leaves outcomes to the router. A whole frame goes
-//! from the spool's mapping to the kernel without a copy, or through a bounded buffer with TLS. Its
-//! [`Payload`] keeps the mapping alive until the write completes.
+//! A connection moves bytes between socket and session, and leaves outcomes to the router. A whole
+//! spool frame goes from the spool's mapping to the kernel without a copy, or through a bounded
+//! buffer with TLS. Its [`Payload`] keeps the mapping alive until the write completes.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -20,7 +20,7 @@ use crate::sender::payload::Payload;
 use crate::sender::runtime::Stream;
 use crate::transport::tls::TlsError;
 
-/// The most buffers per `sendmsg` call (Linux's `UIO_MAXIOV`).
+/// The maximum number of buffers per `sendmsg` call (Linux's `UIO_MAXIOV`).
 const PIECES_MAX: usize = 1024;
 
 /// No further batch is encoded while this many encoded bytes are waiting to be written.
@@ -33,7 +33,7 @@ pub(crate) enum ConnectionError {
     Socket(#[from] io::Error),
     #[error("the peer closed the connection")]
     Closed,
-    /// This does not count as a failure of the server.
+    /// The peer closed an idle connection, which does not count as a failure of the server.
     #[error("the peer closed the idle connection")]
     ClosedIdle,
     #[error(transparent)]
@@ -85,7 +85,7 @@ enum WriteState {
 /// longer accepts connections. The check is therefore a second connection.
 enum CloseCheck {
     None,
-    /// The server has closed the connection, and the pool must start the second one.
+    /// The server has closed the connection, and the pool must open a second connection to it.
     Wanted,
     Connecting(Box<dyn Stream>),
     /// The second connection has succeeded or failed.
@@ -117,9 +117,9 @@ pub(crate) struct Connection {
     pub target: Target,
     /// The host name and port of the server, which may be behind a proxy.
     pub server: (String, u16),
-    /// The generation of the credentials that it was opened with.
+    /// The generation of the credentials with which the connection was opened.
     pub generation: u32,
-    /// Whether it has been reported to the load balancer as ready for batches.
+    /// Whether the connection has been reported to the load balancer as ready for batches.
     pub is_open: bool,
     stream: Box<dyn Stream>,
     session: Option<Box<dyn Session>>,
@@ -128,7 +128,7 @@ pub(crate) struct Connection {
     outgoing: VecDeque<Outgoing>,
     /// The job that is encoding the body of the last request in `outgoing`.
     encoding: Option<JobHandle>,
-    /// Stored bytes of the batches that the kernel has not accepted yet.
+    /// The size of the batches that are not fully written to the socket, before any re-encoding.
     unwritten_bytes: usize,
     write_state: WriteState,
     close_check: CloseCheck,
@@ -165,7 +165,7 @@ impl Connection {
         self.stream.close();
     }
 
-    /// Returns its streams, so that the caller can deregister them.
+    /// Returns the connection's streams, so that the caller can deregister them from the poller.
     pub(crate) fn into_streams(self) -> impl Iterator<Item = Box<dyn Stream>> {
         let close_check = match self.close_check {
             CloseCheck::Connecting(stream) | CloseCheck::Finished(stream) => Some(stream),
@@ -197,7 +197,8 @@ impl Connection {
         self.is_ready() && !self.is_muted()
     }
 
-    /// Returns whether it has room for this batch, given a limit on its unwritten bytes.
+    /// Returns whether the connection has room for the offered batch, given a limit on the bytes
+    /// that wait to be written.
     pub(super) fn room(&self, offer: &Offer<'_>, unwritten_bytes_max: usize) -> Room {
         let fits =
             self.unwritten_bytes == 0 || self.unwritten_bytes + offer.bytes <= unwritten_bytes_max;
@@ -205,7 +206,7 @@ impl Connection {
         session.map_or(Room::Full, |session| session.room(offer))
     }
 
-    /// Passes a batch to the session. Returns false if the session has ended.
+    /// Passes a batch to the session. Returns false if the session is closed and refuses it.
     pub(super) fn send(
         &mut self,
         now: Moment,
@@ -218,7 +219,8 @@ impl Connection {
         is_taken
     }
 
-    /// Stored bytes of the batches that the kernel has not accepted yet.
+    /// Returns the size of the batches that are not fully written to the socket, before any
+    /// re-encoding.
     pub(super) fn unwritten_bytes(&self) -> usize {
         self.unwritten_bytes
     }
@@ -232,8 +234,8 @@ impl Connection {
         self.stream.connected()
     }
 
-    /// Tells the session that no more batches follow. Returns true if it then has something to
-    /// write.
+    /// Tells the session that no more batches follow. Returns true if the session then has final
+    /// data to write, after which the write half is shut down.
     pub(crate) fn finish(&mut self, now: Moment) -> bool {
         let ends = self.write_state == WriteState::Open
             && self.session.as_mut().is_some_and(|session| session.finish(now));
@@ -253,7 +255,8 @@ impl Connection {
         self.close_check = CloseCheck::Connecting(stream);
     }
 
-    /// Whether the second stream is connecting. Every event must then go to [`Connection::read`].
+    /// Whether the second connection of a `CloseCheck` is being established. Every socket event
+    /// must then go to [`Connection::read`].
     pub(crate) fn is_checking_close(&self) -> bool {
         matches!(self.close_check, CloseCheck::Connecting(_))
     }
@@ -362,7 +365,8 @@ impl Connection {
         Some(event)
     }
 
-    /// Takes the result of a finished job. Returns whether a job is still running.
+    /// Collects the request body from the encoding job, if that has finished. Returns whether the
+    /// job is still running.
     fn awaits_body(&mut self) -> bool {
         if let Some(encoded) = self.encoding.as_ref().and_then(JobHandle::poll)
             && let (Some(session), Some(last)) = (&mut self.session, self.outgoing.back_mut())

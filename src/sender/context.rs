@@ -23,10 +23,10 @@ use crate::spool::{DropReason, Resolution};
 /// The lowest link speed for which an acknowledgement deadline is extended.
 const BYTES_PER_SECOND_MIN: usize = 2_000;
 
-/// Which process splits a rejected batch of our own spool to find its invalid records.
+/// Which process searches a rejected batch of the local spool for its invalid records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RejectionMode {
-    /// This process splits it and delivers the valid records.
+    /// This process splits the batch and delivers the valid records.
     Divided,
     /// This process is a relay, and returns the rejection to the producer of the batch.
     Returned,
@@ -35,17 +35,17 @@ pub(crate) enum RejectionMode {
 /// The final outcome of records, for the event loop to store and report.
 pub(super) struct Settlement {
     pub(super) selection: Selection,
-    /// Their entry in the send log.
+    /// The send log entry of the records' batch, if the batch was saved there.
     pub(super) entry: Option<EntryId>,
     pub(super) resolution: Resolution,
-    /// Set if the server has rejected them.
+    /// The details of the rejection, if the server has rejected the records.
     pub(super) rejection: Option<Rejection>,
 }
 
 /// The details of a rejection, for its dead letters.
 pub(super) struct Rejection {
     pub(super) partition: i32,
-    /// The server's reason for each record. Empty if it has not named the records.
+    /// The server's reason for each record. Empty if the server did not identify the records.
     pub(super) reasons: Vec<String>,
     /// Whether the records are proven invalid. If not, they are dropped only if their dead letters
     /// can be written.
@@ -60,14 +60,15 @@ pub(super) struct Context {
     pub(super) payloads: PayloadBuilder,
     pub(super) topic_metadata: Arc<TopicMetadata>,
     pub(super) rejection_mode: RejectionMode,
-    /// Outcomes and the latest error of each topic, until the event loop takes them.
+    /// The final outcomes that the event loop has not stored yet.
     pub(super) settlements: Vec<Settlement>,
+    /// The latest error of each topic, until the event loop emits it as an event.
     pub(super) errors: BTreeMap<String, ServerError>,
     /// A description of the change, if the URL now leads to a different cluster.
     pub(super) cluster_change: Option<String>,
     /// When the oldest of the learned batch size limits was learned.
     pub(super) limited_at: Option<Moment>,
-    /// When the router must run again without an event.
+    /// When the router must run again, even if no socket event occurs.
     pub(super) wake_at: Option<Moment>,
     /// The token of the latest attempt. Tokens are unique, so a response matches only one attempt.
     pub(super) last_token: u64,
@@ -88,13 +89,15 @@ impl Context {
         at <= self.now
     }
 
-    /// Allocates the token of the next attempt. `bytes` is an estimate of its size.
+    /// Allocates a token for the next send attempt, and returns the description with which the load
+    /// balancer reserves a lane. `bytes` is the estimated size of the batch.
     pub(super) fn reservation(&mut self, bytes: usize) -> load_balancer::Batch {
         self.last_token += 1;
         load_balancer::Batch { token: self.last_token, bytes: bytes as u32, records: 0 }
     }
 
-    /// Whether a rejected batch goes back to its producer as a whole.
+    /// Whether a rejection of these records is passed back to their producer, as a relay does,
+    /// instead of being narrowed down to the invalid records.
     pub(super) fn is_returned(&self, selection: &Selection) -> bool {
         self.rejection_mode == RejectionMode::Returned && selection.spool == OWN
     }
@@ -103,7 +106,7 @@ impl Context {
         !self.is_returned(selection) && self.payloads.is_divisible(&mut self.backlog, selection)
     }
 
-    /// The largest batch that a topic is expected to accept.
+    /// Returns the size in bytes of the largest batch that `topic` is expected to accept.
     pub(super) fn bytes_max(&self, topic: &str) -> usize {
         self.topic_metadata.batch_bytes_max(topic).min(self.settings.batch.bytes_max as usize)
     }
@@ -123,7 +126,7 @@ impl Context {
         self.push(Settlement { selection, entry, resolution, rejection: None });
     }
 
-    /// Drops rejected records.
+    /// Queues rejected records for the event loop, which saves them as dead letters and drops them.
     pub(super) fn reject(
         &mut self,
         selection: Selection,
@@ -177,8 +180,8 @@ impl Context {
         self.pool.send(self.now, lane, batch, payload);
     }
 
-    /// Asks the retry policy about a numbered batch, and learns what the response says about the
-    /// destination's limits.
+    /// Returns the retry policy's verdict on the response to a batch with sequence numbers. Also
+    /// records any size limit, refused codec or throttling that the response reveals.
     pub(super) fn decide_retry(
         &mut self,
         lane: LaneId,

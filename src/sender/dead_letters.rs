@@ -15,7 +15,7 @@
 //!   the file still has its name afterwards, and is otherwise repeated in a new file.
 //!
 //! A crash after `keep` but before the spool stores the outcome can save a record twice. Readers
-//! detect the duplicate by its identity (I11).
+//! detect the duplicate by its instance ID and record number (invariant I11).
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -32,14 +32,16 @@ use crate::primitives::names;
 use crate::sender::payload::Payload;
 use crate::sys::file;
 
-/// The directory is next to the slots of an application.
+/// The name of the dead letter directory, which is next to an application's slot directories.
 pub(crate) const DEAD_LETTERS_DIR: &str = "dead-letters";
 /// The record header that holds the error's name and code, and the server's message.
 pub(crate) const REJECTED_HEADER: &[u8] = b"logdrive.rejected";
-/// The base offset of the segment that a client writes. Higher ones are claimed by a replay.
-/// Segment 0 is from a version that loses records if its open file is renamed.
+/// The base offset of the segment that a client writes. Segments with higher offsets have been
+/// claimed by a replay. Segment 0 is written by older versions, which lose records if their open
+/// file is renamed.
 pub(crate) const ACTIVE_SEGMENT: u64 = 1;
-/// A replay can interrupt a write by claiming the file, and again by removing its directory.
+/// The number of attempts to append dead letters. A replay can interrupt two of them: one by
+/// claiming the file, and one by removing its directory.
 const ATTEMPTS: usize = 3;
 /// How long a scan that found the quota exhausted stays valid.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(1);
@@ -56,7 +58,7 @@ pub(crate) enum KeepError {
     Io { path: PathBuf, source: io::Error },
 }
 
-/// The segment of one partition, and the offset of the next record in it.
+/// The open dead letter file of one partition, and the offset of the next record in it.
 #[derive(Debug)]
 struct Letters {
     segment: Segment,
@@ -67,8 +69,8 @@ struct Letters {
 #[derive(Debug)]
 struct FullScan {
     at: Moment,
-    /// If this file is gone, a replay has run. Checking that takes one system call instead of a
-    /// scan.
+    /// The largest file that the scan found. If it is gone, a replay has freed space. Checking that
+    /// takes one system call instead of another scan.
     largest_file: Option<PathBuf>,
 }
 
@@ -90,11 +92,12 @@ pub(crate) struct DeadLetters {
     open: HashMap<PathBuf, Letters>,
 }
 
-/// All open files are closed when their number reaches this limit.
+/// The maximum number of open dead letter files. All are closed when it is reached.
 const OPEN_MAX: usize = 16;
 
 impl DeadLetters {
-    /// `application_dir` is `<spool root>/<name>`. No file is accessed until the first dead letter.
+    /// Creates a writer below `application_dir`, which is `<spool root>/<name>`. No file is
+    /// accessed until the first dead letter.
     pub(crate) fn new(application_dir: &Path, bytes_max: u64) -> Self {
         let dir = application_dir.join(DEAD_LETTERS_DIR);
         Self { dir, bytes_max, used: None, full_scan: None, open: HashMap::new() }
@@ -202,7 +205,8 @@ impl Letters {
     }
 }
 
-/// The total size of the readable files three levels below `dir`, and the largest of them.
+/// Returns the total size of the readable files three levels below `dir`, and the path of the
+/// largest one.
 fn scan(dir: &Path) -> (u64, Option<PathBuf>) {
     let list = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
     let mut total = 0;

@@ -16,12 +16,14 @@ use crate::transport::Waker;
 
 type Slot = Mutex<Option<std::thread::Result<Encoded>>>;
 
-/// A handle to the result of a job. Dropping it cancels the job unless it has started.
+/// A handle to the result of an encoding job. Dropping the handle cancels the job, unless the job
+/// has already started.
 #[derive(Default)]
 pub(super) struct JobHandle(Arc<Slot>);
 
 impl JobHandle {
-    /// Returns the result if it is ready. A job's panic continues in the sender, which restarts.
+    /// Returns the job's result if it is ready. If the job has panicked, the panic resumes on the
+    /// sender thread, which then restarts its event loop.
     pub(super) fn poll(&self) -> Option<Encoded> {
         let result = self.0.lock().take()?;
         Some(result.unwrap_or_else(|panic| resume_unwind(panic)))

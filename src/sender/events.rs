@@ -15,13 +15,14 @@ use crate::stats::ReceiverStats;
 const ERROR_INTERVAL: Duration = Duration::from_secs(60);
 const ERRORS_MAX: usize = 5;
 
-/// An error response.
+/// An error that a server has returned, and the server's address.
 pub(crate) struct ServerError {
     pub(super) address: String,
     pub(super) reason: String,
 }
 
-/// Remembers what it has emitted, so that only changes produce events.
+/// Emits events to the application. It remembers what it has reported, so that only changes produce
+/// events.
 pub(crate) struct EventEmitter {
     notifier: Notifier,
     known: BTreeMap<String, ReceiverState>,

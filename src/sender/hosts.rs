@@ -18,20 +18,21 @@ use crate::transport::{Waker, discovery};
 /// The primary and standby hosts.
 #[derive(Default)]
 pub(crate) struct Hosts {
-    /// `None` if the URL lists the hosts itself, or if the discovery thread could not start.
+    /// The discovery thread. `None` if the URL lists the hosts itself, or if the thread could not
+    /// start.
     discovery: Option<discovery::Discovery>,
     /// The primary hosts, indexed by ID. `None` is an unused ID.
     known: Vec<Option<(String, u16)>>,
     starts_failed: u64,
-    /// In priority order.
+    /// The standby hosts, in priority order.
     standby: Vec<load_balancer::Endpoint>,
     /// How many standbys are in use.
     promoted: usize,
 }
 
 impl Hosts {
-    /// Starts with the URL's hosts if they are the servers. If they belong to a discovery service,
-    /// the list is empty until its first result.
+    /// Creates the host list from the URL. If the URL names a discovery service instead of the
+    /// servers, the list is empty until the first discovery result.
     pub(crate) fn new(settings: &Settings) -> Self {
         let are_receivers =
             matches!(settings.transport.discovery, Discovery::Hosts | Discovery::File);
@@ -46,8 +47,8 @@ impl Hosts {
         Self { known, standby: standby.collect(), ..Self::default() }
     }
 
-    /// Uses standbys up to the first one that is not failing, while all primaries are. Returns true
-    /// if that changes the endpoints.
+    /// Updates which standby hosts are in use. While all primaries are failing, these are the
+    /// standbys up to and including the first healthy one. Returns true if the endpoints changed.
     ///
     /// Failing hosts stay in the load balancer, which probes each with one batch. Failback
     /// therefore needs an acknowledgement, not just an open port.
@@ -138,7 +139,7 @@ impl Hosts {
     }
 }
 
-/// Above the index of any primary.
+/// The host index of the first standby, which is above the index of any primary.
 const FIRST_STANDBY: usize = 1 << 16;
 
 /// This bit distinguishes the endpoint IDs of hosts from those of brokers.

@@ -106,27 +106,28 @@ pub(crate) use runtime::SystemRuntime;
 const FAILURE_PAUSE: Duration = Duration::from_millis(250);
 /// The pause before an unavailable segment is read again.
 const READ_PAUSE: Duration = Duration::from_millis(100);
-/// The most dispatch-and-write passes between two polls of the sockets.
+/// The maximum number of dispatch-and-write passes between two polls of the sockets.
 const PASSES_MAX: u32 = 16;
-/// No further pass starts after this long, so that responses are read while a backlog is encoded.
+/// The time after which no further dispatch-and-write pass starts, so that responses are still read
+/// while a large backlog is being encoded.
 const PASSES_TIME_MAX: Duration = Duration::from_millis(5);
 /// How often caches and learned limits are expired.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
-/// A queue that has been blocked for this long does not count towards the lag.
+/// How long a queue must be blocked before its records are excluded from the delivery lag.
 const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 
 /// The arguments of [`Sender::new`].
 pub(crate) struct Parts {
     /// The spool of this process.
     pub own: SpoolHandle,
-    /// The rings of this process, and this destination's index in them. A relay has none.
+    /// The arena of this process, and this destination's index in it. `None` for a relay.
     pub arena: Option<(Arc<Arena>, usize)>,
     pub topic_metadata: Arc<TopicMetadata>,
     pub settings: Arc<Settings>,
     pub runtime: Box<dyn Runtime>,
     /// Wakes the sender.
     pub waker: Waker,
-    /// Differs between processes, so that their random choices do too.
+    /// The random seed. It differs between processes, so that they make different choices.
     pub seed: u64,
     /// TLS roots and client credentials.
     pub credentials: CredentialReloader,
@@ -137,12 +138,12 @@ pub(crate) struct Parts {
     pub counters: Arc<Counters>,
     pub notifier: Notifier,
     pub rejection_mode: RejectionMode,
-    /// Limit on the unacknowledged bytes of all lanes.
+    /// The limit on the unacknowledged bytes of all connections together.
     pub in_flight_bytes_total: u64,
 }
 
-/// The event loop. It alone resolves delivered and rejected records, writes dead letters and emits
-/// events.
+/// The sender's event loop. Only this type stores the outcomes of delivered and rejected records,
+/// writes dead letters and emits events.
 pub(crate) struct Sender {
     router: Router,
     cx: Context,
@@ -155,12 +156,14 @@ pub(crate) struct Sender {
     events: EventEmitter,
     /// Whether all orphaned spools that existed at startup have been handed to the sender.
     is_adoption_done: bool,
-    /// Where order matters, nothing is sent before the spools of earlier runs are known.
+    /// Whether sending is suspended until the spools of earlier runs are adopted. This is set only
+    /// for destinations that need records in order.
     awaits_adoption: bool,
     /// The user ID that owns the slot's files.
     user: u32,
-    /// When a failing disk is checked next, and when caches expire next.
+    /// When to next check whether a failing spool disk works again.
     repair_at: Moment,
+    /// When to next expire caches and learned limits.
     expire_at: Moment,
     seed: u64,
     is_running: bool,
@@ -222,8 +225,8 @@ impl Sender {
 
     /// Runs the event loop until the pipeline stops it.
     ///
-    /// Called again after a panic, it discards its connections and batches and recovers from the
-    /// spools, as another process would.
+    /// If this is called again after a panic, the sender discards its connections and batches and
+    /// recovers from the spools, as another process would.
     pub(crate) fn run(&mut self) {
         self.cx.now = self.cx.pool.now();
         if std::mem::replace(&mut self.is_running, true) {
@@ -246,7 +249,7 @@ impl Sender {
         self.report();
     }
 
-    /// Returns the spool of this process, after the thread has ended.
+    /// Returns the spool of this process. Called after the sender thread has exited.
     pub(crate) fn into_own(self) -> Option<SpoolHandle> {
         self.cx.backlog.into_own()
     }
@@ -286,8 +289,8 @@ impl Sender {
         Ok(())
     }
 
-    /// Dispatches and writes until nothing more happens, since readiness is edge-triggered. Returns
-    /// false if it has stopped early.
+    /// Dispatches batches and writes them until neither makes progress, as edge-triggered readiness
+    /// requires. Returns false if the limit on passes or time was reached first.
     fn send_all(&mut self) -> bool {
         for _ in 0..PASSES_MAX {
             if !self.awaits_adoption {
@@ -356,7 +359,8 @@ impl Sender {
         }
     }
 
-    /// Drops rejected records, after their dead letters are synced.
+    /// Saves rejected records as dead letters, and then drops them from the spool. If the dead
+    /// letters cannot be saved, records that are not proven invalid return to the backlog instead.
     fn reject(&mut self, selection: &Selection, resolution: Resolution, rejection: &Rejection) {
         let (mut runs, mut letters) = (Vec::new(), Vec::new());
         let mut reasons = &rejection.reasons[..];
@@ -409,8 +413,8 @@ impl Sender {
         }
     }
 
-    /// Publishes the statistics and then the flush watermark, so that a flush sees statistics that
-    /// include its records.
+    /// Publishes the statistics, and then tells pending flushes which batches are resolved. This
+    /// order ensures that a completed flush sees statistics that include its records.
     fn report(&mut self) {
         self.emit_events();
         if let Some((arena, destination)) = &self.arena {
@@ -514,8 +518,8 @@ impl Sender {
         }
     }
 
-    /// Evicts from adopted spools the bytes by which our spool exceeds the shared quota, unless
-    /// delivery is about to free them.
+    /// Evicts records from adopted spools to offset the bytes by which this process's spool exceeds
+    /// the shared quota. Does nothing if delivery is expected to free that space.
     fn repay_overdraft(&mut self) {
         let bytes = self.mailbox.take_overdraft_bytes();
         let is_stuck = |loads: &TopicLoads| !loads.is_online || loads.has_blocked();
@@ -528,8 +532,8 @@ impl Sender {
         }
     }
 
-    /// Removes adopted spools that are resolved. Those with losses stay until the reports are
-    /// delivered, because a spooled report may be evicted in turn.
+    /// Removes adopted spools whose records are all resolved. A spool that has lost records stays
+    /// until its loss reports are delivered, because a report can itself be evicted.
     fn remove_drained(&mut self) {
         let (resolved, _) = self.cx.backlog.own().reader.batch_watermarks();
         // A relay has no records of its own, and so reports nothing.

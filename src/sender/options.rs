@@ -4,11 +4,13 @@ use crate::config::Settings;
 use crate::outputs::session::Routing;
 use crate::sender::load_balancer;
 
-/// Batches in flight per lane. This bounds the bookkeeping; the working limit is in bytes.
+/// The maximum number of batches in flight per lane. It only bounds the bookkeeping, since the
+/// limit on bytes normally applies first.
 const IN_FLIGHT_BATCHES_MAX: usize = 4096;
 
-/// The default of `lane.bytes_in_flight_max`, and the factor by which that value may grow.
+/// The default of `lane.bytes_in_flight_max`.
 const DEFAULT_IN_FLIGHT_BYTES: u64 = 4 << 20;
+/// The factor by which the default limit on bytes in flight may grow with a long round trip.
 const DEFAULT_GROWTH_MAX: u64 = 4;
 
 /// A broker detects duplicates only among this many recent batches of a partition.

@@ -11,20 +11,20 @@ use crate::sender::backlog::{Backlog, SpoolId};
 use crate::sender::batch::{Encoding, Selection};
 use crate::spool::{Frame, MIXED_KEYS, Unavailable};
 
-/// The *window*: memory for decompressed frames whose keyed records wait for their partitions.
-/// Divided by the number of partitions, it gives the typical batch size. Retries use a cache of
-/// about the same size.
+/// The size of the *window*: the memory for decompressed spool frames whose keyed records wait for
+/// their Kafka partitions. This size divided by the number of partitions is the typical batch size.
+/// Retries use a separate cache of about the same size.
 pub(super) const WINDOW_BYTES_MAX: usize = 8 << 20;
 
-/// The bytes of a batch, kept until they are written.
+/// The bytes of a batch, which stay in memory until they are written to the connection.
 pub(crate) enum Payload {
-    /// A whole frame, in the spool's mapping.
+    /// A whole spool frame, borrowed from the spool's memory mapping without a copy.
     Stored(Frame),
     Built(MergedBatch),
 }
 
 impl Payload {
-    /// The header without producer fields.
+    /// Returns the Kafka batch header, without the producer ID, epoch and sequence number.
     pub(crate) fn header(&self) -> [u8; HEADER_BYTES] {
         match self {
             Self::Stored(frame) => frame.header(),
@@ -32,7 +32,7 @@ impl Payload {
         }
     }
 
-    /// The compressed records.
+    /// Returns the compressed records.
     pub(crate) fn body(&self) -> &[u8] {
         match self {
             Self::Stored(frame) => frame.body(),
@@ -40,7 +40,7 @@ impl Payload {
         }
     }
 
-    /// CRC-32C of the body, computed when it was sealed.
+    /// Returns the CRC-32C of the body, which was computed when the batch was built.
     pub(crate) fn body_crc(&self) -> u32 {
         match self {
             Self::Stored(frame) => frame.body_crc(),
@@ -55,7 +55,7 @@ impl Payload {
         }
     }
 
-    /// Bytes on the wire.
+    /// Returns the size of the header and body in bytes.
     pub(crate) fn bytes(&self) -> usize {
         HEADER_BYTES + self.body().len()
     }
@@ -64,9 +64,10 @@ impl Payload {
 /// Why a batch could not be built.
 #[derive(Debug)]
 pub(super) enum BuildError {
-    /// Try again later.
+    /// The spool cannot be read at present, so the caller should try again later.
     Unavailable,
-    /// The range with this index is unreadable, or cannot join the preceding ones.
+    /// The selection's range with this index is unreadable, or cannot be merged with the preceding
+    /// ranges.
     Range(usize),
 }
 
@@ -76,7 +77,8 @@ impl From<Unavailable> for BuildError {
     }
 }
 
-/// A decompressed frame. It counts towards the window until it is dropped.
+/// A decompressed spool frame. If it was unpacked for keyed records, its memory counts towards
+/// `WINDOW_BYTES_MAX` until it is dropped.
 pub(super) struct UnpackedFrame {
     pub(super) unpacked: Unpacked,
     spool: SpoolId,
@@ -85,7 +87,7 @@ pub(super) struct UnpackedFrame {
 }
 
 impl UnpackedFrame {
-    /// The indices of `records` within the frame.
+    /// Converts a range of record numbers to indices within this frame.
     pub(super) fn indices(&self, records: &Range<u64>) -> Range<u32> {
         (records.start - self.records.start) as u32..(records.end - self.records.start) as u32
     }
@@ -100,7 +102,7 @@ impl UnpackedFrame {
 impl Drop for UnpackedFrame {
     fn drop(&mut self) {
         if let Some((window, bytes)) = &self.charge {
-            // Relaxed: only the sender's thread uses it.
+            // Relaxed: only the sender thread uses the counter.
             window.fetch_sub(*bytes, Ordering::Relaxed);
         }
     }
@@ -110,8 +112,8 @@ impl Drop for UnpackedFrame {
 pub(super) struct PayloadBuilder {
     merger: Merger,
     window_bytes: Arc<AtomicUsize>,
-    /// Frames that were unpacked outside the window, and whether they have mixed keys. If so, the
-    /// retries of other partitions will need them too.
+    /// A cache of spool frames that were decompressed for retries and dead letters. The flag is set
+    /// if a frame has mixed keys, in which case the retries of other partitions need it too.
     recent: VecDeque<(Arc<UnpackedFrame>, bool)>,
     recent_bytes: usize,
     /// Codecs that the destination has refused.
@@ -119,14 +121,16 @@ pub(super) struct PayloadBuilder {
 }
 
 impl PayloadBuilder {
-    /// Memory of the frames from [`PayloadBuilder::unpack_for_window`] that are still in use.
+    /// Returns the memory in bytes of the frames from [`PayloadBuilder::unpack_for_window`] that
+    /// are still in use.
     pub(super) fn window_bytes(&self) -> usize {
-        // Relaxed: only the sender's thread uses it.
+        // Relaxed: only the sender thread uses the counter.
         self.window_bytes.load(Ordering::Relaxed)
     }
 
-    /// Decompresses a frame and charges it to the window, together with an estimate for its queue
-    /// entries of `piece_bytes` each. Returns `None` if it is corrupt.
+    /// Decompresses a spool frame and adds its memory to `window_bytes`, together with an estimate
+    /// for its partition queue entries of `piece_bytes` each. Returns `None` if the frame is
+    /// corrupt.
     pub(super) fn unpack_for_window(
         &self,
         spool: SpoolId,
@@ -137,7 +141,7 @@ impl PayloadBuilder {
         let pieces = (frame.record_count() as usize).min(1 + frame.body().len() / 256);
         let bytes =
             unpacked.unpacked.memory_bytes() + size_of::<UnpackedFrame>() + pieces * piece_bytes;
-        // Relaxed: only the sender's thread uses it.
+        // Relaxed: only the sender thread uses the counter.
         self.window_bytes.fetch_add(bytes, Ordering::Relaxed);
         unpacked.charge = Some((Arc::clone(&self.window_bytes), bytes));
         Some(Arc::new(unpacked))
@@ -156,8 +160,8 @@ impl PayloadBuilder {
             .unwrap_or(Codec::None)
     }
 
-    /// Builds a batch. The same arguments always give the same bytes. `unpacked[i]` is the frame of
-    /// range `i`, if the caller has already decompressed it.
+    /// Builds the payload for `selection`. The same arguments always give the same bytes.
+    /// `unpacked[i]` is the spool frame of range `i`, if the caller has already decompressed it.
     ///
     /// A whole frame is sent as it is stored, once its checksum is verified.
     pub(super) fn build(
@@ -196,7 +200,8 @@ impl PayloadBuilder {
         annotated.or_else(|_| self.build(backlog, selection, Encoding::default(), &[])).ok()
     }
 
-    /// Whether the records may be regrouped, which requires that their frames have an identity.
+    /// Whether the records may be split into other batches. That requires their spool frames to
+    /// carry a record identity, by which readers detect duplicates.
     pub(super) fn is_divisible(&mut self, backlog: &mut Backlog, selection: &Selection) -> bool {
         (0..selection.ranges.len()).all(|index| {
             self.load(backlog, selection, index).is_ok_and(|it| it.unpacked.has_identity())
@@ -262,8 +267,8 @@ impl PayloadBuilder {
     }
 }
 
-/// Returns `None` if the frame is corrupt. A rebuilt batch gets a new checksum, which must not hide
-/// corruption.
+/// Decompresses a spool frame, or returns `None` if it is corrupt. The checksum is verified here
+/// because a rebuilt batch gets a new one, which would hide the corruption.
 fn unpack(spool: SpoolId, frame: &Frame) -> Option<UnpackedFrame> {
     let unpacked = frame.is_intact().then(|| Unpacked::new(&frame.header(), frame.body()))?.ok()?;
     let is_complete = unpacked.record_count() == frame.record_count();

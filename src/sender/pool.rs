@@ -33,9 +33,10 @@ use crate::transport::{Resolved, Resolver, SocketOptions, Waker};
 /// The size of the read buffer.
 const READ_BYTES: usize = 64 * 1024;
 
-/// Unwritten bytes of one connection, and of all. The rest stays in the queues, where it can still
-/// be merged, dropped or sent elsewhere.
+/// The limit on the bytes that wait to be written on one connection. Further records stay in their
+/// queues, where they can still be merged, dropped or sent elsewhere.
 const UNWRITTEN_BYTES_MAX: usize = 1_000_000;
+/// The limit on the bytes that wait to be written on all connections together.
 const UNWRITTEN_BYTES_TOTAL: usize = 8 << 20;
 
 /// The error for a server that accepts the connection but never answers the handshake.
@@ -63,8 +64,8 @@ pub(crate) struct ConnectionPool {
     seed: u64,
     balancer_options: load_balancer::Options,
     connections: Vec<Option<Connection>>,
-    /// The unanswered attempts of closed connections. `None` if no connection has closed since
-    /// [`ConnectionPool::take_lost`].
+    /// The tokens of the unanswered attempts on closed connections. `None` if no connection has
+    /// closed since the last call of [`ConnectionPool::take_lost`].
     lost: Option<Vec<u64>>,
     /// The lane that gets the next metadata or producer ID request. It rotates, so that one hanging
     /// server cannot block them all.
@@ -72,13 +73,13 @@ pub(crate) struct ConnectionPool {
     /// The last error of each server, by address, or by `host:port` if the name did not resolve.
     pub(super) failures: BTreeMap<String, String>,
     pub(super) rebinds: u64,
-    /// Reused, so that it is not zeroed for each read.
+    /// The buffer for socket reads. It is reused, so that it need not be zeroed for each read.
     read_buffer: Vec<u8>,
 }
 
 impl ConnectionPool {
-    /// Creates an empty pool. `seed` must differ between processes, so that they do not act in
-    /// step.
+    /// Creates an empty pool. `seed` must differ between processes, so that they do not all
+    /// reconnect at the same time.
     pub(crate) fn new(
         settings: Arc<Settings>,
         runtime: Box<dyn Runtime>,
@@ -179,8 +180,9 @@ impl ConnectionPool {
 
 /// Sending batches.
 impl ConnectionPool {
-    /// Reserves a lane for a batch, preferably one with an open request that it can join. If
-    /// `joins` is set, only that lane's open request is considered.
+    /// Reserves a lane for a batch on a server that `allows` accepts. Prefers a lane with an
+    /// unfinished request to which the batch can be added. If `joins` is set, only that lane's
+    /// unfinished request is considered.
     pub(super) fn assign(
         &mut self,
         now: Moment,
@@ -202,7 +204,8 @@ impl ConnectionPool {
     }
 
     /// Reserves a lane to one of the `leaders` that is not throttled. `partitions[i]` is the
-    /// partition that `leaders[i]` would get. Returns the lane and that index.
+    /// partition that the batch would go to on `leaders[i]`. Returns the lane and the index of the
+    /// chosen leader.
     pub(super) fn assign_leader(
         &mut self,
         now: Moment,
@@ -225,7 +228,8 @@ impl ConnectionPool {
         Some((lane, index_of(lane)?))
     }
 
-    /// Gives a batch to its lane's session. If that has just ended, the batch counts as lost.
+    /// Passes a batch to its lane's session. If the session has just closed, the attempt is
+    /// reported through `take_lost`.
     pub(super) fn send(
         &mut self,
         now: Moment,
@@ -241,21 +245,22 @@ impl ConnectionPool {
         self.drain_full(now, lane);
     }
 
-    /// Drains a full session whose protocol confirms batches only when the connection closes.
+    /// Starts to drain the lane if its session takes no more batches. This applies to protocols
+    /// that confirm batches only when the connection closes.
     fn drain_full(&mut self, now: Moment, lane: LaneId) {
         if self.session(lane).is_some_and(|session| session.is_full()) {
             self.balancer.drain(now, lane);
         }
     }
 
-    /// Frees a batch's place on its lane after an acknowledgement, or after the write if the
-    /// protocol has none.
+    /// Tells the load balancer that a batch was acknowledged, or was written if the protocol has no
+    /// acknowledgements. The batch then no longer counts as in flight.
     pub(crate) fn handle_acknowledged(&mut self, now: Moment, lane: LaneId, token: u64) {
         self.balancer.handle_acknowledged(now, lane, token);
     }
 
-    /// Frees a batch's place on its lane after it was refused or not sent. The connection stays
-    /// open.
+    /// Tells the load balancer that a batch was refused or not sent, so that it no longer counts as
+    /// in flight. The connection stays open.
     pub(crate) fn handle_returned(&mut self, now: Moment, lane: LaneId, token: u64) {
         self.balancer.handle_returned(now, lane, token);
     }
@@ -313,7 +318,7 @@ impl ConnectionPool {
         self.session(lane).filter(|session| session.is_ready())?.cluster()
     }
 
-    /// Returns all lanes, starting at a different one in each call.
+    /// Returns all lanes in round-robin order: each call starts one lane later.
     pub(crate) fn in_turn(&mut self) -> impl Iterator<Item = LaneId> + use<> {
         let count = self.connections.len();
         self.turn = (self.turn + 1) % count.max(1);
@@ -365,8 +370,8 @@ impl ConnectionPool {
         }
     }
 
-    /// Whether every event of the lane must go to [`ConnectionPool::read`], even if it is not
-    /// readable.
+    /// Whether the lane is checking that its server closed the connection normally. If so, every
+    /// socket event must go to [`ConnectionPool::read`], even if the socket is not readable.
     pub(crate) fn is_checking_close(&self, lane: LaneId) -> bool {
         self.connection(lane).is_some_and(Connection::is_checking_close)
     }
@@ -404,7 +409,8 @@ impl ConnectionPool {
         }
     }
 
-    /// Writes a lane's requests. Returns true if that made room for more batches, or failed.
+    /// Writes a lane's requests. Returns true if that made room for more batches, or if the
+    /// connection failed.
     pub(super) fn write(&mut self, now: Moment, lane: LaneId) -> bool {
         let Some(Some(connection)) = self.connections.get_mut(lane.0 as usize) else {
             return false;
@@ -572,7 +578,8 @@ impl ConnectionPool {
 
 /// Statistics.
 impl ConnectionPool {
-    /// A server's name in the statistics. Behind a proxy, all servers have the same address.
+    /// Returns a server's name for the statistics. Behind a proxy the name includes the host,
+    /// because all servers then have the same address.
     pub(super) fn label(&self, target: Target) -> String {
         let Target { endpoint, address } = target;
         if self.settings.proxy.url.is_none() {

@@ -10,7 +10,7 @@ use crate::sender::pool::ConnectionPool;
 
 /// The pause between requests for a producer ID.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The pause after a denial, before checking whether the permission has been granted.
+/// The pause after the server has denied a producer ID, before one is requested again.
 const DENIED_PAUSE: Duration = Duration::from_secs(300);
 
 /// A producer ID and epoch, and the sequence number of a record.
@@ -18,7 +18,7 @@ const DENIED_PAUSE: Duration = Duration::from_secs(300);
 pub struct Sequence {
     /// The producer ID.
     pub producer_id: i64,
-    /// The epoch.
+    /// The producer epoch. Sequence numbers restart at 0 in each epoch.
     pub epoch: i16,
     /// The sequence number.
     pub next: i32,
@@ -37,7 +37,8 @@ impl Sequence {
         Some(Self { next: self.next.checked_add_unsigned(records)?, ..self })
     }
 
-    /// The start of the next epoch; `None` if that needs a new producer ID.
+    /// Returns the first sequence of the next epoch, or `None` if the epochs are exhausted and a
+    /// new producer ID is needed.
     pub fn next_epoch(self) -> Option<Self> {
         Some(Self { epoch: self.epoch.checked_add(1)?, next: 0, ..self })
     }
@@ -57,11 +58,11 @@ pub(super) enum Idempotence {
     Disabled,
 }
 
-/// Obtains a producer ID. If that is denied, it asks again from time to time.
+/// Obtains a producer ID from the server, and repeats the request periodically if it is denied.
 #[derive(Debug)]
 pub(super) struct ProducerIdManager {
     pub(super) state: Idempotence,
-    /// When to send the next request, if at all.
+    /// When to request a producer ID next. `None` if no request is needed.
     request_at: Option<Moment>,
     /// Whether a batch was accepted since the ID was denied.
     has_written: bool,
@@ -76,7 +77,8 @@ impl ProducerIdManager {
         Self { state, request_at: is_enabled.then_some(Moment(0)), has_written: false }
     }
 
-    /// Requests a new ID, unless the `unusable` one was already replaced.
+    /// Schedules a request for a new producer ID. Does nothing if `unusable` names an ID that has
+    /// already been replaced.
     pub(super) fn replace(&mut self, unusable: Option<i64>) {
         if matches!(self.state, Idempotence::Enabled(it) if unusable.is_none_or(|id| id == it.id)) {
             (self.state, self.request_at) = (Idempotence::Pending, Some(Moment(0)));
@@ -99,8 +101,8 @@ impl ProducerIdManager {
         (self.state, self.request_at) = (Idempotence::Disabled, Some(now.after(DENIED_PAUSE)));
     }
 
-    /// Asks again after the first batch that is accepted since a denial, because that usually means
-    /// that permissions have changed.
+    /// Records that the server has accepted a batch. The first such batch after a denial triggers a
+    /// new producer ID request, because it usually means that permissions have changed.
     pub(super) fn handle_written(&mut self, now: Moment) {
         if self.state == Idempotence::Disabled
             && self.request_at.is_some()
@@ -110,8 +112,8 @@ impl ProducerIdManager {
         }
     }
 
-    /// Sends a due request on a connection that matches `may_ask`. Returns when the next one is
-    /// due.
+    /// Requests a producer ID, if a request is due, on a connection that matches `may_ask`. Returns
+    /// when the next request is due.
     pub(super) fn poll(
         &mut self,
         now: Moment,

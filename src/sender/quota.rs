@@ -15,7 +15,7 @@ use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame
 /// A segment counts as idle if nothing in it was resolved for this long, or while a segment's worth
 /// of bytes was delivered.
 const IDLE_AFTER: Duration = Duration::from_millis(250);
-/// How often urgent compaction is tried while a segment's worth of bytes is delivered.
+/// The number of urgent compaction attempts per segment's worth of delivered bytes.
 const URGENT_ATTEMPTS: u64 = 16;
 
 /// Compacts idle segments while the quota is more than half used, so that delivered records never
@@ -23,14 +23,14 @@ const URGENT_ATTEMPTS: u64 = 16;
 #[derive(Default)]
 pub(super) struct Compactor {
     next_at: Moment,
-    /// The delivered bytes at the last attempt.
+    /// The total of delivered bytes at the time of the last compaction attempt.
     last_delivered_bytes: u64,
 }
 
 impl Compactor {
-    /// Compacts at most one range of segments. Returns when to call it again.
+    /// Compacts at most one range of segments. Returns when the next call is due, if one is needed.
     ///
-    /// If `is_urgent` is set, it does not wait for a segment to become idle.
+    /// If `is_urgent` is set, segments are compacted even if they are not idle yet.
     pub(super) fn run(
         &mut self,
         now: Moment,
@@ -62,8 +62,8 @@ fn compact_any(backlog: &mut Backlog, is_urgent: bool) -> bool {
     spools.any(|id| backlog.reader(id).is_some_and(|reader| reader.compact(is_urgent, None, thin)))
 }
 
-/// Returns the spools that compete with ours for space, oldest first. Adopted spools do not if ours
-/// is in memory mode or on another file system.
+/// Returns the spools that share the quota, oldest first. Adopted spools are excluded if this
+/// process's spool is in memory mode or on another file system.
 fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
     let mut spools = backlog.open_spools();
     let is_memory_mode = backlog.own().reader.is_memory_mode();
@@ -74,8 +74,9 @@ fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
 /// Frees space for a commit that was refused under `spool.full=drop_oldest`. The batcher asks again
 /// until it has room.
 ///
-/// The queues that are at least half as large as the largest lose their oldest segment. Records
-/// that a router has claimed are kept, and compaction moves them out of the way.
+/// Each queue that is at least half as large as the largest loses its records in the oldest
+/// segment. Records that a router has claimed are not evicted, and compaction moves them out of
+/// that segment.
 pub(super) fn make_space(backlog: &mut Backlog) {
     if compact_any(backlog, true) {
         return;
@@ -101,7 +102,8 @@ pub(super) fn make_space(backlog: &mut Backlog) {
     }
 }
 
-/// Evicts about `bytes` from adopted spools, which exceed the quota together with ours.
+/// Evicts about `bytes` from adopted spools. Called when they and this process's spool together
+/// exceed the quota.
 pub(super) fn shrink_adopted(backlog: &mut Backlog, bytes: u64) {
     let mut segments = sealed_segments(backlog).unwrap_or_default();
     segments.retain(|it| it.0 != OWN);
@@ -109,8 +111,9 @@ pub(super) fn shrink_adopted(backlog: &mut Backlog, bytes: u64) {
     evict(backlog, &segments, &large, bytes);
 }
 
-/// Evicts the records of an orphan that no sender has adopted, except those that may have been
-/// sent. Its ledger keeps the loss, to be reported by the process that adopts it.
+/// Evicts the records of an orphaned spool that no sender has adopted, except those that may have
+/// been sent. The spool's ledger records the loss, so that the process that adopts the spool can
+/// report it.
 pub(crate) fn evict_orphan(reader: &mut Reader) {
     while reader.index() {}
     if reader.take_saved_batches().is_none_or(|saved| !saved.is_empty()) {
@@ -124,19 +127,20 @@ pub(crate) fn evict_orphan(reader: &mut Reader) {
     reader.release();
 }
 
-/// A segment that takes no more writes: its spool, its number and its records.
+/// A segment that takes no more writes: its spool, its segment number and its record numbers.
 type Segment = (SpoolId, u64, Range<u64>);
 
 #[derive(PartialEq, Eq)]
 enum Eviction {
     Nothing,
     Freed,
-    /// Records were evicted, but the disk has no room for a copy of the others.
+    /// Records were evicted, but the disk has no room to rewrite the segment's remaining records.
     NoRoomToCompact,
 }
 
-/// The segments of open spools that count towards the quota, oldest first. `None` while an adopted
-/// spool, whose records are older than ours, is still being indexed.
+/// Returns the segments that take no more writes, from all open spools that share the quota, oldest
+/// first. Returns `None` while an adopted spool is still being indexed, because its records must be
+/// evicted first.
 fn sealed_segments(backlog: &mut Backlog) -> Option<Vec<Segment>> {
     let mut segments = Vec::new();
     for id in spools_in_quota(backlog) {
@@ -149,7 +153,7 @@ fn sealed_segments(backlog: &mut Backlog) -> Option<Vec<Segment>> {
     Some(segments)
 }
 
-/// The queues that are at least half as large as the largest.
+/// Returns the queues that hold at least half as many bytes as the largest queue.
 fn large_queues(backlog: &Backlog) -> Vec<QueueKey> {
     let mut sizes: BTreeMap<QueueKey, u64> = BTreeMap::new();
     backlog.queues().for_each(|(key, it)| *sizes.entry(key.clone()).or_default() += it.bytes);
@@ -188,7 +192,7 @@ fn evict(
     outcome
 }
 
-/// Drops everything in the oldest segment, including what is in flight, and releases it.
+/// Drops all records of a spool's oldest segment, including those in flight, and frees the segment.
 fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Range<u64>) {
     if !backlog.reader(spool).is_some_and(|reader| reader.would_release(segment)) {
         return;
@@ -204,7 +208,8 @@ fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Ra
     backlog.reader(spool).into_iter().for_each(Reader::release);
 }
 
-/// Rebuilds a frame of mixed keys with only its `unresolved` records, if that makes it smaller.
+/// Rebuilds a spool frame of mixed keys with only its `unresolved` records. Returns `None` if that
+/// fails or does not make the frame smaller.
 fn thin(frame: &Frame, unresolved: &[Range<u64>]) -> Option<ThinnedFrame> {
     let unpacked = frame.is_intact().then(|| Unpacked::new(&frame.header(), frame.body()))?.ok()?;
     let index = |record: u64| (record - frame.first_record()) as u32;

@@ -10,7 +10,8 @@ use crate::sender::partitioned::PartitionedRouter;
 use crate::stats::ReceiverStats;
 use crate::stats::blocked::BlockedQueue;
 
-/// Pulls records from the backlog, owns them as batches, and returns them as settlements.
+/// Takes records from the backlog, sends and retries them as batches, and reports their final
+/// outcomes to the event loop.
 pub(super) enum Router {
     Balanced(Box<BalancedRouter>),
     Partitioned(Box<PartitionedRouter>),
@@ -55,7 +56,8 @@ impl Router {
         }
     }
 
-    /// Stops a local output, which may produce final settlements.
+    /// Stops a file or standard stream output, and reports the records that it has written. Does
+    /// nothing for other outputs.
     pub(super) fn shut(&mut self, cx: &mut Context) {
         if let Self::Local(router) = self {
             router.shut(cx);
@@ -104,7 +106,8 @@ impl Router {
         }
     }
 
-    /// Called after the last event from one read of a lane.
+    /// Lets the router close, drain or throttle a lane, after all events from one read of it have
+    /// been handled.
     pub(super) fn finish_events(&mut self, cx: &mut Context, lane: LaneId) {
         if let Self::Balanced(router) = self {
             router.finish_read(cx, lane);
@@ -120,7 +123,7 @@ impl Router {
         }
     }
 
-    /// Forgets what was learned from rejections before `oldest`.
+    /// Forgets the timestamp rules that were learned from rejections before the time `oldest`.
     pub(super) fn forget_rules(&mut self, oldest: Moment) {
         if let Self::Partitioned(router) = self {
             router.forget_time_rules(oldest);
@@ -135,21 +138,23 @@ impl Router {
         }
     }
 
-    /// Gives up the claims on records that are in no batch yet.
+    /// Returns records that are claimed but not yet in a batch to the backlog, where they can be
+    /// evicted.
     pub(super) fn release_unsent(&mut self, cx: &mut Context) {
         if let Self::Partitioned(router) = self {
             router.release_queued(cx);
         }
     }
 
-    /// Counts acknowledgements at offsets that were already acknowledged, a sign of broker data
-    /// loss.
+    /// Returns the number of acknowledgements at offsets that were already acknowledged, which is a
+    /// sign of data loss on a broker.
     pub(super) fn regressions(&self) -> u64 {
         if let Self::Partitioned(router) = self { router.regressions } else { 0 }
     }
 }
 
-/// Whether older records must be sent first: for the order of keys, or for a store's time window.
+/// Whether older records must be sent first, either to preserve the order of each key or because
+/// the destination refuses records that are far behind its newest one.
 pub(super) fn keeps_order(settings: &Settings) -> bool {
     let scheme = settings.target.scheme;
     settings.spool.order == SpoolOrder::Strict

@@ -12,7 +12,8 @@ use crate::primitives::ids::{LaneId, Moment};
 use crate::sys::lock;
 use crate::transport::{Poller, Socket, SocketOptions, tls};
 
-/// How often the locks and the poller are checked, in case the host has closed their descriptors.
+/// How often the file locks and the poller are checked, in case the application has closed their
+/// descriptors.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Provides time, connections and readiness events.

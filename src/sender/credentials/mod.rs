@@ -39,7 +39,7 @@ use crate::transport::proxy::Tunnel;
 use crate::transport::tls::{Connector, Files, Material, TlsError};
 use crate::transport::{Waker, command, private_file};
 
-/// Leaves room for OAuth tokens, which can have several kilobytes.
+/// The maximum size of a secret. It leaves room for OAuth tokens of several kilobytes.
 const SECRET_BYTES_MAX: usize = 16 << 10;
 
 /// Why credentials could not be loaded. The message never contains a secret.
@@ -69,15 +69,15 @@ pub enum CredentialsError {
 /// The credentials for new connections.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keyring {
-    /// `None` without TLS.
+    /// The TLS connector, or `None` if TLS is off.
     pub connector: Option<Connector>,
-    /// `None` without SASL.
+    /// The SASL credentials, or `None` if SASL is off.
     pub sasl: Option<Arc<Credentials>>,
     pub http: HttpSecrets,
 }
 
 impl Keyring {
-    /// Adds the tunnel and TLS to a stream that has started to connect.
+    /// Adds the proxy tunnel and TLS, where configured, to a stream that has started to connect.
     pub(crate) fn prepare(
         &self,
         settings: &Settings,
@@ -98,7 +98,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// The parameters of a session on an established connection.
+    /// Returns the parameters for starting a protocol session on an established connection.
     pub(crate) fn opening<'a>(
         &'a self,
         now: Moment,
@@ -131,7 +131,7 @@ struct CredentialSource {
 
 #[derive(Default)]
 struct ReloadState {
-    /// `None` while a reload thread is using it.
+    /// The source of the credentials. `None` while a reload thread is using it.
     source: Option<CredentialSource>,
     found: Option<Keyring>,
     failure: Option<CredentialsError>,
@@ -146,9 +146,9 @@ pub(crate) struct CredentialReloader {
     has_credentials: bool,
     /// When the next reload is due. The first poll schedules it.
     reload_at: Option<Moment>,
-    /// `None` until `sasl.token_command` has returned its first token.
+    /// The current credentials. `None` until `sasl.token_command` has returned its first token.
     keyring: Option<Keyring>,
-    /// Incremented whenever `keyring` changes.
+    /// A counter that is incremented whenever `keyring` changes.
     pub generation: u32,
     /// The number of failed reloads.
     pub failures: u64,
@@ -188,7 +188,8 @@ impl CredentialReloader {
         })
     }
 
-    /// Returns `None` until `sasl.token_command` has returned its first token.
+    /// Returns the current credentials, or `None` until `sasl.token_command` has returned its first
+    /// token.
     pub(crate) fn keyring(&self) -> Option<&Keyring> {
         self.keyring.as_ref()
     }
@@ -217,7 +218,7 @@ impl CredentialReloader {
         has_changed
     }
 
-    /// When to call [`CredentialReloader::poll`] without a wake-up.
+    /// Returns when [`CredentialReloader::poll`] must be called to start the next reload.
     pub(crate) fn poll_timeout(&self) -> Option<Moment> {
         self.reload_at
     }
@@ -229,7 +230,7 @@ impl CredentialReloader {
         }
         let (shared, waker) = (self.shared.clone(), self.waker.clone());
         let reload = move || {
-            // Taken inside the thread, so that it is not lost if the thread cannot start.
+            // The thread takes the source itself, so that it is not lost if the spawn fails.
             let Some(mut source) = shared.lock().source.take() else { return };
             // Unwind safety: `seen` is the only state that changes, and it changes last.
             let outcome = catch_unwind(AssertUnwindSafe(|| source.reload()));

@@ -9,14 +9,14 @@ pub enum Action {
     /// Close the lane's connection, then call `handle_closed`. Batches stay in flight until then.
     /// If `reason.is_clean()`, nothing is in flight and the connection should close gracefully.
     Close {
-        /// The lane.
+        /// The lane whose connection is closed.
         lane: LaneId,
-        /// Why it is closed.
+        /// Why the connection is closed.
         reason: CloseReason,
     },
     /// Open a connection. The load balancer enforces `connect_timeout`.
     Connect {
-        /// The lane.
+        /// The lane that gets the connection.
         lane: LaneId,
         /// The server to connect to.
         target: Target,
@@ -24,7 +24,7 @@ pub enum Action {
     /// Send a request that the server answers, and report the response with `handle_progress`. If
     /// the protocol has no such request, call `handle_progress` at once.
     Heartbeat {
-        /// The lane.
+        /// The lane on which to send the request.
         lane: LaneId,
     },
     /// Resolve the host of `LoadBalancer::endpoint`, without blocking the sender's thread.
@@ -75,7 +75,8 @@ impl CloseReason {
         }
     }
 
-    /// Whether the lane has drained, so that no batch is in doubt.
+    /// Whether this is a planned close, for which the lane has drained so that no batch has an
+    /// unknown outcome.
     pub fn is_clean(self) -> bool {
         match self {
             Self::EndpointRemoved | Self::Rebind | Self::Shutdown => true,

@@ -17,7 +17,7 @@ pub(crate) const ENDPOINTS_MAX: usize = 1024;
 /// A host name and port. Each address that it resolves to is a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// The driver's ID for it, which must be unique.
+    /// The caller's ID for this endpoint, which must be unique.
     pub id: EndpointId,
     /// Host name or literal address.
     pub host: String,
@@ -34,7 +34,7 @@ pub enum EndpointsError {
     /// There are more than [`ENDPOINTS_MAX`] endpoints.
     #[error("{given} endpoints given, at most {ENDPOINTS_MAX} are allowed: name fewer")]
     TooMany {
-        /// How many were given.
+        /// The number of endpoints that were given.
         given: usize,
     },
 }
@@ -58,7 +58,7 @@ pub(super) struct EndpointState {
     not_before: Moment,
     /// When the pending lookup started, if there is one.
     lookup_started_at: Option<Moment>,
-    /// The number of its servers that are not removed.
+    /// The number of this endpoint's servers that are not removed.
     pub(super) addresses: usize,
 }
 
@@ -73,7 +73,7 @@ impl EndpointState {
         }
     }
 
-    /// Resets the state if the host or port has changed. Returns whether it has.
+    /// Resets the state if the endpoint's host or port has changed. Returns true in that case.
     pub(super) fn update(&mut self, now: Moment, endpoint: &Endpoint) -> bool {
         let has_changed = self.endpoint != *endpoint;
         if has_changed {
@@ -91,7 +91,7 @@ impl EndpointState {
         start_lookup
     }
 
-    /// Returns how long a lane waits for the pending lookup.
+    /// Returns the time until which a lane waits for the pending lookup, if there is one.
     pub(super) fn wait_until(&self) -> Option<Moment> {
         self.lookup_started_at.map(|lookup_started_at| lookup_started_at.after(RESOLVE_WAIT_MAX))
     }
@@ -124,5 +124,6 @@ impl EndpointState {
 
 const RESOLVE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// After this time a lane uses the known addresses, because a resolver may hang for half a minute.
+/// How long a lane waits for a name lookup before it uses the known addresses. A resolver may hang
+/// for half a minute.
 const RESOLVE_WAIT_MAX: Duration = Duration::from_secs(1);

@@ -14,20 +14,22 @@ use crate::sender::load_balancer::rebind_limit::RebindLimit;
 use crate::sender::load_balancer::server::Target;
 use crate::sender::load_balancer::{CloseReason, Options};
 
-/// In Kafka mode, a lane without a batch for this long is *quiet*. A large cluster has many of
-/// them.
+/// In Kafka mode, a lane without a batch for this long is *quiet*, and sends heartbeats less often.
+/// A client of a large cluster has many quiet lanes.
 const QUIET_AFTER: Duration = Duration::from_secs(30);
 
-/// The round-trip time that the base limit on bytes in flight is meant for.
+/// The round-trip time for which `in_flight_bytes_max` is sized. On a lane with a longer round
+/// trip, the limit may grow in proportion.
 const BASE_ROUND_TRIP_MS: u128 = 7;
-/// Heartbeats on a quiet lane only keep it open. Azure's load balancers drop an idle connection
-/// after 4 minutes, and brokers after 10.
+/// The heartbeat interval of a lane that has had no batch for `QUIET_AFTER`. These heartbeats only
+/// keep the connection open: Azure's load balancers drop an idle one after 4 minutes, and brokers
+/// after 10.
 const QUIET_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(180);
 
 /// The identity and size of a batch in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// The driver's ID for this attempt, which must be unique among those in flight on a lane.
+    /// The caller's ID for this attempt, which must be unique among those in flight on a lane.
     pub token: u64,
     /// Bytes on the wire.
     pub bytes: u32,
@@ -40,19 +42,20 @@ pub struct Batch {
 pub enum LaneState {
     /// The lane is not needed at present.
     Idle,
-    /// Waits for its backoff delay, for an eligible server, or for its turn to connect.
+    /// The lane waits for its backoff delay, for an eligible server, or until fewer lanes are
+    /// connecting.
     Backoff,
-    /// Waits for a name lookup.
+    /// The lane waits for a name lookup.
     Resolving,
-    /// Waits for the connection.
+    /// The lane waits for its TCP connection to be established.
     Connecting,
-    /// Waits for the TLS and protocol handshakes.
+    /// The lane waits for the TLS and protocol handshakes.
     Handshaking,
-    /// Takes batches.
+    /// The lane accepts batches.
     Ready,
-    /// Takes no more batches and waits for the last acknowledgement.
+    /// The lane accepts no more batches, and waits for the last acknowledgement.
     Draining,
-    /// Waits for `handle_closed`.
+    /// The lane waits for the connection pool to call `handle_closed`.
     Closing,
 }
 
@@ -77,7 +80,7 @@ pub(super) struct InFlight {
 #[derive(Clone, Debug)]
 pub(super) struct Lane {
     pub(super) phase: Phase,
-    /// In Kafka mode, the only endpoint that it may connect to.
+    /// In Kafka mode, the only endpoint that the lane may connect to.
     pub(super) pinned: Option<EndpointId>,
     pub(super) target: Option<Target>,
     pub(super) in_flight: VecDeque<InFlight>,
@@ -95,12 +98,12 @@ pub(super) struct Lane {
     pub(super) rebind_limit: RebindLimit,
     /// Set from the start of a planned drain until the lane is ready again.
     pub(super) is_rebinding: bool,
-    /// Whether it becomes idle when its connection closes.
+    /// Whether the lane becomes idle, instead of reconnecting, when its connection closes.
     pub(super) is_retiring: bool,
     pub(super) latency: Latency,
-    /// Bytes per second of the fastest batch on this connection.
+    /// The highest rate, in bytes per second, at which a batch was delivered on this connection.
     pub(super) proven_rate: f64,
-    /// Added to the acknowledgement deadline of the batches in flight.
+    /// The time that is added to the acknowledgement deadline of the batches in flight.
     pub(super) extra_deadline: Duration,
     pub(super) recent: RecentLoad,
     pub(super) totals: Totals,
@@ -149,7 +152,7 @@ impl Lane {
         }
     }
 
-    /// Whether it counts towards the target number of lanes.
+    /// Whether the lane counts towards the target number of lanes: it is neither idle nor retiring.
     pub(super) fn is_wanted(&self) -> bool {
         self.phase != Phase::Idle && !self.is_retiring
     }
@@ -158,17 +161,17 @@ impl Lane {
         matches!(self.phase, Phase::Connecting { .. } | Phase::Handshaking { .. })
     }
 
-    /// Whether it is connecting or ready, and so counts towards its server's lanes.
+    /// Whether the lane is connecting or ready, and so counts towards its server's lanes.
     pub(super) fn is_attached(&self) -> bool {
         self.is_connecting() || self.phase == Phase::Ready
     }
 
-    /// Whether it needs a server, now or as soon as its connection has closed.
+    /// Whether the lane needs a server, now or as soon as its connection has closed.
     pub(super) fn needs_server(&self) -> bool {
         matches!(self.phase, Phase::Backoff | Phase::Resolving { .. } | Phase::Closing { .. })
     }
 
-    /// Whether its limits on batches and bytes in flight allow another batch.
+    /// Whether the lane's limits on batches and bytes in flight allow another batch of `bytes`.
     pub(super) fn has_room(&self, options: &Options, bytes: u32) -> bool {
         let growth = self.latency.lowest.unwrap_or_default().as_millis() / BASE_ROUND_TRIP_MS;
         let growth = (growth as u64).min(options.in_flight_growth_max).max(1);
@@ -177,7 +180,7 @@ impl Lane {
                 && self.in_flight_bytes + u64::from(bytes) <= options.in_flight_bytes_max * growth)
     }
 
-    /// How long the oldest batch has been waiting.
+    /// Returns how long the oldest batch has been in flight, or zero if there is none.
     pub(super) fn oldest_age(&self, now: Moment) -> Duration {
         self.in_flight.front().map_or(Duration::ZERO, |oldest| now.since(oldest.since))
     }
@@ -207,7 +210,7 @@ impl Lane {
         waiting.chain(&mut self.heartbeat_at).for_each(|since| *since = until.max(*since));
     }
 
-    /// Resets the state that belongs to a connection.
+    /// Resets the lane's per-connection state at the start of a connection attempt.
     pub(super) fn begin(&mut self, now: Moment) {
         self.connect_started_at = now;
         self.heartbeat_at = None;
@@ -222,7 +225,7 @@ impl Lane {
         self.heartbeat_at = None;
     }
 
-    /// Returns the times at which its state may have to change.
+    /// Returns the times at which the lane's state may have to change.
     pub(super) fn timer(&self, options: &Options) -> [Option<Moment>; 3] {
         let acknowledgement = self.in_flight.front().map(|oldest| {
             oldest.since.after(options.acknowledgement_deadline + self.extra_deadline)
@@ -241,7 +244,7 @@ impl Lane {
         }
     }
 
-    /// When a heartbeat is due, or when the one that was sent counts as missed.
+    /// Returns when the next heartbeat is due, or when the pending one counts as missed.
     pub(super) fn heartbeat_timer(&self, options: &Options) -> Option<Moment> {
         match self.heartbeat_at {
             Some(at) => Some(at.after(options.acknowledgement_deadline)),

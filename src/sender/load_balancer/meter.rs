@@ -66,7 +66,7 @@ impl Latency {
         self.lowest = Some(self.lowest.map_or(sample, |lowest| lowest.min(sample)));
     }
 
-    /// The smoothed value, for display.
+    /// Returns the smoothed latency as of the last sample, for statistics.
     pub(super) fn smoothed(&self) -> Option<Duration> {
         self.smoothed.map(|(smoothed, _)| smoothed)
     }
@@ -108,11 +108,14 @@ fn halved(now: Moment, since: Moment, half_life: Duration) -> f64 {
     (-(now.since(since).as_secs_f64() / half_life.as_secs_f64())).exp2()
 }
 
+/// The time without a sample after which a latency estimate is halved.
+///
 /// A lane with a latency of 1 s gets a batch again after about 14 s: seven halvings bring it below
-/// the 10 ms that count as fast. If it is still slow, only that batch is delayed.
+/// the 10 ms that count as fast. If the lane is still slow, only that batch is delayed.
 const LATENCY_HALF_LIFE: Duration = Duration::from_secs(2);
 
-/// Much longer than the time between batches, and much shorter than a rebind interval.
+/// The half-life of `RecentLoad`. It is much longer than the time between batches, and much shorter
+/// than a rebind interval.
 const RECENT_HALF_LIFE: Duration = Duration::from_secs(10);
 
 #[cfg(test)]

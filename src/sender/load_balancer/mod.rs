@@ -86,8 +86,8 @@ pub use options::Options;
 pub(crate) use server::Target;
 pub(crate) use view::LaneView;
 
-/// The most servers over all endpoints; further addresses are ignored. This includes up to 64
-/// removed servers, whose totals and backoff are remembered.
+/// The maximum number of servers over all endpoints; further addresses are ignored. This includes
+/// up to 64 removed servers, whose totals and backoff are remembered.
 pub(crate) const SERVERS_MAX: usize = 1024;
 
 /// How many removed servers are remembered.
@@ -97,11 +97,11 @@ const REMOVED_KEPT_MAX: usize = 64;
 const AUTOMATIC_LANES_MIN: usize = 2;
 /// After each such period without a call of `scale_out`, one extra lane per server is removed.
 const SCALE_IN_AFTER: Duration = Duration::from_secs(30);
-/// At most one lane in this many rebinds at a time.
+/// The divisor that limits concurrent rebinds: at most one in this many lanes rebinds at a time.
 const REBINDING_SHARE: usize = 4;
 /// Servers whose latencies differ by less than this factor count as equally fast.
 const LATENCY_TOLERANCE: u32 = 2;
-/// Differences below this latency are scheduling noise.
+/// Latencies below this value count as equal, because their differences are scheduling noise.
 const LATENCY_FLOOR: Duration = Duration::from_millis(5);
 /// A lane's smallest share of `in_flight_bytes_total`: one full request.
 const SHARE_BYTES_MIN: u64 = 1 << 20;
@@ -121,9 +121,9 @@ pub struct LoadBalancer {
     actions: VecDeque<Action>,
     is_shutting_down: bool,
     answers: AckHistogram,
-    /// Lanes beyond the automatic number, and when the backlog last needed them.
+    /// The number of lanes that `scale_out` has added, and when they were last needed or reduced.
     extra_lanes: (usize, Moment),
-    /// No lane is added before this time.
+    /// The earliest time at which `scale_out` may add lanes again.
     scales_out_at: Moment,
 }
 
@@ -283,7 +283,7 @@ impl LoadBalancer {
         self.actions.pop_front()
     }
 
-    /// When to call [`LoadBalancer::handle_timeout`]; `None` if only an event can change anything.
+    /// Returns when to call [`LoadBalancer::handle_timeout`], or `None` if no timer is pending.
     pub fn poll_timeout(&self) -> Option<Moment> {
         let lanes = self.lanes.iter().flat_map(|lane| lane.timer(&self.options)).flatten();
         let servers = self.servers.values().map(|server| server.available_at);
@@ -469,12 +469,13 @@ impl LoadBalancer {
         self.answers
     }
 
-    /// The lowest acknowledgement latency of the lane's connection.
+    /// Returns the lowest acknowledgement latency that was measured on the lane's connection.
     pub fn round_trip(&self, lane: LaneId) -> Option<Duration> {
         self.lanes[self.lane_index(lane)?].latency.lowest
     }
 
-    /// The size of a batch that the lane is known to deliver well within the deadline.
+    /// Returns the batch size in bytes that the lane can deliver in a quarter of the
+    /// acknowledgement deadline, at the best rate that it has achieved.
     pub(crate) fn proven_bytes(&self, lane: LaneId) -> usize {
         let rate = self.lane_index(lane).map_or(0.0, |index| self.lanes[index].proven_rate);
         (rate * (self.options.acknowledgement_deadline / 4).as_secs_f64()) as usize
@@ -490,7 +491,7 @@ impl LoadBalancer {
         lane.extra_deadline
     }
 
-    /// How long the lane's oldest batch has been in flight.
+    /// Returns how long the lane's oldest batch has been in flight, or zero if there is none.
     pub(crate) fn oldest_age(&self, now: Moment, lane: LaneId) -> Duration {
         self.lane_index(lane).map_or(Duration::ZERO, |index| self.lanes[index].oldest_age(now))
     }
@@ -588,7 +589,7 @@ impl LoadBalancer {
         self.endpoints_by_id.values().map(|name| name.addresses).sum()
     }
 
-    /// Removes the endpoint's addresses that are not among `kept`.
+    /// Marks the endpoint's servers as removed, except those whose address is in `kept`.
     fn keep_addresses(&mut self, endpoint: EndpointId, kept: &BTreeSet<SocketAddr>) {
         for (target, server) in &mut self.servers {
             if target.endpoint == endpoint && !kept.contains(&target.address) {
@@ -674,7 +675,7 @@ impl LoadBalancer {
         let has_room = self.servers.values().any(|it| it.lanes > 0 && it.has_room());
         let wanted = self.shared_lanes_wanted();
         self.extra_lanes.1 = self.now;
-        // The same number for each address keeps the balance.
+        // Adding the same number of lanes for each address keeps the load balanced.
         let addresses = self.addresses().max(1);
         let more = connected.max(addresses).min(self.options.lanes_max.saturating_sub(wanted));
         if self.options.lanes == 0 && has_room && !is_opening && self.now >= self.scales_out_at {
@@ -684,7 +685,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Halves the extra lanes and adds none for a while. Called when a server is overloaded.
+    /// Halves the lanes that `scale_out` has added, and suspends it for `SCALE_IN_AFTER`. Called
+    /// when a server is overloaded.
     pub(crate) fn throttle(&mut self, now: Moment) {
         self.observe(now);
         if self.extra_lanes.0 > 0 {
@@ -858,7 +860,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Returns how long to wait for pending lookups, or `None` if there are none.
+    /// Returns the time until which a lane waits for pending name lookups, or `None` if none is
+    /// pending.
     fn lookup_deadline(&self, pinned: Option<EndpointId>) -> Option<Moment> {
         self.endpoints_by_id
             .iter()
@@ -1005,7 +1008,7 @@ impl LoadBalancer {
         })
     }
 
-    /// Whether an eligible server has at least two lanes fewer than this lane's.
+    /// Whether an eligible server has at least two lanes fewer than this lane's server.
     fn is_crowded(&self, lane: &Lane) -> bool {
         let own_lanes = self.lanes_on(lane.target);
         lane.pinned.is_none()
@@ -1085,7 +1088,8 @@ impl LoadBalancer {
             && (lane.in_flight_bytes < SHARE_BYTES_MIN || lane.in_flight_bytes < share())
     }
 
-    /// Returns the lanes whose windows have room for a batch of `bytes`.
+    /// Returns the ready lanes whose in-flight limits, and their servers', allow a batch of
+    /// `bytes`.
     pub fn lanes_with_room(&self, bytes: u32) -> impl Iterator<Item = LaneId> {
         let ready = self.lanes.iter().enumerate().filter(move |(_, lane)| {
             let server = lane.target.and_then(|target| self.servers.get(&target));
@@ -1097,7 +1101,7 @@ impl LoadBalancer {
     }
 
     /// Raises the recent load of a newly ready lane to that of the least loaded other lane.
-    /// Otherwise it would win every tie until it had caught up.
+    /// Otherwise the new lane would win every tie in `assign` until it had caught up.
     fn level_recent_load(&mut self, index: usize) {
         let now = self.now;
         let others = || {

@@ -15,7 +15,8 @@ pub struct Options {
     /// Kafka mode: each endpoint has exactly one lane, which is pinned to it. `lanes`, `lanes_max`
     /// and `rebind_*` are unused, since a rebind would return to the same broker.
     pub one_lane_per_endpoint: bool,
-    /// The limit from `Connect` to `handle_ready`, which includes the TLS and protocol handshakes.
+    /// The time allowed from `Action::Connect` to `handle_ready`, which includes the TLS and
+    /// protocol handshakes.
     pub connect_timeout: Duration,
     /// How many lanes may be connecting or handshaking at the same time.
     pub concurrent_connects_max: usize,
@@ -33,13 +34,13 @@ pub struct Options {
     pub rebind_interval: Option<Duration>,
     /// A lane that is idle for this long sends a heartbeat.
     pub heartbeat_interval: Duration,
-    /// Unacknowledged batches per lane.
+    /// The maximum number of unacknowledged batches per lane.
     pub in_flight_batches_max: usize,
-    /// Unacknowledged bytes per lane; a single larger batch passes when the lane is empty.
+    /// The limit on unacknowledged bytes per lane. An empty lane still accepts one larger batch.
     pub in_flight_bytes_max: u64,
     /// The factor by which `in_flight_bytes_max` may grow on a lane with a long round trip.
     pub in_flight_growth_max: u64,
-    /// Unacknowledged bytes of all lanes, divided evenly among them.
+    /// The limit on the unacknowledged bytes of all lanes, which is divided evenly among them.
     pub in_flight_bytes_total: u64,
 }
 

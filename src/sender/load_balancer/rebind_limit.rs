@@ -7,7 +7,8 @@ use fastrand::Rng;
 use crate::primitives::ids::Moment;
 use crate::sender::load_balancer::Options;
 
-/// The bytes, records and time that remain for a connection. Each connection gets its own jitter.
+/// The bytes, records and time that a connection may still use before its lane rebinds. The limits
+/// are randomized for each connection.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RebindLimit {
     bytes: Option<u64>,

@@ -29,13 +29,14 @@ pub struct Target {
 /// Whether lanes may connect to a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerState {
-    /// It is healthy.
+    /// The server is healthy.
     Active,
-    /// It has failed, and its backoff delay has not passed.
+    /// The server has failed, and its backoff delay has not passed.
     Ejected,
-    /// Its backoff delay has passed, so one lane may probe it with one batch.
+    /// The server's backoff delay has passed, so one lane may probe it with one batch.
     HalfOpen,
-    /// Its address or endpoint was removed, so its connections finish their batches and close.
+    /// The server's address or endpoint was removed, so its connections finish their batches and
+    /// close.
     Removed,
 }
 
@@ -46,9 +47,9 @@ pub(super) struct Server {
     is_healthy: bool,
     pub(super) available_at: Moment,
     ejected_at: Option<Moment>,
-    /// Limits the bytes in flight to it over all lanes.
+    /// Limits the bytes in flight to this server over all lanes.
     window: Window,
-    /// The number of its lanes that are connecting or ready.
+    /// The number of lanes that are connecting to this server or ready on it.
     pub(super) lanes: usize,
     pub(super) in_flight_batches: usize,
     pub(super) in_flight_bytes: u64,
@@ -90,7 +91,7 @@ impl Server {
         }
     }
 
-    /// Whether it can take another lane, given a limit of `lanes_max` per server.
+    /// Whether the server can take another lane, given a limit of `lanes_max` per server.
     pub(super) fn is_eligible(&self, now: Moment, lanes_max: usize) -> bool {
         match self.state(now) {
             ServerState::Active => self.lanes < lanes_max,
@@ -103,7 +104,8 @@ impl Server {
         self.window.has_room(self.in_flight_batches, self.in_flight_bytes)
     }
 
-    /// Records the failure of a lane that began to connect at `connect_started_at`.
+    /// Excludes the server from new connections for its backoff delay, after the failure of a lane
+    /// that began to connect at `connect_started_at`.
     pub(super) fn eject(
         &mut self,
         now: Moment,

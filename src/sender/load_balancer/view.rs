@@ -10,43 +10,43 @@ use crate::sender::load_balancer::{LaneState, Target};
 /// A snapshot of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LaneView {
-    /// Its ID, which stays the same across connections.
+    /// The lane's ID, which stays the same across connections.
     pub id: LaneId,
-    /// Its current state.
+    /// The lane's current state.
     pub state: LaneState,
-    /// Its server, in the states from `Connecting` to `Closing`.
+    /// The lane's server, in the states from `Connecting` to `Closing`.
     pub target: Option<Target>,
-    /// Unacknowledged batches.
+    /// The number of unacknowledged batches on the lane.
     pub in_flight_batches: usize,
-    /// Unacknowledged bytes.
+    /// The total size of the lane's unacknowledged batches, in bytes.
     pub in_flight_bytes: u64,
-    /// The smoothed time from `assign` to the acknowledgement on its current connection.
+    /// The smoothed time from `assign` to the acknowledgement, on the lane's current connection.
     pub latency: Option<Duration>,
-    /// What was acknowledged on all its connections.
+    /// The totals that were acknowledged on all connections of the lane.
     pub acknowledged: Totals,
-    /// How often it has closed a connection to rebind.
+    /// How often the lane has closed a connection to rebind.
     pub rebinds: u64,
-    /// How often it failed.
+    /// How often a connection or connection attempt of the lane has failed.
     pub failures: u64,
 }
 
 /// A snapshot of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServerView {
-    /// Its endpoint and address.
+    /// The server's endpoint and address.
     pub target: Target,
-    /// Whether lanes may connect to it.
+    /// Whether lanes may connect to the server.
     pub state: ServerState,
-    /// The number of its lanes that are connecting or ready.
+    /// The number of lanes that are connecting to the server or ready on it.
     pub lanes: usize,
-    /// Unacknowledged batches over all lanes.
+    /// The number of unacknowledged batches on all lanes to the server.
     pub in_flight_batches: usize,
-    /// Unacknowledged bytes over all lanes.
+    /// The total size of the unacknowledged batches on all lanes to the server, in bytes.
     pub in_flight_bytes: u64,
-    /// Smoothed time from `assign` to the acknowledgement.
+    /// The smoothed time from `assign` to the server's acknowledgement.
     pub latency: Option<Duration>,
-    /// What it acknowledged.
+    /// The totals that the server has acknowledged.
     pub acknowledged: Totals,
-    /// How many lanes failed on it.
+    /// How often a connection or connection attempt to the server has failed.
     pub failures: u64,
 }

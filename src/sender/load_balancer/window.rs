@@ -6,17 +6,17 @@
 
 use std::time::Duration;
 
-/// The window after the first acknowledgement.
+/// The limit on the bytes in flight to a new server, after its first acknowledgement.
 const INITIAL_BYTES: u64 = 1 << 20;
 
-/// The smallest window, and the one after a failure.
+/// The lowest limit on the bytes in flight to a server. A server restarts from it after a failure.
 const BYTES_MIN: u64 = 64 << 10;
 
 #[derive(Clone, Debug)]
 pub(super) struct Window {
     is_probing: bool,
     bytes: u64,
-    /// The most bytes that were in flight.
+    /// The highest number of bytes that have been in flight at the same time.
     peak_bytes: u64,
 }
 

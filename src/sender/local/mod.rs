@@ -1,4 +1,4 @@
-//! The router for a file or standard stream, which takes one frame at a time, oldest first.
+//! The router for a file or standard stream. It writes one spool frame at a time, oldest first.
 //!
 //! A [`Writer`] thread makes the blocking calls, so the event loop keeps the quota and the
 //! statistics while a disk or reader hangs. No failure of the destination drops a record.
@@ -20,15 +20,15 @@ use crate::sys::standard_stream::{PinnedStream, StandardStream};
 use crate::transport::local::LocalTarget;
 use writer::{Job, Outcome, Writer};
 
-/// How often the progress within a frame is stored. After a crash, a standard stream repeats the
-/// records that were written since.
+/// How often the progress of writing a spool frame is stored. After a crash, the records that were
+/// written to a standard stream since then are written again.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 /// A destination that accepts no bytes for this long counts as down.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
 
-/// The frame that the writer thread is working on.
+/// The spool frame that the writer thread is working on.
 struct InFlight {
-    /// Its records that are not written yet.
+    /// The frame's records that are not written yet.
     selection: Selection,
     progressed_at: Moment,
 }
@@ -36,12 +36,12 @@ struct InFlight {
 pub(super) struct LocalRouter {
     place: LocalTarget,
     pinned: Option<Arc<PinnedStream>>,
-    /// Started by the first frame.
+    /// The writer thread, which is started when there is a first frame to write.
     writer: Option<Writer>,
     in_flight: Option<InFlight>,
     backoff: Backoff,
     retry_at: Moment,
-    /// Whether our own spool holds other producers' batches.
+    /// Whether this process is a relay, whose spool holds the batches of other producers.
     is_relay: bool,
     pub(super) stats: ReceiverStats,
 }
@@ -61,8 +61,9 @@ impl LocalRouter {
         }
     }
 
-    /// Settles what was written, or else starts the next frame. It never does both, because the
-    /// next write replaces the receipt of the last one, whose outcome must be stored by then.
+    /// Reports written records as delivered, or else passes the next spool frame to the writer. One
+    /// call never does both, because a write replaces the receipt of the previous one, whose
+    /// outcome must be stored by then.
     pub(super) fn dispatch(&mut self, cx: &mut Context) {
         self.collect(cx);
         if self.in_flight.is_none() && cx.settlements.is_empty() && cx.is_due(self.retry_at) {
@@ -73,7 +74,7 @@ impl LocalRouter {
         }
     }
 
-    /// Stops writing, and settles what was written.
+    /// Stops the writer thread, and reports the records that it has written as delivered.
     pub(super) fn shut(&mut self, cx: &mut Context) {
         self.writer.iter_mut().for_each(Writer::stop);
         self.collect(cx);

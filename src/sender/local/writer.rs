@@ -20,18 +20,18 @@ use crate::sys::thread::Thread;
 use crate::transport::Waker;
 use crate::transport::local::{LocalTarget, Sink, count_lines};
 
-/// Lines are rendered until they exceed this, and then written.
+/// The number of bytes of rendered lines that are collected for one write.
 const CHUNK_BYTES: usize = 512 << 10;
 /// The capacity that each buffer keeps between jobs. Fresh memory would cost page faults.
 const KEPT_BYTES_MAX: usize = 3 << 20;
-/// How long closing waits for a blocked write or for compression.
+/// How long stopping the writer waits for a blocked write or for compression to finish.
 const STOP_PATIENCE: Duration = Duration::from_millis(1500);
 
-/// Consecutive records of one frame.
+/// A request to write consecutive records of one spool frame.
 pub(super) struct Job {
     pub(super) instance: InstanceId,
     pub(super) records: Range<u64>,
-    /// The number of records in the frame that precede them.
+    /// The number of records in the frame that precede `records`.
     pub(super) skipped: usize,
     pub(super) header: [u8; HEADER_BYTES],
     pub(super) body: Vec<u8>,
@@ -39,7 +39,7 @@ pub(super) struct Job {
     pub(super) is_own: bool,
 }
 
-/// How a job has ended. The failures apply to the records that were not reported as written.
+/// The result of a job. A failure applies only to the records that were not reported as written.
 pub(super) enum Outcome {
     Written,
     Unreadable,
@@ -96,7 +96,7 @@ impl Writer {
         Ok(Self { shared, thread: Some(thread) })
     }
 
-    /// Passes a job to the writer thread. The previous job must have ended.
+    /// Passes a job to the writer thread. The previous job must have finished.
     pub(super) fn submit(&self, job: Job) {
         *self.shared.job.lock() = Some(job);
         self.shared.changed.notify_all();
@@ -106,7 +106,8 @@ impl Writer {
         std::mem::take(&mut self.shared.progress.lock())
     }
 
-    /// Cancels the job. A blocked thread is detached, and starts no further write.
+    /// Cancels the current job and stops the thread. If the thread is still blocked after
+    /// `STOP_PATIENCE`, it is detached and starts no further write.
     pub(super) fn stop(&mut self) {
         let job = self.shared.job.lock();
         // Relaxed: the flag guards no data.

@@ -32,14 +32,15 @@ pub(super) enum ClusterMatch {
 #[derive(Default)]
 pub(super) struct Cluster {
     pub(super) id: Option<String>,
-    /// All brokers, by ascending ID. A cluster may have hundreds, so we connect only to the leaders
-    /// that we need and to `spares` others, which can supply metadata if the leaders fail.
+    /// All brokers of the cluster, by ascending ID.
     brokers: Vec<Endpoint>,
+    /// The number of brokers to connect to in addition to the leaders that are needed. A cluster
+    /// may have hundreds of brokers, and these few can supply metadata if the leaders fail.
     spares: usize,
     first_spare: usize,
     /// When the metadata was received; `None` if it is stale.
     received_at: Option<Moment>,
-    /// No request is sent before this time.
+    /// The earliest time for the next metadata request.
     request_at: Moment,
     backoff: Backoff,
     /// When the hosts of the URL are tried next, while no broker is reachable.
@@ -47,7 +48,8 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// `seed` spreads the spare connections of many processes.
+    /// Creates the state of an unknown cluster. `seed` selects the spare brokers, so that different
+    /// processes connect to different ones.
     pub(super) fn new(seed: u64) -> Self {
         Self { first_spare: seed as usize, ..Self::default() }
     }
@@ -81,13 +83,15 @@ impl Cluster {
         cx.wake_by(self.request_at);
     }
 
-    /// Whether a connection can be asked for a producer ID. One to a host of the URL is closed once
-    /// the brokers are known, possibly before it has answered.
+    /// Whether a producer ID may be requested on `connection`. Connections to the URL's bootstrap
+    /// hosts are avoided once the brokers are known, because they may be closed before the response
+    /// arrives.
     pub(super) fn may_request_producer_id(&self, connection: &Connection) -> bool {
         connection.is_open && (!is_host(connection.target.endpoint) || self.brokers.is_empty())
     }
 
-    /// Checks the cluster ID of a response, and stores its broker list.
+    /// Compares the cluster ID of a metadata response with the known one. Stores the response's
+    /// broker list, or closes the connection if it leads to a foreign cluster.
     pub(super) fn identify(
         &mut self,
         cx: &mut Context,
@@ -123,7 +127,8 @@ impl Cluster {
         }
     }
 
-    /// Returns true if no broker is reachable and more should be tried now.
+    /// Adds the URL's hosts and one more spare broker if no broker has been reachable for
+    /// `BOOTSTRAP_INTERVAL`. Returns true if the caller must then update the connections.
     pub(super) fn must_bootstrap(&mut self, cx: &mut Context) -> bool {
         if self.brokers.is_empty() || cx.pool.connections().any(|it| it.is_open) {
             self.bootstrap_at = None;
@@ -141,8 +146,8 @@ impl Cluster {
         is_due
     }
 
-    /// Connects to `leaders` and the spare brokers, and disconnects from others. The hosts of the
-    /// URL stay while they are needed.
+    /// Connects to `leaders` and the spare brokers, and disconnects from the other brokers. The
+    /// URL's hosts remain endpoints while no broker is reachable.
     pub(super) fn connect(&self, cx: &mut Context, leaders: &BTreeSet<EndpointId>) {
         let (mut chosen, others): (Vec<_>, Vec<_>) =
             self.brokers.iter().cloned().partition(|broker| leaders.contains(&broker.id));

@@ -1,8 +1,9 @@
 //! The router for Kafka, where each partition has one leader.
 //!
 //! Each [`Partition`] owns its batches. The router forms a batch when a partition and its leader's
-//! connection have room: from the partition's queued keyed records, or from the topic's frames
-//! without keys. A topic or partition that cannot be written is not pulled from.
+//! connection have room: from the partition's queued keyed records, or from the topic's spool
+//! frames without keys. The records of a topic or partition that cannot be written stay in the
+//! backlog.
 
 mod cluster;
 mod partition;
@@ -38,29 +39,30 @@ use topic::{TimeRule, Topic};
 const TOPIC_IDLE_MAX: Duration = Duration::from_secs(300);
 /// How long a topic that is created with its first batch may be missing without an error.
 const CREATION_TIME: Duration = Duration::from_secs(1);
-/// A leader that has not responded for this long may have been replaced. Its partitions then
-/// release their share of the window.
+/// A leader that has not responded for this long may have been replaced. Its partitions then return
+/// their queued keyed records to the backlog, which frees memory for other partitions.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// A leader whose oldest request is this old gives up its share of a full window to faster ones,
-/// until its next response.
+/// A leader counts as slow if its oldest request is this old. If the memory for keyed records is
+/// full, a slow leader gives up its share to faster ones until its next response.
 const SLOW_AFTER: Duration = Duration::from_millis(100);
 /// A connection is replaced after this many "not the leader" responses that contradict the
 /// metadata, because its address may have led to a different broker.
 const NOT_LEADER_MAX: u32 = 3;
-/// Frames or parts of frames per batch.
+/// The maximum number of record ranges in a batch. Each is a spool frame or a part of one.
 const RANGES_MAX: usize = 1024;
-/// The round-trip time that five default batches cover at 2 Gbit/s. If a topic has too few
-/// partitions for the actual time, its batches grow, up to [`GROWTH_MAX`] times `batch.bytes`.
+/// The round-trip time that one partition can cover at 2 Gbit/s, with five batches of the default
+/// size in flight. If a topic has too few partitions for the actual round-trip time, its batches
+/// grow, up to [`GROWTH_MAX`] times `batch.bytes`.
 const ROUND_TRIP_PER_PARTITION: Duration = Duration::from_millis(5);
 const GROWTH_MAX: usize = 4;
 /// The batch size limit until the link's rate is known, small enough to be acknowledged in time.
 const UNPROVEN_BYTES_MAX: usize = 64 << 10;
-/// The size from which a keyed batch compresses about as well as a full one.
+/// The size in bytes at which a batch of keyed records compresses about as well as a full one.
 const KEYED_BYTES: usize = 64 << 10;
 const NO_LEADER: &str = "the partition has no leader";
 const LEADER_UNREACHABLE: &str = "the leader of the partition is unreachable";
 
-/// A connected broker during one dispatch.
+/// The state of a connected broker, computed anew for each dispatch.
 struct Leader {
     endpoint: EndpointId,
     lane: LaneId,
@@ -69,7 +71,7 @@ struct Leader {
     is_full: bool,
 }
 
-/// The frames of a new batch that are already decompressed.
+/// The decompressed spool frame, if there is one, for each record range of a new batch.
 type Unpacked = Vec<Option<Arc<UnpackedFrame>>>;
 
 pub(super) struct PartitionedRouter {
@@ -81,17 +83,17 @@ pub(super) struct PartitionedRouter {
     leaders: Vec<Leader>,
     /// When each lane last responded to a batch.
     responded_at: BTreeMap<LaneId, Moment>,
-    /// The lanes that have given up their share of the window.
+    /// The lanes to slow leaders, which have given up their share of the memory for keyed records.
     yielding: BTreeSet<LaneId>,
-    /// Whether records wait for a leader, as the last dispatch found.
+    /// Whether the last dispatch found records whose partition has no reachable leader.
     needs_metadata: bool,
-    /// Set when batches may have been numbered for a different cluster or topic, and must be
-    /// checked.
+    /// Whether the next dispatch must look for batches whose sequence numbers were assigned for a
+    /// different cluster or topic.
     checks_origins: bool,
     /// Counts acknowledgements at offsets that were already acknowledged, a sign of broker data
     /// loss.
     pub(super) regressions: u64,
-    /// The topic whose turn is next.
+    /// A counter that rotates which topic is served first in a dispatch.
     turn: usize,
     random: fastrand::Rng,
 }
@@ -155,7 +157,8 @@ impl PartitionedRouter {
         }
     }
 
-    /// Sends a Metadata request. On a new connection its response also identifies the cluster.
+    /// Sends a Metadata request on `lane`, and returns whether the session accepted it. On a new
+    /// connection, the response also identifies the cluster.
     pub(super) fn request_metadata(&mut self, cx: &mut Context, lane: LaneId) -> bool {
         let wanted = || self.topics.values().filter(|topic| is_wanted(topic, cx.now));
         let names: Vec<&str> = wanted().map(|topic| &*topic.name).collect();
@@ -219,7 +222,7 @@ impl PartitionedRouter {
         self.cluster.connect(cx, &leaders.collect_tree());
     }
 
-    /// The topics and partitions that have records and cannot be written.
+    /// Returns the topics and partitions that have records and cannot be written.
     pub(super) fn blocked(&self, cx: &Context) -> Vec<BlockedQueue> {
         let mut blocked = Vec::new();
         for topic in self.topics.values().filter(|topic| topic.has_records) {
@@ -310,8 +313,8 @@ impl PartitionedRouter {
         }
     }
 
-    /// Marks the slow leaders that must release their share of a full window, so that they do not
-    /// delay the keyed records of the others.
+    /// Marks the slow leaders that must give up their share of the memory for keyed records while
+    /// it is full, so that they do not delay the records of the other leaders.
     fn find_yielding(&mut self, cx: &mut Context) {
         let ages: Vec<Duration> =
             self.leaders.iter().map(|it| cx.pool.balancer.oldest_age(cx.now, it.lane)).collect();
@@ -331,7 +334,8 @@ impl PartitionedRouter {
         }
     }
 
-    /// Finds out which partitions accept records. Returns whether anything may be sent.
+    /// Updates which of the topic's partitions accept records, and why the others are blocked.
+    /// Returns whether the topic may send batches.
     fn prepare(&mut self, cx: &mut Context, topic: &mut Topic) -> bool {
         let keyed = topic.queue(QueueClass::Keyed);
         let is_denied = topic.probe_at.is_some_and(|at| !cx.is_due(at));
@@ -354,7 +358,7 @@ impl PartitionedRouter {
             if !cx.is_due(partition.retry_at) || !is_open {
                 partition.release_queued(&mut cx.backlog, &keyed);
             }
-            // Nothing goes to a new leader before the batches on the old connection have ended.
+            // Nothing goes to a new leader while batches are in flight on the old connection.
             if let Some(lane) =
                 partition.lane().filter(|it| leader.is_some_and(|new| new.lane != *it))
                 && cx.is_due(
@@ -391,7 +395,8 @@ impl PartitionedRouter {
         if topic.is_unnumbered { Idempotence::Disabled } else { self.producer.state }
     }
 
-    /// Returns the index of the partition's leader and the batch to send, if the leader has room.
+    /// Returns the index in `leaders` of the partition's leader, and the batch to send next.
+    /// Returns `None` if the leader is not connected or is full, or if the partition must wait.
     fn next_batch_of(
         &self,
         cx: &Context,
@@ -401,12 +406,17 @@ impl PartitionedRouter {
         let is_open = |it: &Leader| Some(it.endpoint) == partition.leader && !it.is_full;
         let leader = self.leaders.iter().position(is_open)?;
         let window = cx.settings.fleet.lane_batches_in_flight_max as usize;
-        let turn =
-            partition.turn(cx.now, self.leaders[leader].lane, self.idempotence(topic), window)?;
+        let turn = partition.next_to_send(
+            cx.now,
+            self.leaders[leader].lane,
+            self.idempotence(topic),
+            window,
+        )?;
         (topic.probe_at.is_none_or(|at| at <= cx.now)).then_some((leader, turn))
     }
 
-    /// Sends one waiting or keyed batch of each partition that can. Returns whether any did.
+    /// Sends at most one batch per partition of the topic: a waiting batch, or a new one of keyed
+    /// records. Returns whether any batch was sent.
     fn send_partitions(&mut self, cx: &mut Context, topic: &mut Topic) -> bool {
         let first = topic.next_partition;
         let in_turn = topic.partitions.range(first..).chain(topic.partitions.range(..first));
@@ -502,7 +512,8 @@ impl PartitionedRouter {
         Some(((lane, reservation.token), partitions[place]))
     }
 
-    /// Builds, numbers and sends a partition's batch on a reserved lane. Returns whether it did.
+    /// Builds a partition's batch, assigns its sequence numbers and sends it on a reserved lane.
+    /// Returns whether the batch was sent.
     fn send(
         &mut self,
         cx: &mut Context,
@@ -542,11 +553,12 @@ impl PartitionedRouter {
     }
 }
 
-/// Whether the queued `bytes` of a partition should wait for more, since small batches compress
-/// poorly. They wait for the next frames in the spool, or under load for the batch in flight.
+/// Whether a partition with `bytes` of queued keyed records should wait for more, since small
+/// batches compress poorly. It waits while the spool has unread frames or, under load, while it has
+/// a batch in flight.
 ///
-/// With a full window, partitions therefore send in turn only until a frame is freed. A batch is
-/// then up to twice its partition's share of the window.
+/// No partition waits while the memory for keyed records is full. Partitions then send one after
+/// another until a frame is freed, so a batch is up to twice its partition's share of that memory.
 fn may_grow(cx: &mut Context, topic: &Topic, partition: &Partition, bytes: usize) -> bool {
     if bytes >= KEYED_BYTES || cx.payloads.window_bytes() >= WINDOW_BYTES_MAX {
         return false;
@@ -557,7 +569,8 @@ fn may_grow(cx: &mut Context, topic: &Topic, partition: &Partition, bytes: usize
     topic.has_unread || topic.is_busy && partition.in_flight() > 0
 }
 
-/// Reads keyed frames of all topics in turn, until the window is full.
+/// Reads spool frames of keyed records into the partitions' queues, round-robin over `topics`,
+/// until the decompressed frames occupy `WINDOW_BYTES_MAX`.
 fn fill_window(cx: &mut Context, topics: &mut [&mut Topic]) {
     topics.iter_mut().for_each(|topic| topic.has_unread = false);
     let accepts = |topic: &Topic| topic.partitions.values().any(|it| it.is_accepting);
@@ -586,7 +599,7 @@ fn fill_window(cx: &mut Context, topics: &mut [&mut Topic]) {
     reading.into_iter().for_each(|(_, topic)| topic.has_unread = true);
 }
 
-/// The compressed bytes up to which frames are combined into a batch for this lane.
+/// Returns the target size, in compressed bytes, of a batch of `topic` on `lane`.
 fn batch_bytes(cx: &Context, topic: &Topic, lane: LaneId) -> usize {
     let partitions = topic.count.map_or(1, |count| count.get() as usize);
     let round_trip = cx.pool.balancer.round_trip(lane).unwrap_or_default();
@@ -602,7 +615,8 @@ fn new_batch(cx: &Context, topic: &Topic, selection: Selection, first_ms: i64) -
     Batch { encoding: Encoding { codec: None, times }, ..Batch::new(selection) }
 }
 
-/// Turns queued keyed records of a partition into a batch. Returns its index and its frames.
+/// Forms a batch from a partition's queued keyed records. Returns the batch's index in the
+/// partition, and the decompressed spool frames that hold its records.
 fn form_keyed(cx: &Context, topic: &mut Topic, index: i32, lane: LaneId) -> (usize, Unpacked) {
     let (bytes_max, queue) = (batch_bytes(cx, topic, lane), topic.queue(QueueClass::Keyed));
     let queued = &mut topic.partition(index).queued;
@@ -743,8 +757,9 @@ impl PartitionedRouter {
             return self.retry(cx, lane, (name, index), pause, &retriable);
         }
         partition.handle_failure(batch, false, false);
-        // A pipelined batch is first retried alone (rule 3), where it gets the same response.
-        if !partition.was_alone(batch) || partition.deliver_if_passed(cx, batch) {
+        // A batch is changed or dropped only after it has failed as the only one in flight. A
+        // pipelined batch is therefore first retried alone, and gets the same response.
+        if !partition.was_alone(batch) || partition.mark_delivered_if_passed(cx, batch) {
             return;
         }
         match verdict {
@@ -818,7 +833,7 @@ impl PartitionedRouter {
             RetryHint::Denied => {
                 self.cluster.invalidate();
                 // A denial can last for days, and should not keep spools open.
-                partition.is_settled().then(|| partition.release_all(cx, &keyed));
+                partition.can_release_all().then(|| partition.release_all(cx, &keyed));
             }
             RetryHint::RefreshMetadata => {
                 self.cluster.invalidate();

@@ -32,17 +32,19 @@ use crate::sender::producer::{Idempotence, Sequence};
 use crate::spool::send_log::{EntryId, Evidence, SavedBatch};
 use crate::spool::{Origin, QueueClass, QueueKey, Resolution};
 
-/// For this long after an acknowledgement, the broker is assumed to still know the producer, so
-/// batches may be pipelined (rule 2).
+/// For this long after an acknowledgement, the broker is assumed to still know the producer. It
+/// then enforces the order of sequence numbers, so several batches may be in flight.
 const KNOWN_FOR: Duration = Duration::from_secs(1);
-/// A broker expires a producer by the timestamp of its last record, so that must be this recent.
+/// The maximum age of the last acknowledged record that still allows several batches in flight. A
+/// broker forgets a producer based on the timestamp of its last record.
 const RECORD_AGE_MS_MAX: i64 = 10 * 60 * 1000;
 
-/// Consecutive keyed records of a frame that wait for a batch.
+/// Consecutive keyed records of one spool frame that belong to the same partition, and are not in a
+/// batch yet.
 pub(super) struct KeyedRun {
     pub(super) spool: SpoolId,
     pub(super) records: Range<u64>,
-    /// Its share of the frame's compressed bytes.
+    /// These records' share of the frame's compressed size, in bytes.
     pub(super) bytes: usize,
     pub(super) frame: Option<Arc<UnpackedFrame>>,
 }
@@ -62,13 +64,14 @@ pub(super) struct PartitionBatch {
     numbers: Option<SavedSequence>,
     /// The lane and the token of the attempt in flight.
     flight: Option<(LaneId, u64)>,
-    /// If an attempt may have been appended: the end sequence of the smallest such attempt that
-    /// covers this batch. That is beyond its own end if it was split off a larger one.
+    /// Set if the broker may have appended an attempt without acknowledging it. The value is the
+    /// end sequence of the smallest such attempt that covers this batch, which is beyond the
+    /// batch's own end if the batch was split off a larger one.
     in_doubt_end: Option<i32>,
-    /// The broker has answered OUT_OF_ORDER_SEQUENCE, and the responses to later batches must show
-    /// whether this one is stored.
+    /// Whether the broker has answered OUT_OF_ORDER_SEQUENCE, so that the responses to later
+    /// batches must show whether this one is stored.
     is_out_of_order: bool,
-    /// The last response was that the broker is not the leader.
+    /// Whether the broker's last response to this batch was that it is not the leader.
     was_not_leader: bool,
 }
 
@@ -104,7 +107,7 @@ impl PartitionBatch {
         self.numbers.filter(|_| self.is_in_doubt()).map(|numbers| numbers.evidence)
     }
 
-    /// Writes the batch to the send log, if it has numbers.
+    /// Writes the batch to the spool's send log, if it has sequence numbers.
     fn save(&mut self, partition: i32, backlog: &mut Backlog) {
         let Some(numbers) = &mut self.numbers else { return };
         let Sequence { producer_id, epoch, next } = numbers.sequence;
@@ -148,17 +151,21 @@ pub(super) struct Partition {
     pub(super) leader_epoch: i32,
     /// When the metadata first listed the topic without this partition.
     pub(super) absent_since: Option<Moment>,
-    /// In send order. The numbered batches of each producer have consecutive sequences.
+    /// The unresolved batches, in send order. Those with the same producer ID and epoch have
+    /// consecutive sequence numbers.
     batches: VecDeque<PartitionBatch>,
-    /// Keyed records that follow the batches, and whether more may be added at present.
+    /// The keyed records that are not in a batch yet. They are sent after `batches`.
     pub(super) queued: VecDeque<KeyedRun>,
+    /// Whether more records may be added to `queued` at present.
     pub(super) is_accepting: bool,
     /// The first keyed record that was skipped while the partition was not accepting records.
     pub(super) behind: Option<Position>,
-    /// The sequence of the next batch, and whether its epoch has a gap and must be replaced.
+    /// The sequence of the next new batch.
     next: Option<Sequence>,
+    /// Whether sequence numbers were abandoned, so that the next batch must start a new epoch.
     has_gap: bool,
-    /// The lane and the time of the last acknowledgement, if it allows pipelining.
+    /// The lane and the time of the last acknowledgement, if it shows that the broker knows the
+    /// producer. Several batches may then be in flight on that lane for `KNOWN_FOR`.
     known: Option<(LaneId, Moment)>,
     /// The offset after the highest acknowledged one.
     next_offset: i64,
@@ -167,7 +174,8 @@ pub(super) struct Partition {
     pub(super) not_leader_count: u32,
     /// When the partition began to fail, and the latest error.
     pub(super) failure: Option<(Moment, String)>,
-    /// Orders the partitions by when they last got a batch.
+    /// A value that increases whenever the partition sends a batch. Batches without keys prefer the
+    /// partition with the lowest value.
     pub(super) used_at: u64,
 }
 
@@ -188,12 +196,12 @@ impl Partition {
         !self.batches.is_empty() || !self.queued.is_empty() || self.behind.is_some()
     }
 
-    /// The lane of its batches in flight.
+    /// Returns the lane on which the partition has batches in flight, if any.
     pub(super) fn lane(&self) -> Option<LaneId> {
         self.batches.iter().find_map(|it| Some(it.flight?.0))
     }
 
-    /// Whether a batch waits for another attempt.
+    /// Whether a batch is waiting to be sent, or a batch with sequence numbers is being retried.
     pub(super) fn is_retrying(&self) -> bool {
         self.batches
             .iter()
@@ -212,8 +220,9 @@ impl Partition {
         &mut self.batches[index]
     }
 
-    /// What may be sent on `lane` now, with at most `window` batches in flight.
-    pub(super) fn turn(
+    /// Returns the batch that may be sent on `lane` now, or `None` if the partition must wait.
+    /// `window` is the maximum number of batches in flight.
+    pub(super) fn next_to_send(
         &self,
         now: Moment,
         lane: LaneId,
@@ -250,7 +259,7 @@ impl Partition {
         (may_send && now >= self.retry_at).then_some(turn)
     }
 
-    /// Whether a batch of another spool is in flight, which this one must wait for.
+    /// Whether the batch at `index` must wait because a batch from another spool is in flight.
     pub(super) fn follows_other_spool(&self, index: usize) -> bool {
         let spool = self.batches[index].batch.selection.spool;
         self.batches.iter().any(|it| it.flight.is_some() && it.batch.selection.spool != spool)
@@ -262,8 +271,9 @@ impl Partition {
         self.batches.len() - 1
     }
 
-    /// Gives a batch the next sequence numbers and saves it. Returns false if it must wait for the
-    /// batches in flight or, if there are none, for a new producer ID.
+    /// Assigns the next sequence numbers to the batch at `index`, and saves it in the send log.
+    /// Returns false if the batch must wait for the batches in flight or, if there are none, for a
+    /// new producer ID.
     pub(super) fn assign(
         &mut self,
         index: usize,
@@ -318,7 +328,8 @@ impl Partition {
         self.batches.insert(index.unwrap_or(self.batches.len()), batch);
     }
 
-    /// Whether a batch was numbered for another cluster, or for a topic that was deleted.
+    /// Whether any batch got its sequence numbers for another cluster, or for a deleted topic of
+    /// the same name.
     pub(super) fn has_foreign_numbers(&self, origin: Origin) -> bool {
         self.batches.iter().filter_map(|it| it.numbers).any(|it| it.origin.differs_from(origin))
     }
@@ -332,19 +343,21 @@ impl Partition {
 
 /// Responses.
 impl Partition {
-    /// Ends an attempt, and returns the index of its batch.
+    /// Marks the attempt with `token` as no longer in flight, and returns the index of its batch.
     pub(super) fn finish_attempt(&mut self, token: u64) -> Option<usize> {
         let index = self.batches.iter().position(|it| it.flight.is_some_and(|it| it.1 == token))?;
         self.batches[index].flight = None;
         Some(index)
     }
 
-    /// Whether a batch whose attempt has just ended was next in order, with no other in flight.
+    /// Whether the batch at `index`, whose attempt has just finished, was next in sequence and the
+    /// only batch in flight.
     pub(super) fn was_alone(&self, index: usize) -> bool {
         self.lane().is_none() && self.batches.range(..index).all(|it| it.is_out_of_order)
     }
 
-    /// Prepares a batch for a retry. With `may_be_stored`, the failed attempt puts it in doubt.
+    /// Prepares a batch for a retry. `may_be_stored` means that the broker may have appended the
+    /// failed attempt, which puts the batch in doubt.
     pub(super) fn handle_failure(
         &mut self,
         index: usize,
@@ -357,8 +370,8 @@ impl Partition {
         self.known = None;
     }
 
-    /// Settles a batch that the broker has stored at `offset`. Returns true if that offset was
-    /// already acknowledged for another batch.
+    /// Removes a batch that the broker has stored at `offset`, and reports its outcome. Returns
+    /// true if that offset was already acknowledged for another batch.
     pub(super) fn handle_stored(
         &mut self,
         cx: &mut Context,
@@ -413,10 +426,10 @@ impl Partition {
             earlier.is_out_of_order &= is_proven;
             proven += usize::from(earlier.is_out_of_order);
         }
-        self.deliver_first(cx, proven);
+        self.mark_first_delivered(cx, proven);
     }
 
-    fn deliver_first(&mut self, cx: &mut Context, count: usize) {
+    fn mark_first_delivered(&mut self, cx: &mut Context, count: usize) {
         for PartitionBatch { batch, numbers, .. } in self.batches.drain(..count) {
             cx.settle(batch.selection, numbers.and_then(|it| it.entry), Resolution::Delivered);
         }
@@ -433,7 +446,7 @@ impl Partition {
             return self.abandon_sequences(cx);
         };
         if batch.evidence() == Some(Evidence::Passed) {
-            return self.deliver_first(cx, index + 1);
+            return self.mark_first_delivered(cx, index + 1);
         }
         let is_covered = |it: &&mut PartitionBatch| {
             it.has_producer_of(sequence) && it.end_sequence() <= Some(in_doubt_end)
@@ -441,34 +454,37 @@ impl Partition {
         let covered = self.batches.range_mut(index..).take_while(is_covered);
         let next = index + covered.map(|it| it.is_out_of_order = true).count();
         let may_tell = |it: &PartitionBatch| it.has_producer_of(sequence) && it.is_in_doubt();
-        if !self.batches.get(next).is_some_and(may_tell) && !self.deliver_if_split(cx) {
+        if !self.batches.get(next).is_some_and(may_tell) && !self.mark_delivered_if_split(cx) {
             self.abandon_sequences(cx);
         }
     }
 
-    /// Counts the out-of-order batches as delivered if the last of them was split off a larger one.
+    /// Marks the batches that got OUT_OF_ORDER_SEQUENCE as delivered, if the last of them is part
+    /// of a batch that was split. Returns whether it did.
     ///
     /// The broker would have appended the first batch that it lacks. So its log extends into the
     /// last batch, and any attempt that covered the start of that batch covered all of it.
-    fn deliver_if_split(&mut self, cx: &mut Context) -> bool {
+    fn mark_delivered_if_split(&mut self, cx: &mut Context) -> bool {
         let count = self.batches.iter().take_while(|it| it.is_out_of_order).count();
         let mut evidence = self.batches.range(..count).map(PartitionBatch::evidence);
         let is_proven = evidence.next_back() == Some(Some(Evidence::Part))
             && evidence.all(|it| it.is_some_and(|it| it != Evidence::Overtaken));
-        self.deliver_first(cx, if is_proven { count } else { 0 });
+        self.mark_first_delivered(cx, if is_proven { count } else { 0 });
         is_proven
     }
 
-    /// Counts a batch that the broker now refuses as delivered, if a later batch proves that it is
-    /// stored.
-    pub(super) fn deliver_if_passed(&mut self, cx: &mut Context, index: usize) -> bool {
+    /// Marks the batch at `index` and those before it as delivered, if the acknowledgement of a
+    /// later batch has proven that it is stored. Returns whether it did. Called when the broker
+    /// refuses the batch.
+    pub(super) fn mark_delivered_if_passed(&mut self, cx: &mut Context, index: usize) -> bool {
         let is_passed = self.batches[index].evidence() == Some(Evidence::Passed);
-        self.deliver_first(cx, if is_passed { index + 1 } else { 0 });
+        self.mark_first_delivered(cx, if is_passed { index + 1 } else { 0 });
         is_passed
     }
 
-    /// Removes the sequence numbers from the first numbered batch and all others of its producer.
-    /// Their records will be sent under new ones. Nothing may be in flight.
+    /// Removes the sequence numbers from the first batch that has any, and from all other batches
+    /// with the same producer ID and epoch. Their records will be sent under new numbers. No batch
+    /// may be in flight.
     pub(super) fn abandon_sequences(&mut self, cx: &mut Context) {
         let Some(sequence) = self.batches.iter().find_map(PartitionBatch::sequence) else { return };
         self.has_gap |= self.next.is_some_and(|next| next.has_same_producer(sequence));
@@ -480,19 +496,21 @@ impl Partition {
         }
     }
 
-    /// Removes the sequence numbers of a batch that failed alone, so that its records can change.
-    /// Returns its new index, which is lower if earlier batches turn out to be stored.
+    /// Removes the sequence numbers of a batch that failed as the only one in flight, so that its
+    /// records can change. Returns the batch's new index, which is lower if earlier batches prove
+    /// to be stored.
     pub(super) fn clear_sequence(&mut self, cx: &mut Context, index: usize) -> usize {
         let count = self.batches.len();
         if self.batches[index].numbers.is_some() {
-            self.deliver_if_split(cx);
+            self.mark_delivered_if_split(cx);
             self.abandon_sequences(cx);
         }
         index - (count - self.batches.len())
     }
 
-    /// Splits a batch after `count` records. One that is in doubt keeps its sequences, so that the
-    /// response to its first part shows whether it is stored.
+    /// Splits the batch at `index` after `count` records. If the broker may already have stored the
+    /// batch, the parts keep its sequence numbers, so that the response to the first part shows
+    /// whether it has.
     pub(super) fn split(&mut self, cx: &mut Context, mut index: usize, count: u32) {
         if !self.batches[index].is_in_doubt() {
             index = self.clear_sequence(cx, index);
@@ -533,9 +551,9 @@ impl Partition {
         taken
     }
 
-    /// Whether no batch is in flight or in doubt, so that all can return to the backlog without the
-    /// risk of a duplicate.
-    pub(super) fn is_settled(&self) -> bool {
+    /// Whether all batches can return to the backlog without the risk of a duplicate. That requires
+    /// that none is in flight or may have been stored without an acknowledgement.
+    pub(super) fn can_release_all(&self) -> bool {
         self.batches.iter().all(|it| it.flight.is_none() && !it.is_in_doubt())
     }
 
@@ -553,8 +571,8 @@ impl Partition {
         self.release_queued(&mut cx.backlog, keyed);
     }
 
-    /// Returns the queued records to the backlog, which frees their share of the memory for keyed
-    /// records (the window in `topic`).
+    /// Returns the keyed records that are not in a batch yet to the backlog. This frees their share
+    /// of the memory for decompressed frames (`WINDOW_BYTES_MAX`).
     pub(super) fn release_queued(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
         for KeyedRun { spool, records, .. } in std::mem::take(&mut self.queued) {
             self.leave_behind(
@@ -590,7 +608,7 @@ mod tests {
                 partition.push(Batch::new(selection));
             }
             partition.set_in_flight(0, lane, 1);
-            let turn = partition.turn(Moment(0), lane, Idempotence::Disabled, 5);
+            let turn = partition.next_to_send(Moment(0), lane, Idempotence::Disabled, 5);
             assert_eq!(turn == Some(NextBatch::Waiting(1)), expected);
         }
     }

@@ -1,8 +1,9 @@
 //! One topic: its partitions, and the distribution of its keyed records to them.
 //!
-//! Keyed records are stored in frames of mixed keys. The topic reads them in order into a bounded
-//! window, where they wait for their partitions. A partition that accepts nothing is skipped and
-//! remembers its position. Once it accepts records again, a second reader catches up for it.
+//! Keyed records are stored in spool frames of mixed keys. The topic decompresses these in order
+//! into a bounded amount of memory, the *window*, where the records wait for their partitions. A
+//! partition that accepts nothing is skipped and remembers its position. Once it accepts records
+//! again, the skipped frames are read a second time for it.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -22,11 +23,11 @@ use crate::sender::payload::UnpackedFrame;
 use crate::sender::retry::NO_TIME;
 use crate::spool::{DropReason, MIXED_KEYS, Origin, QueueClass, QueueKey, Resolution};
 
-/// How long a partition must be missing from the metadata to be gone. Until then the broker that
-/// answered may only be behind.
+/// How long a partition must be missing from the metadata before it counts as deleted. Until then,
+/// the broker that answered may just have stale metadata.
 const GONE_AFTER: Duration = Duration::from_secs(10);
-/// The queue limit for frames that belong to one partition, as earlier releases and relays store
-/// them.
+/// The limit on a partition's queue of spool frames that belong to it as a whole. Earlier releases
+/// and relays store such frames.
 const WHOLE_FRAMES_MAX: usize = 1024;
 
 /// What a timestamp rejection has shown about the topic, so that later batches are rewritten before
@@ -42,33 +43,37 @@ pub(super) struct TimeRule {
 
 pub(super) struct Topic {
     pub(super) name: Arc<str>,
-    /// The ID in the metadata, and the one before it, which a lagging broker may still report.
+    /// The topic ID from the metadata.
     id: Option<[u8; 16]>,
+    /// The topic ID before the topic was recreated, which a lagging broker may still report.
     previous_id: Option<[u8; 16]>,
     pub(super) origin: Origin,
     /// The metadata error that prevents writing, and when it was first seen.
     pub(super) refusal: Option<(TopicState, Moment)>,
-    /// The partition count by which keys are placed.
+    /// The partition count that is used to map keys to partitions. `None` until it is known.
     pub(super) count: Option<NonZeroU32>,
-    /// Never removed: a partition that returns must not reuse its sequence numbers.
+    /// The partitions by index. Entries are never removed, because a partition that reappears must
+    /// not reuse its sequence numbers.
     pub(super) partitions: BTreeMap<i32, Partition>,
-    /// Whether the backlog has records for it, and when it last had.
+    /// Whether the backlog has records for this topic.
     pub(super) has_records: bool,
+    /// When the backlog last had records for this topic.
     pub(super) used_at: Moment,
     /// While the broker denies writes, the time at which one batch is sent as a probe.
     pub(super) probe_at: Option<Moment>,
     /// When the whole topic became unwritable, and the latest error.
     pub(super) failure: Option<(Moment, String)>,
-    /// Whether its message format is too old for sequence numbers.
+    /// Whether the topic's message format is too old for sequence numbers.
     pub(super) is_unnumbered: bool,
     pub(super) time_rule: Option<TimeRule>,
-    /// The partition whose turn is next.
+    /// The partition at which the next round of sending starts.
     pub(super) next_partition: i32,
-    /// Whether the last keyed frame was a large one, so that more is likely to follow at once.
+    /// Whether the last spool frame of keyed records was large, which suggests that more records
+    /// will follow at once.
     pub(super) is_busy: bool,
-    /// Whether the window was full before all its keyed frames were read.
+    /// Whether the memory for keyed records filled up before all of this topic's frames were read.
     pub(super) has_unread: bool,
-    /// Whether the last frame was read for partitions that are behind.
+    /// Whether the last spool frame was reread for partitions that had been skipped.
     was_catching_up: bool,
     /// Spreads the first batches of many processes over the partitions.
     random: fastrand::Rng,
@@ -122,7 +127,8 @@ impl Topic {
         self.partitions.values_mut().for_each(Partition::forget_log);
     }
 
-    /// Applies the metadata of the cluster with this ID. Returns true if the topic was recreated.
+    /// Applies the topic's metadata from the cluster whose ID is `cluster`. Returns true if the
+    /// topic was recreated.
     pub(super) fn update(
         &mut self,
         cx: &mut Context,
@@ -197,8 +203,8 @@ impl Topic {
         cx.backlog.rewind(&keyed);
     }
 
-    /// Releases the batches that were numbered for another cluster or an earlier topic of this
-    /// name.
+    /// Returns to the backlog the batches whose sequence numbers were assigned for another cluster,
+    /// or for an earlier topic of this name.
     pub(super) fn release_foreign(&mut self, cx: &mut Context) {
         let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
         for partition in self.partitions.values_mut() {
@@ -224,8 +230,8 @@ impl Topic {
 
 /// Keyed records.
 impl Topic {
-    /// Reads one keyed frame for the partitions that accept records. Returns its size, or `None` if
-    /// there is nothing to read.
+    /// Reads one spool frame of keyed records, and queues them at the partitions that accept
+    /// records. Returns the frame's size in bytes, or `None` if there is nothing to read.
     pub(super) fn read_keyed(&mut self, cx: &mut Context, may_be_behind: bool) -> Option<usize> {
         let (keyed, count) = (self.queue(QueueClass::Keyed), self.count?);
         let first_catches_up = !self.was_catching_up;
@@ -314,9 +320,9 @@ impl Topic {
         Some(entry.bytes as usize)
     }
 
-    /// Returns the partition of a frame that is marked with a partition or with a single key's
-    /// hash. If the partition no longer exists, its index is reduced modulo `count`. That is the
-    /// keys' correct partition if the new count divides the old one.
+    /// Returns the partition for a spool frame whose `mark` is a partition index or the hash of its
+    /// only key. If the partition no longer exists, its index is reduced modulo `count`. That is
+    /// the keys' correct partition if the new count divides the old one.
     fn place_whole(&mut self, mark: i32, count: NonZeroU32, now: Moment) -> i32 {
         let index = place(mark, count);
         let is_gone =

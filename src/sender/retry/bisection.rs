@@ -1,22 +1,24 @@
 //! The search for invalid records in a batch without sequence numbers.
 //!
-//! The selection narrows after each failure and widens after each success. A record that fails
-//! alone becomes a suspect, and waits until the others are resolved.
+//! Each attempt sends a *selection* of the batch's records. The selection narrows after each
+//! failure and widens after each success. A record that fails when sent alone becomes a *suspect*,
+//! and waits until the others are resolved.
 
 use crate::primitives::sort::Sort;
 
-/// The factor by which the selection grows after a success.
+/// The factor by which the number of records per attempt grows after a success.
 const GROWTH: usize = 4;
 
-/// The evidence against one record.
+/// The evidence that one record is invalid.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Suspicion {
-    /// How often it has failed alone.
+    /// How often the record has failed when it was sent alone.
     pub(super) failures: u16,
-    /// How many of those failures came after the server had accepted other records. Enough of these
-    /// prove the record invalid.
+    /// How many of the record's failures came after the server had accepted other records. Enough
+    /// of these prove the record invalid.
     pub(super) strikes: u8,
-    /// A success of an attempt with a higher number than this shows that the server is working.
+    /// An attempt number. If a later attempt succeeds, the server is known to be working, so the
+    /// record's next failure can count as a strike.
     pub(super) since: u64,
 }
 
@@ -30,12 +32,13 @@ struct Record {
 
 pub(super) struct Bisection {
     records: Vec<Record>,
-    /// If false, all records are sent and judged together.
+    /// Whether the batch may be split. If not, all records are sent, and dropped, together.
     pub(super) is_divisible: bool,
     /// The indices of the current attempt's records, in ascending order.
     pub(super) selected: Vec<u32>,
-    /// Where the next selection starts, and its largest size.
+    /// The index in `records` at which the next selection starts.
     cursor: usize,
+    /// The maximum number of records in the next selection.
     width: usize,
     /// The number of records from the cursor on that have failed together.
     failed_span: usize,
@@ -59,12 +62,13 @@ impl Bisection {
         }
     }
 
-    /// The numbers of the selected records.
+    /// Returns the record numbers of the current attempt's records.
     pub(super) fn selected_records(&self) -> Vec<u64> {
         self.selected.iter().map(|index| self.records[*index as usize].number).collect()
     }
 
-    /// Selects the records of the next attempt, or only the newest of them as a sample.
+    /// Selects the records of the next attempt. If `is_sample` is set and the batch may be split,
+    /// only the newest of them is selected.
     pub(super) fn select(&mut self, is_sample: bool) {
         let rank = |record: &Record| (record.suspicion.failures, !record.flattens);
         let order = (self.cursor..self.records.len()).chain(0..self.cursor);
@@ -98,7 +102,8 @@ impl Bisection {
         self.records[index as usize].number
     }
 
-    /// Limits later selections to 1/`parts` of this one. Returns false if it cannot be divided.
+    /// Limits later attempts to 1/`parts` of the currently selected records. Returns false if the
+    /// current selection cannot be divided.
     pub(super) fn narrow(&mut self, parts: usize) -> bool {
         (self.width, self.failed_span) = (self.selected.len().div_ceil(parts), 0);
         self.is_divisible && self.selected.len() > 1
@@ -120,9 +125,9 @@ impl Bisection {
         was_suspect || clears_span
     }
 
-    /// Records a failure of the selection; `attempts` is the number of the newest attempt. Several
-    /// records are divided into `parts`, and a single one becomes a suspect. Returns true if it was
-    /// a suspect already.
+    /// Records that the selected records have failed. If there are several, they are divided into
+    /// `parts`; a single one becomes a suspect. Returns true if that record was a suspect already.
+    /// `attempts` is the number of the newest attempt of any batch.
     pub(super) fn record_failure(&mut self, parts: usize, attempts: u64) -> bool {
         let previous = self.failed_after.replace(attempts);
         let is_repeated = self.width == 1 && self.failed_span == 0;
@@ -147,12 +152,13 @@ impl Bisection {
         failures > 0
     }
 
-    /// The evidence against the selected record.
+    /// Returns the evidence against the first selected record.
     pub(super) fn suspicion(&mut self) -> &mut Suspicion {
         &mut self.records[self.selected[0] as usize].suspicion
     }
 
-    /// Whether every suspect has been retried as often as the selected one.
+    /// Whether every unresolved record has failed alone at least as often as the selected one,
+    /// which completes a round of retries.
     pub(super) fn ends_round(&mut self) -> bool {
         let failures = self.suspicion().failures;
         !self.is_divisible || self.open().all(|record| record.suspicion.failures >= failures)

@@ -1,8 +1,8 @@
 //! A circuit breaker per server and queue, and the evidence that a server accepts records.
 //!
-//! A paused queue sends that server one probe at a time, with exponential backoff, until a
-//! request succeeds. Attempts are numbered, because only a success that was sent after a failure
-//! shows that the server was working then.
+//! A paused queue sends that server one test batch (a *probe*) at a time, with exponential backoff,
+//! until a request succeeds. Each attempt gets an increasing number, because only the success of an
+//! attempt that started after a failure shows that the server was working then.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,9 +15,10 @@ use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::Target;
 use crate::spool::QueueKey;
 
-/// A queue tolerates this many consecutive failures that a record may have caused, because finding
-/// an invalid record takes several. After that it pauses, at first for the given time.
+/// The number of consecutive failures, possibly caused by a record, that a queue tolerates before
+/// it pauses. Finding an invalid record takes several failures.
 const SUSPECT_FAILURES_FREE: u32 = 2;
+/// The upper bound of a queue's first pause after failures that a record may have caused.
 const SUSPECT_BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 /// The longest `Retry-After` that is honoured.
@@ -25,18 +26,21 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 
 /// Unused breakers are forgotten after this time, which bounds their number.
 const IDLE_MAX: Duration = Duration::from_secs(600);
-/// After this many failures, a sample may be much newer than the oldest records.
+/// The number of failures after which a single-record probe may be much newer than the queue's
+/// oldest records.
 const NEAR_SAMPLES_MAX: u32 = 4;
 
 /// A server is in use if it has accepted a batch within this time.
 const IN_USE_FOR: Duration = Duration::from_secs(30);
 
-/// The number of successes that cancel one transient failure, and the limit on their sum.
+/// The number of successes that are needed to offset one transient failure.
 const TRANSIENT_PENALTY: u32 = 8;
+/// The upper limit of `Breakers::transient_penalty`.
 const TRANSIENT_PENALTY_MAX: u32 = 64;
 
-/// After an unretriable rejection, a request may carry one more batch for every so many that were
-/// accepted since. That bounds the share of valid records that the next rejection drops.
+/// After an unretriable rejection, requests carry one batch, plus one for each time that this many
+/// batches have been accepted since. That bounds the share of valid records that the next rejection
+/// drops.
 const ACCEPTED_PER_EXTRA_BATCH: usize = 16;
 
 /// One transmission of a batch.
@@ -77,7 +81,8 @@ struct Breaker {
     is_unretriable: bool,
     /// Whether the last failure was independent of its batch.
     is_unavailable: bool,
-    /// The number of records that the server has rejected individually since it last stored one.
+    /// The number of records that the server has rejected individually since it last stored a
+    /// record.
     rejected: usize,
     used_at: Moment,
 }
@@ -89,29 +94,32 @@ struct SlowStart {
     accepted_batches: usize,
 }
 
-/// A probe that may be sent now.
+/// A test batch that a paused queue may now send, to find out whether a server accepts it again.
 pub(crate) struct Probe {
     pub(crate) queue: QueueKey,
     pub(crate) server: Target,
-    /// Probes alternate between the oldest and the newest batch, as either may be the cause.
+    /// Whether to send the queue's newest batch instead of its oldest. Probes alternate between the
+    /// two, because either may be the cause of the failures.
     pub(crate) takes_newest: bool,
-    /// Whether it carries one record, which is dropped if the server rejects it.
+    /// Whether the probe carries only one record, because a rejection would drop its records.
     pub(crate) is_sample: bool,
-    /// Whether the probe should stay close to the oldest records. A single invalid record is the
-    /// likeliest cause, and a much newer one would advance a store's time window.
+    /// Whether the probe should stay close to the queue's oldest records. A single invalid record
+    /// is the likeliest cause, and a much newer record could make the destination refuse the older
+    /// ones as too old.
     pub(crate) stays_near: bool,
 }
 
 pub(crate) struct Breakers {
     breakers: BTreeMap<QueueKey, BTreeMap<Target, Breaker>>,
-    /// Forgotten with the queue's last breaker.
+    /// The queues whose requests are limited in size after an unretriable rejection. An entry is
+    /// removed together with its queue's last breaker.
     slow_starts: BTreeMap<QueueKey, SlowStart>,
     /// When each server's `Retry-After` ends.
     throttled: BTreeMap<Target, Moment>,
-    /// False only if no breaker is paused.
+    /// Whether any breaker may be paused. If this is false, the breakers need not be searched.
     may_be_paused: bool,
     attempts: u64,
-    /// The successes that are still needed until the destination no longer counts as erratic.
+    /// The number of successes that are still needed until `is_erratic` returns false.
     transient_penalty: u32,
     /// Whether the latest outcome was a failure.
     pub(crate) is_failing: bool,
@@ -147,12 +155,13 @@ impl Breakers {
         Attempt { server, number: self.attempts }
     }
 
-    /// The number of the newest attempt.
+    /// Returns the number of the newest attempt, over all queues and servers.
     pub(super) fn attempts(&self) -> u64 {
         self.attempts
     }
 
-    /// The number of the queue's newest attempt that the server has accepted, or 0.
+    /// Returns the number of the queue's newest attempt that `server` has accepted, or 0 if there
+    /// is none.
     pub(super) fn accepted(&self, queue: &QueueKey, server: Target) -> u64 {
         self.get(queue, server).map_or(0, |breaker| breaker.accepted)
     }
@@ -165,7 +174,7 @@ impl Breakers {
         self.may_be_paused && self.get(queue, server).is_some_and(|it| it.probe_at.is_some())
     }
 
-    /// Whether the queue is paused on some server and on all `connected` ones.
+    /// Whether the queue is paused on at least one server, and on every server in `connected`.
     pub(crate) fn is_blocked(
         &self,
         queue: &QueueKey,
@@ -206,7 +215,8 @@ impl Breakers {
         self.slow_starts.get(queue).map(|it| 1 + it.accepted_batches / ACCEPTED_PER_EXTRA_BATCH)
     }
 
-    /// Counts rejected records. Returns how many there were since the server last stored one.
+    /// Adds to the count of records that `server` has rejected individually. Returns the total
+    /// since the server last stored a record of the queue.
     pub(super) fn record_rejected(
         &mut self,
         now: Moment,
@@ -219,7 +229,8 @@ impl Breakers {
         breaker.rejected
     }
 
-    /// Whether failures have recently gone away on retry, so that they prove little about a record.
+    /// Whether failed records have recently succeeded on a retry. If so, a failure is weak evidence
+    /// that a record is invalid.
     pub(super) fn is_erratic(&self) -> bool {
         self.transient_penalty > 0
     }
@@ -291,7 +302,8 @@ impl Breakers {
         breaker.probe_at = pause.map(|pause| now.after(pause));
     }
 
-    /// Sends the server nothing for `delay`. Returns the time that this adds to its pause.
+    /// Pauses all requests to `server` for `delay`. Returns the time by which this extends any
+    /// current pause.
     pub(super) fn throttle(&mut self, now: Moment, server: Target, delay: Duration) -> Duration {
         let until = self.throttled.entry(server).or_insert(now);
         let added = now.after(delay.min(RETRY_AFTER_MAX)).since(*until);
@@ -299,7 +311,8 @@ impl Breakers {
         added
     }
 
-    /// Delays the next probe of a paused queue. Returns the delay that applies.
+    /// Postpones the next probe of a paused queue by `delay`, which is capped at `RETRY_AFTER_MAX`.
+    /// Returns the capped delay.
     pub(super) fn delay_probe(
         &mut self,
         now: Moment,
@@ -362,7 +375,8 @@ impl Breakers {
         self.touch(now, &probe.queue, probe.server).probe = Some(token);
     }
 
-    /// The first time later than `after` at which a pause ends.
+    /// Returns the first time later than `after` at which a probe is due or a server's
+    /// `Retry-After` ends.
     pub(crate) fn poll_timeout(&self, after: Moment) -> Option<Moment> {
         let breakers = self.breakers.values().take_while(|_| self.may_be_paused);
         let probes = breakers.flat_map(BTreeMap::values).filter_map(|breaker| breaker.probe_at);

@@ -1,9 +1,9 @@
 //! The retry policy. A protocol classifies a response as an [`Answer`], and the functions here
 //! decide what follows, without I/O.
 //!
-//! A record is dropped only if the server names it, forbids a retry, or fails it alone while
-//! accepting others. This file covers batches with sequence numbers, which are stored whole or not
-//! at all. [`unnumbered`] covers the others.
+//! A record is dropped only if the server identifies it as invalid, forbids a retry, or fails it
+//! when sent alone while accepting others. This file covers batches with sequence numbers, which
+//! are stored whole or not at all. [`unnumbered`] covers batches without them.
 
 pub(super) mod bisection;
 pub(super) mod breakers;
@@ -21,34 +21,37 @@ use crate::sender::backoff::{Limits, RETRY};
 use crate::sender::batch::{Batch, Encoding};
 use crate::spool::DropReason;
 
-/// The pause while only a change of the server's configuration can help.
+/// The pause before a retry after a denial, which only a change of the server's configuration can
+/// resolve.
 pub(super) const DENIED_PAUSE: Duration = Duration::from_secs(5);
 const THROTTLED: Limits = Limits { shortest: Duration::from_secs(1), longest: PAUSE_MAX };
 const UNKNOWN_ERROR: Limits = Limits { shortest: RETRY.shortest, longest: PAUSE_MAX };
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// A batch counts as invalid after this many unknown errors while other batches were accepted. They
-/// take over two minutes, after which Java's producer gives up too (`delivery.timeout.ms`).
+/// A batch counts as invalid after this many unknown errors while other batches were accepted.
+/// These attempts take over two minutes, after which Kafka's Java producer gives up too
+/// (`delivery.timeout.ms`).
 const SUSPICIONS_MAX: u32 = 20;
 /// Kafka's timestamp of a record that has none.
 pub(super) const NO_TIME: i64 = -1;
 /// A rewritten timestamp that is older than this may have been refused for its age.
 const REWRITTEN_AGE_MAX_MS: i64 = 1_000;
-/// A rewritten timestamp is no longer refreshed after this many attempts, since each may take
-/// longer than [`REWRITTEN_AGE_MAX_MS`].
+/// The number of attempts after which a rewritten timestamp is omitted instead of refreshed. On a
+/// slow link, every attempt may take longer than [`REWRITTEN_AGE_MAX_MS`].
 const REWRITES_MAX: u32 = 8;
 
 /// The inputs of the policy apart from the batch and the response.
 pub(super) struct RetryInputs {
-    /// Whether the batch may be split inside its frames.
+    /// Whether the batch may be split between any two records, rather than only between spool
+    /// frames.
     pub(super) is_divisible: bool,
-    /// Whether an earlier attempt may have been stored.
+    /// Whether the server may have stored an earlier attempt without acknowledging it.
     pub(super) is_in_doubt: bool,
     /// The number of batches that the server has accepted so far.
     pub(super) accepted: u64,
     pub(super) wall_ms: i64,
 }
 
-/// The action to take after a response to a numbered batch.
+/// The action to take after the response to a batch with sequence numbers.
 #[derive(Debug)]
 pub(super) enum Verdict {
     /// The batch is stored, at this offset if the server reports one.
@@ -59,11 +62,12 @@ pub(super) enum Verdict {
     Retry(Duration, Retriable),
     /// Send the same records in another encoding.
     Rewrite(Encoding),
-    /// Send this many records first, and then the others.
+    /// Split the batch after this many records, and send the two parts in order.
     Split(u32),
-    /// Drop these records, given by number with the server's reason, and send the others.
+    /// Drop the records in the map, which gives the server's reason for each record number, and
+    /// send the others.
     Reject(DropReason, BTreeMap<u64, String>),
-    /// The server does not accept its sequence numbers.
+    /// The server does not accept the batch's producer ID or sequence numbers.
     Renumber(SequenceError),
 }
 
@@ -71,7 +75,8 @@ pub(super) fn is_too_large(answer: &Answer) -> bool {
     matches!(answer, Answer::Rejected(Rejected { fault: Fault::Size, .. }))
 }
 
-/// Returns the verdict on a numbered batch. Changes only the batch's retry state.
+/// Decides what to do after the response to a batch with sequence numbers. Changes nothing but the
+/// batch's retry state.
 pub(super) fn decide(batch: &mut Batch, answer: Answer, inputs: &RetryInputs) -> Verdict {
     match answer {
         Answer::Delivered(offset) => Verdict::Delivered(offset),
@@ -83,7 +88,7 @@ pub(super) fn decide(batch: &mut Batch, answer: Answer, inputs: &RetryInputs) ->
     }
 }
 
-/// Retries a batch that was not stored.
+/// Returns the verdict that retries a batch that the server has not stored.
 fn retry(reason: String) -> Verdict {
     let retriable = Retriable {
         may_be_stored: false,
@@ -137,7 +142,8 @@ fn after_rejection(batch: &mut Batch, rejected: Rejected, inputs: &RetryInputs) 
     let named: BTreeMap<u64, String> =
         rejected.records.into_iter().filter_map(numbered).collect_tree();
     match named.keys().next().filter(|_| inputs.is_divisible) {
-        // The response to the valid records before it shows whether the whole batch is stored.
+        // Resend the records before the first invalid one. The response shows whether an earlier
+        // attempt stored the whole batch.
         Some(first) if inputs.is_in_doubt && *first != records[0] => {
             Verdict::Split(records.partition_point(|record| record < first) as u32)
         }
@@ -146,7 +152,7 @@ fn after_rejection(batch: &mut Batch, rejected: Rejected, inputs: &RetryInputs) 
     }
 }
 
-/// Halves a batch, or drops it if it cannot be split.
+/// Returns the verdict that halves a batch, or that drops it if it cannot be split.
 fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, message: &str) -> Verdict {
     halve(batch, is_divisible).map_or_else(
         || {
@@ -159,8 +165,8 @@ fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, message: &str) 
     )
 }
 
-/// Returns the record count of a batch's first half. A single frame is split only if `is_divisible`
-/// is set.
+/// Returns the record count of a batch's first half, or `None` if the batch cannot be split. A
+/// single range of records is split only if `is_divisible` is set.
 pub(super) fn halve(batch: &Batch, is_divisible: bool) -> Option<u32> {
     match (batch.selection.ranges.len(), batch.selection.record_count()) {
         (ranges @ 2.., _) => Some(batch.selection.count_in(ranges / 2)),
@@ -169,7 +175,8 @@ pub(super) fn halve(batch: &Batch, is_divisible: bool) -> Option<u32> {
     }
 }
 
-/// Falls back to gzip, the most widely supported codec, and then to no compression.
+/// Returns the codec to try after the server has refused the last one: first gzip, which is the
+/// most widely supported, and then no compression.
 fn next_codec(batch: &Batch) -> Option<Codec> {
     match batch.sent.codec? {
         Codec::Snappy | Codec::Lz4 | Codec::Zstd => Some(Codec::Gzip),
@@ -178,8 +185,9 @@ fn next_codec(batch: &Batch) -> Option<Codec> {
     }
 }
 
-/// Returns the next rewrite to try: clamp future timestamps, then set all to the current time, then
-/// omit them in case our clock is wrong.
+/// Returns the timestamp rewrite to try after the server has refused a batch's timestamps. The
+/// steps are to clamp future timestamps, to set all to the current time, and finally to omit them
+/// in case the local clock is wrong.
 fn next_times(batch: &Batch, now_ms: i64) -> Option<Times> {
     match batch.encoding.times {
         Times::Kept if batch.sent.max_ms > now_ms => Some(Times::AtMost(now_ms)),

@@ -16,11 +16,12 @@ use crate::sender::retry::bisection::Bisection;
 use crate::sender::retry::breakers::{Attempt, Breakers, FailureKind};
 use crate::spool::{DropReason, QueueKey};
 
-/// Consecutive invalid requests that a relay passes back to its producers, which bisect them.
-/// Beyond that the configuration is the likely cause, and the relay keeps the batch.
+/// The number of consecutive rejected requests that a relay passes back to its producers, which
+/// search them for invalid records. Beyond that, the configuration is the likely cause, and the
+/// relay retries the batch itself.
 const RETURNED_FAILURES_MAX: u32 = 16;
-/// If an index rejects this many consecutive documents even when flattened, its mapping is assumed
-/// to be at fault, and further documents are kept.
+/// If an index rejects this many consecutive documents even with flattened attributes, its mapping
+/// is assumed to be at fault, and further documents are retried instead of dropped.
 const REJECTED_IN_A_ROW_MAX: usize = 1_000;
 /// A record counts as invalid after this many unknown errors while its index accepts other records.
 const ITEM_STRIKES_MAX: u32 = 10;
@@ -28,19 +29,21 @@ const ITEM_STRIKES_MAX: u32 = 10;
 /// The parameters of the search for a record that may have caused a failure.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Search {
-    /// Retries before anything is divided.
+    /// The number of unchanged retries before a failed request is divided.
     plain_retries: u32,
-    /// Parts that a failed request is divided into.
+    /// The number of parts that a failed request is divided into.
     parts: usize,
     /// A record counts as invalid after failing alone this often while the server accepts others.
     strikes: u8,
 }
 
-/// The search after the server has rejected a request as invalid. Some servers store its valid
-/// records anyway, and with many parts few of those are sent more than twice.
+/// The search parameters after the server has rejected a request as invalid. Some servers store the
+/// request's valid records anyway. Dividing it into many parts ensures that few of those are sent
+/// more than twice.
 const INVALID: Search = Search { plain_retries: 0, parts: 8, strikes: 2 };
-/// The search after a server error or a lost connection. It retries first and needs more failures
-/// to blame a record, because such errors are usually unrelated to the records.
+/// The search parameters after a server error or a lost connection. Such errors are usually
+/// unrelated to the records, so the request is first retried unchanged, and more failures are
+/// needed to blame a record.
 const ERROR: Search = Search { plain_retries: 1, parts: 4, strikes: 8 };
 
 /// The retry policy's state for one batch.
@@ -48,15 +51,17 @@ const ERROR: Search = Search { plain_retries: 1, parts: 4, strikes: 8 };
 pub(crate) struct RetryHistory {
     /// Whether the latest attempt probes a paused queue.
     pub(crate) is_probe: bool,
-    /// Whether the server has accepted that attempt, which may have carried only some records.
+    /// Whether the server has accepted the latest attempt, which may have carried only some of the
+    /// batch's records.
     pub(crate) was_accepted: bool,
-    /// The most batches in its request, lowered to find the cause of a rejected request.
+    /// The maximum number of batches in a request that includes this batch. It is lowered to find
+    /// the cause of a rejected request.
     pub(crate) batches_max: Option<usize>,
     bisection: Option<Bisection>,
     failures: u32,
-    /// The number of suspect failures in requests that had no other batch.
+    /// The number of failures that a record may have caused, in requests that held only this batch.
     lone_failures: u32,
-    /// Counts towards [`ITEM_STRIKES_MAX`].
+    /// The number of unknown per-record errors that count towards [`ITEM_STRIKES_MAX`].
     item_strikes: u32,
     /// The number of the newest attempt of any batch at the time of this batch's first failure.
     first_failed_after: Option<u64>,
@@ -67,7 +72,7 @@ impl RetryHistory {
         self.bisection.is_some()
     }
 
-    /// Starts to track the records individually. The first selection has 1/`parts` of them.
+    /// Starts to track the batch's records individually. The first attempt sends 1/`parts` of them.
     pub(crate) fn start_bisection(
         &mut self,
         records: &Selection,
@@ -81,7 +86,8 @@ impl RetryHistory {
         self.bisection = Some(bisection);
     }
 
-    /// The records of the next attempt, and whether to flatten them; `None` for the whole batch.
+    /// Returns the record numbers for the next attempt, and whether to flatten their attributes
+    /// into one string field. Returns `None` if the whole batch is to be sent.
     pub(crate) fn select(&mut self, is_sample: bool) -> Option<(Vec<u64>, bool)> {
         let bisection = self.bisection.as_mut()?;
         bisection.select(is_sample);
@@ -89,31 +95,35 @@ impl RetryHistory {
     }
 }
 
-/// The result of evaluating an attempt. Records that it does not list are sent again.
+/// The result of evaluating one attempt to send a batch. Records that are neither delivered nor
+/// rejected are sent again.
 #[derive(Default)]
 pub(crate) struct AttemptOutcome {
-    /// Whether the server has processed the request, and whether all of the batch is delivered.
+    /// Whether the server has processed the request.
     pub(crate) is_acknowledged: bool,
+    /// Whether all records of the batch are delivered.
     pub(crate) is_complete: bool,
     /// The delivered records, in ascending order.
     pub(crate) delivered: Vec<u64>,
-    /// The rejected records with the server's reasons. If the server only reports a count,
-    /// `unnamed` has that many records from the end of the request.
+    /// The server's reason for each rejected record, by record number.
     pub(crate) rejected: BTreeMap<u64, String>,
+    /// If the server reports only how many records it has rejected, that many records from the end
+    /// of the request.
     pub(crate) unnamed: Vec<u64>,
-    /// Why they are dropped, and whether they are proven to be at fault.
+    /// Why the rejected records are dropped, and whether they are proven to be invalid.
     pub(crate) rejection: Option<(DropReason, bool)>,
-    /// The backoff of this batch alone.
+    /// The delay before this batch is retried. It does not affect the other batches of the queue.
     pub(crate) pause: Duration,
     /// The time that the server's `Retry-After` adds to the pause.
     pub(crate) throttled: Duration,
     pub(crate) is_overloaded: bool,
-    /// Whether the batch must go into a smaller request, and whether it is itself too large.
+    /// Whether the batch must be sent again in a request with fewer batches.
     pub(crate) is_regrouped: bool,
+    /// Whether the batch itself is too large for the server.
     pub(crate) is_too_large: bool,
 }
 
-/// The evaluation of one attempt.
+/// The inputs and state for deciding the outcome of one attempt to send a batch.
 pub(crate) struct Evaluation<'a> {
     pub(crate) now: Moment,
     pub(crate) wall_ms: i64,
@@ -160,8 +170,8 @@ impl<'a> Evaluation<'a> {
         self.outcome
     }
 
-    /// Updates only the breakers. [`decide`](super::decide) handles the records of a numbered
-    /// batch.
+    /// Evaluates the response to a batch with sequence numbers. This updates only the circuit
+    /// breakers; [`decide`](super::decide) determines what happens to the records.
     pub(crate) fn of_numbered(mut self, answer: &Answer) -> AttemptOutcome {
         match answer {
             Answer::Retriable(retriable) => self.back_off_after(retriable),
@@ -206,7 +216,9 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    /// Counts a failure against the queue, or returns a backoff for this batch alone.
+    /// Records a failure and returns the delay before this batch is retried. If other batches of
+    /// the queue succeed, only this batch backs off. Otherwise the failure counts against the
+    /// queue's circuit breaker, and the delay is zero.
     fn back_off(&mut self, kind: FailureKind) -> Duration {
         self.history.failures += 1;
         self.breakers.is_failing = true;
@@ -253,7 +265,7 @@ impl<'a> Evaluation<'a> {
         self.outcome.is_regrouped = true;
     }
 
-    /// Drops the records of the attempt.
+    /// Marks the records of the current attempt as rejected, so that they are dropped.
     fn reject_selected(&mut self, message: &str, reason: DropReason, is_proven: bool) {
         for index in self.bisection().selected.clone() {
             let record = self.bisection().resolve(index);
@@ -312,7 +324,8 @@ impl<'a> Evaluation<'a> {
         self.back_off(FailureKind::Suspect);
     }
 
-    /// Handles a record that has failed alone again: drops it, or lets it back off.
+    /// Handles a record that has failed again when sent alone. Drops the record if there is enough
+    /// evidence that it is invalid, and otherwise schedules a retry.
     fn handle_suspect(&mut self, search: Search, reason: &str) {
         self.breakers.is_failing = true;
         let is_paused = self.is_paused();
@@ -340,7 +353,7 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    /// Applies per-record results. Records without an error are stored.
+    /// Applies the per-record results of a response. Records without an error count as delivered.
     fn itemize(&mut self, errors: &[ItemError]) {
         let (flattens, selected) = (self.bisection().flattens(), self.bisection().selected.clone());
         if errors.len() < selected.len() {
