@@ -42,16 +42,18 @@ pub(crate) struct Adoption {
     searched: Vec<SlotDirs>,
     scan_throttle: ScanThrottle,
     listed_at: Option<Moment>,
-    /// Whether an adoption has failed since the last scan. Other processes should then still scan.
+    /// Whether an adoption has failed since the last scan. If so, the next scan is not recorded in
+    /// `scan_throttle`, so that other processes still scan.
     has_failed: bool,
-    /// The number of scan requests that the last scan has served.
+    /// The mailbox's count of scan requests at the last scan, which has served all of them.
     scans: u64,
     /// Orphans that have an arena and have not been opened yet.
     unsealed: Vec<Candidate>,
     /// Orphans that wait until fewer than `adoption.slots_max` spools are open.
     waiting: VecDeque<Candidate>,
     current: Option<(Candidate, Box<OpenOrphan>)>,
-    /// Orphans that failed or were empty, with the time of the attempt.
+    /// Orphans that failed to be adopted or were empty, with the time of the attempt. Scans skip
+    /// them for `RETRY_AFTER`.
     refused: BTreeMap<InstanceId, Moment>,
     /// Orphans that belong to another destination.
     others: BTreeSet<InstanceId>,
@@ -79,7 +81,7 @@ impl Adoption {
         }
     }
 
-    /// Scans `slot_dirs` from now on.
+    /// Scans `slot_dirs` from now on, and forgets the orphans queued from the previous directories.
     pub(crate) fn move_to(&mut self, slot_dirs: SlotDirs) {
         self.searched = slot_dirs.searched();
         self.scan_throttle = ScanThrottle::new(&slot_dirs);
@@ -98,7 +100,8 @@ impl Adoption {
         }
     }
 
-    /// Does a bounded amount of work, which may block on the disk. Returns true if more is ready.
+    /// Does a bounded amount of adoption work, which may block on the disk. Returns true if more
+    /// work is ready.
     pub(crate) fn step(&mut self) -> bool {
         if self.current.is_some() {
             self.advance();
@@ -148,7 +151,8 @@ impl Adoption {
         self.waiting.iter().take_while(|it| parking.parked.contains(&it.instance)).count()
     }
 
-    /// Tells the sender if a slot that could not be adopted is one that it has recalled.
+    /// Tells the sender that the slot of `instance` could not be adopted, if the sender had parked
+    /// its spool and expects it back.
     fn give_up(&self, instance: InstanceId) {
         let mut parking = self.shared.mailbox.parking();
         if parking.parked.remove(&instance) {
@@ -171,8 +175,8 @@ impl Adoption {
             return;
         }
         self.list(now);
-        // Others may skip their scan only if this one found nothing. A process that has found work,
-        // has just started or is exiting may be gone before it finishes.
+        // Other processes may skip their scan only if this scan found nothing. A process that has
+        // found work, has just started or is exiting may be gone before it finishes.
         if !is_extra && self.unsealed.is_empty() && self.waiting.is_empty() && !self.has_failed {
             self.scan_throttle.record_scan();
         }
@@ -249,13 +253,15 @@ impl Adoption {
 
     /// Returns the index in `searched` of the location for an arena that must leave its spool.
     ///
-    /// Locations come in pairs, of which the first has the current layout.
+    /// The entries of `searched` come in pairs: a location in the current directory layout, then
+    /// the same location in the first release's layout.
     fn roots_for_rings(&self, candidate: Candidate) -> usize {
         let here = candidate.slot_dirs / 2 * 2;
         if candidate.moves_rings { self.searched.len() - 2 - here } else { here }
     }
 
-    /// Commits the next slice, and hands the spool to the sender after the last one.
+    /// Commits the next slice of the orphan that is being recovered. After the last slice, hands
+    /// the orphan's spool to the sender, or queues it if too many spools are open.
     fn advance(&mut self) {
         let Some((candidate, mut adopting)) = self.current.take() else { return };
         let counters = &self.shared.counters.batch;
@@ -294,8 +300,8 @@ impl Adoption {
         }
     }
 
-    /// Handles a failed adoption. It is retried once with the arena moved to the other file system.
-    /// After that, the slot is skipped for [`RETRY_AFTER`].
+    /// Handles a failed adoption. After an error, it is retried once with the arena moved to the
+    /// other file system, if there is one. Otherwise the slot is skipped for [`RETRY_AFTER`].
     fn on_failure(&mut self, candidate: Candidate, failure: Failure) {
         self.has_failed = true;
         let counters = &self.shared.counters.batch;
@@ -321,10 +327,11 @@ impl Adoption {
 /// A slot that looked like an orphan during a scan.
 #[derive(Clone, Copy)]
 struct Candidate {
-    /// The index of its location in `Adoption::searched`.
+    /// The index of the slot's location in `Adoption::searched`.
     slot_dirs: usize,
     instance: InstanceId,
-    /// Set after its spool failed to take the rings' records, so that the arena moves elsewhere.
+    /// Whether the arena must move to a new slot on the other file system. Set after a failed
+    /// attempt to adopt the orphan.
     moves_rings: bool,
 }
 

@@ -25,12 +25,12 @@ use crate::{sender, spool};
 /// The limit on bytes in flight if the spool is read with `pread`, which copies them to memory.
 const COPIED_BYTES_MAX: u64 = 8 << 20;
 
-/// What the threads of one destination share.
+/// The state that the threads of one destination share.
 #[derive(Clone)]
 pub(crate) struct DestinationContext {
-    /// The identity of this run, and the name of its slot.
+    /// The client's instance ID for this destination, which is also the name of its slot.
     pub instance: InstanceId,
-    /// The index of the destination. The main one has 0.
+    /// The index of the destination. The main destination has index 0.
     pub destination: usize,
     /// The checked configuration.
     pub settings: Arc<Settings>,
@@ -38,11 +38,11 @@ pub(crate) struct DestinationContext {
     pub clock: Clock,
     /// The partition count and batch size limit of each topic.
     pub topic_metadata: Arc<TopicMetadata>,
-    /// Flush requests.
+    /// Tracks flush requests and which batches are resolved.
     pub flush_tracker: Arc<FlushTracker>,
     /// Requests and state that the batcher and the sender exchange.
     pub mailbox: Arc<Mailbox>,
-    /// Statistics.
+    /// The counters from which the destination's statistics are computed.
     pub counters: Arc<Counters>,
     /// Wakes the sender.
     pub sender: Waker,
@@ -63,7 +63,8 @@ pub(crate) struct Stores {
 }
 
 impl Stores {
-    /// Creates a slot under `slot_dirs`, calls `add` on it, and creates the spool.
+    /// Creates a slot under `slot_dirs`, calls `add` to put further files such as the arena into
+    /// it, and then creates the spool.
     ///
     /// The spool comes last, so that a failure leaves nothing that is hard to remove.
     pub(crate) fn make<T>(
@@ -127,7 +128,7 @@ impl Stores {
         adopt::Options::new(settings.clone(), self.options.clone())
     }
 
-    /// Returns the limit on bytes in flight.
+    /// Returns the limit on the total size of the batches that are sent but not yet acknowledged.
     ///
     /// Batches in flight cannot be evicted, so under `drop_oldest` they may take only a quarter of
     /// the spool. If the spool is not mapped, they also take memory.

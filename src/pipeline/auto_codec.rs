@@ -6,16 +6,18 @@
 
 use crate::config::Compression;
 
-/// This many full slices in a row show that the batcher is behind. A short burst produces fewer.
+/// The batcher counts as behind after this many consecutive drains have left records in the
+/// sources. A short burst produces fewer.
 const FULL_SLICES_MIN: u32 = 8;
-/// A larger backlog shows that the network is the bottleneck. A smaller one may just be in flight.
+/// A spool backlog above this size shows that the network is the bottleneck. A smaller backlog may
+/// just be in flight.
 const STORED_BYTES_MAX: u64 = 4 << 20;
 
 /// Tracks whether the batcher or the network limits throughput.
 #[derive(Debug)]
 pub(crate) struct AutoCodec {
     compression: Compression,
-    /// The number of consecutive drains that left records behind.
+    /// The number of consecutive drains that filled the slice and left records in the sources.
     full_slices: u32,
 }
 
@@ -24,7 +26,7 @@ impl AutoCodec {
         Self { compression, full_slices: 0 }
     }
 
-    /// Records a drain. `more` is true if it left records behind.
+    /// Records the result of draining the sources. `more` is true if records remain in them.
     pub(crate) fn on_drained(&mut self, more: bool) {
         self.full_slices = if more { self.full_slices.saturating_add(1) } else { 0 };
     }

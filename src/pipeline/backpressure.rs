@@ -18,7 +18,8 @@ use crate::slots::SlotDirs;
 use crate::spool;
 use crate::spool::CommitError;
 
-/// The quota divided by this is reserved for WARN and above.
+/// The spool quota divided by this is the *reserve*: the space that only records of severity WARN
+/// and above may use.
 const RESERVE_DIVISOR: u64 = 10;
 /// The initial backoff for a failed commit. It is doubled before each retry.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
@@ -27,15 +28,17 @@ const PAUSE_FULL_MAX: Duration = Duration::from_millis(32);
 /// The maximum backoff after an I/O error. It is longer, since each attempt costs system calls.
 const PAUSE_ERROR_MAX: Duration = Duration::from_millis(512);
 
-/// The minimum time between measurements of other slots while admission is limited.
+/// The minimum time between measurements of the other slots' spool usage while some streams admit
+/// only WARN and above.
 ///
 /// Blocked callers wake the batcher thousands of times a second, and a measurement lists
 /// directories.
 const OTHERS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long the spool must have room before an event says so.
+/// How long the spool must have had room before `Event::SpoolHasRoom` is emitted.
 ///
-/// Under `spool.full=drop_oldest` it alternates between full and not full many times a second.
+/// Under `spool.full=drop_oldest` the spool alternates between full and not full many times a
+/// second.
 const ROOM_FOR: Duration = Duration::from_secs(1);
 
 /// Applies the backpressure policy of one spool.
@@ -54,7 +57,8 @@ pub(crate) struct Backpressure {
 }
 
 impl Backpressure {
-    /// `own` is the client's slot. It shares its quota with the other slots under `slot_dirs`.
+    /// Creates the backpressure state for the spool of the slot `own`, which shares its quota with
+    /// the other slots under `slot_dirs`.
     pub(crate) fn new(
         own: InstanceId,
         slot_dirs: SlotDirs,
@@ -112,7 +116,7 @@ impl Backpressure {
         self.pause = PAUSE_MIN;
     }
 
-    /// How long to wait before a refused commit is tried again.
+    /// Returns how long to wait before a failed commit is retried.
     pub(crate) fn pause(&self) -> Duration {
         self.pause
     }
@@ -122,10 +126,13 @@ impl Backpressure {
         self.policy == SpoolFull::DropOldest
     }
 
-    /// Updates the writer with the other slots' usage, and checks whether only the reserve is left.
+    /// Tells `writer` how much of the shared quota the other slots use, and checks whether only the
+    /// reserve for WARN and above is left. `is_blocked` is true while a failed commit awaits its
+    /// retry.
     ///
-    /// Usage is measured only if it can affect the next allocation. The result is then the number
-    /// of bytes to evict from orphans, if the policy allows eviction.
+    /// The other slots are measured only if their usage can affect the next allocation. If they
+    /// were measured and the policy allows eviction, returns the number of bytes to evict from
+    /// orphans.
     pub(crate) fn poll(
         &mut self,
         now: Moment,
@@ -153,7 +160,8 @@ impl Backpressure {
         overdraft_bytes
     }
 
-    /// Whether the spool is down to its reserve and headroom.
+    /// Returns whether the spool's free space is less than the reserve for WARN and above plus the
+    /// headroom that is kept for deliverable topics.
     pub(crate) fn is_tight(&self, writer: &spool::Writer) -> bool {
         writer.room_bytes() < reserve_bytes(writer) + self.headroom.bytes
     }
@@ -173,7 +181,8 @@ impl Backpressure {
         let topics = topics();
         let loads = mailbox.topic_loads();
         let limited = self.headroom.limit(&loads, &topics);
-        // While every topic flows, segments are released soon and copying them is wasted.
+        // While every topic is being delivered, segments are released soon, so compaction would be
+        // wasted work.
         mailbox.set_compaction_wanted(limited != StreamSet::NONE || loads.has_blocked());
         if self.only_urgent { StreamSet::ALL } else { limited }
     }

@@ -20,7 +20,8 @@ use crate::ring::{Arena, Registry};
 use crate::sender::RejectionMode;
 use crate::slots::{Slot, SlotDirs};
 
-/// A branch whose files exist but which is not yet connected to the rings.
+/// A branch (the stages of one destination) whose files exist but which is not yet connected to the
+/// rings.
 pub(super) struct Prepared {
     pub(super) stores: Stores,
     pub(super) shared: DestinationContext,
@@ -52,8 +53,9 @@ impl Prepared {
         Ok(Self { stores, shared, slot_dirs, encoders })
     }
 
-    /// Builds the stages. `others` are the sources besides the rings. The threads start immediately
-    /// if there are such sources or orphans.
+    /// Builds the destination's batcher, workers and sender. `others` are the record sources
+    /// besides the rings. The threads start immediately if there are such sources, or orphans to
+    /// adopt.
     pub(super) fn connect(
         self,
         (arena, registry): (&Arc<Arena>, Weak<Registry>),
@@ -98,7 +100,7 @@ impl Prepared {
         );
         let threads = Arc::new(Threads::new(&shared, Some((batcher, publisher)), adoption, sender));
         if starts_now {
-            // After a failure, the first record tries again.
+            // If the threads cannot be started now, the first record tries again.
             let _tried_again = threads.start();
         }
         Branch { telemetry, threads }

@@ -21,7 +21,7 @@ use crate::stats::Counters;
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::stderr;
 
-/// The limit on buffered output.
+/// The limit on formatted output that waits to be written to standard error.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 /// How long closing waits for buffered output to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ struct State {
 }
 
 impl Console {
-    /// The thread starts with the first record.
+    /// Creates the console output. Its thread starts when the first record is printed.
     pub(crate) fn new(counters: Arc<Counters>, redact: Option<String>, sends_types: bool) -> Self {
         let reader = Reader::new(redact.as_deref()).with_sites(None, sends_types);
         Self { shared: Arc::default(), counters, has_thread: false, reader }

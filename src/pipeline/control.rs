@@ -13,7 +13,8 @@ use crate::slots::SlotDirs;
 use crate::slots::control::{self, Request};
 use crate::sys::{file, uptime};
 
-/// The keys of the requests, which are also the options that they override.
+/// The keys of the control file's requests for the level and the rate limit. Each is also the name
+/// of the option that it overrides.
 pub(crate) const LEVEL: &str = "level";
 pub(crate) const RATE_MAX: &str = "site.rate_max";
 /// The key of the request to ship the flight recorder.
@@ -21,47 +22,52 @@ pub(crate) const DUMP: &str = "dump";
 /// The limit on audit records that wait for room in the rings. The oldest is discarded first.
 const UNLOGGED_MAX: usize = 16;
 
-/// The settings that replace the application's own for a while.
+/// The settings from the control file that temporarily replace the application's own.
 #[derive(Debug, Default)]
 pub(crate) struct Overrides {
     pub level: Option<Directives>,
     pub rate_max: Option<u32>,
 }
 
-/// The client whose log calls the requests affect.
+/// A client whose log calls are affected by the requests in the control file.
 pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
-    /// Replaces the previous overrides. Returns `false` if there is no room for further rules.
+    /// Replaces the previous overrides. Returns `false` if the client has no room for further level
+    /// rules.
     fn apply(&self, overrides: &Overrides) -> bool;
 
-    /// The values of [`LEVEL`] and [`RATE_MAX`] that are in effect.
+    /// Returns the values of [`LEVEL`] and [`RATE_MAX`] that are in effect.
     fn effective(&self) -> [String; 2];
 
     /// Requests delivery of the records in the flight recorder. Returns `false` if there is no
     /// recorder.
     fn dump(&self) -> bool;
 
-    /// Logs a WARN record regardless of the level, and without waiting. Returns whether it fit.
+    /// Logs `text` as a WARN record, regardless of the level and without blocking. Returns whether
+    /// the rings had room for it.
     fn log_change(&self, text: &str) -> bool;
 }
 
-/// One process's view of the control file.
+/// Polls the control file for one process and applies its requests to the client.
 pub(super) struct Follower {
     path: PathBuf,
     /// The requests from the latest valid file. They are kept so that they still expire while the
     /// file is damaged.
     requests: Vec<Request>,
-    /// `None` before the first poll: a forked child may have inherited any overrides.
+    /// The requests that are in effect. `None` before the first poll, because a forked child may
+    /// have inherited any overrides.
     applied: Option<Vec<Request>>,
     error: Option<String>,
     unlogged: Vec<String>,
-    /// Dumps that were requested before this uptime are not for this process, or are done.
+    /// The system uptime up to which requests to dump the flight recorder are ignored. They either
+    /// predate this process or were already served.
     dumped_until: Duration,
-    /// The ID of the last dump, and whether there was a recorder.
+    /// The ID of the last served dump request, and whether the client had a flight recorder.
     dump: Option<(String, bool)>,
 }
 
 impl Overrides {
-    /// Reads the control file, for a process without threads. A bad file has no overrides.
+    /// Reads the current overrides from the control file, for a process without background threads.
+    /// An unreadable or invalid file yields no overrides.
     pub(crate) fn current(settings: &Settings) -> Self {
         if !settings.follows_control() {
             return Self::default();
@@ -168,13 +174,13 @@ impl Follower {
     }
 }
 
-/// Reads and validates the control file. One invalid value rejects all of it.
+/// Reads and validates the control file. One invalid value rejects the whole file.
 fn read(path: &Path) -> Result<Vec<Request>, String> {
     let requests = control::read(path, file::effective_user()).map_err(|it| it.to_string())?;
     Overrides::of(&requests).map(|_| requests)
 }
 
-/// The requests that this version knows and that have not expired.
+/// Returns the level and rate limit requests that have not expired.
 fn active(requests: &[Request]) -> Vec<Request> {
     let now = uptime::now();
     let is_active = |it: &&Request| [LEVEL, RATE_MAX].contains(&&*it.key) && it.is_active(now);

@@ -7,7 +7,8 @@ use crate::primitives::ids::{PartId, SourceId, SourcePosition, StreamId};
 use crate::record::{Record, Severity};
 use crate::ring::{Arena, Slice, slice};
 
-/// The group with the report names this position, so an interrupted recovery does not repeat it.
+/// A source position that is committed together with the crash report, so that a recovery that
+/// resumes after an interruption does not repeat the report.
 const REPORTED: SourcePosition =
     SourcePosition { part: PartId { source: SourceId::CRASH, index: 0 }, place: 1 };
 
@@ -16,7 +17,7 @@ pub(super) struct Crash {
     arena: Arc<Arena>,
     destination: usize,
     pid: u64,
-    /// The latest time at which the process is known to have run.
+    /// The latest time, in clock ticks, at which the process is known to have run.
     ticks: u64,
 }
 
@@ -33,7 +34,8 @@ impl Crash {
         crash.unless_in(committed).filter(|_| !arena.progress(destination).is_crash_reported())
     }
 
-    /// Notes the times of recovered records. Appends the report if these are the last ones.
+    /// Advances the time at which the process last ran to that of the newest record in `slice`. If
+    /// `is_last` is set, also appends the crash report to `slice`.
     pub(super) fn report(&mut self, slice: &mut Slice, is_last: bool, calibration: &Calibration) {
         let times = slice.encoded_records().filter_map(slice::ticks_of);
         self.ticks = times.fold(self.ticks, u64::max);
@@ -59,7 +61,8 @@ impl Crash {
         slice.note(REPORTED);
     }
 
-    /// Returns `None` if the report is among the `committed` positions.
+    /// Returns `self` if the crash is still unreported. If the `committed` positions show that the
+    /// report is in the spool, notes that in the arena and returns `None`.
     pub(super) fn unless_in(self, committed: &[SourcePosition]) -> Option<Self> {
         if committed.contains(&REPORTED) {
             self.arena.progress(self.destination).mark_crash_reported();

@@ -28,7 +28,8 @@ pub(crate) struct DurabilityWarnings {
 }
 
 impl DurabilityWarnings {
-    /// Emits an event immediately if systemd will delete the slot when the service stops.
+    /// Starts watching `spool`. Emits an event immediately if systemd will delete the slot when the
+    /// service stops.
     pub(crate) fn new(shared: &DestinationContext, spool: &Arc<DiskStatus>, slot: &Slot) -> Self {
         let (spool, spool_root) = (Arc::clone(spool), root_of(slot.spool_dir()));
         let notifier = shared.notifier.clone();
@@ -39,7 +40,7 @@ impl DurabilityWarnings {
         durability
     }
 
-    /// Updates the directory that the messages name.
+    /// Updates the spool directory that the warnings mention, after the slot has moved.
     pub(crate) fn move_to(&mut self, spool_root: &Path) {
         spool_root.clone_into(&mut self.spool_root);
     }

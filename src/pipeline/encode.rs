@@ -29,28 +29,31 @@ use crate::spool::CommitError;
 use crate::transport::host;
 use crate::{batch, record, spool};
 
-/// The limit on a batch's uncompressed size, however well its records compress. Recovery also
-/// derives the size of its slices from it.
-pub(crate) const SLICE_BYTES_MAX: usize = 2 << 20;
+/// The limit on the uncompressed size that the encoder targets for a batch, however well its
+/// records compress. Recovery also derives the size of its slices from this limit.
+pub(crate) const RAW_BATCH_BYTES_MAX: usize = 2 << 20;
 /// Compression ratio assumed before the first batch.
 const RATIO_AT_START: f64 = 2.0;
 /// The weight of each batch in the moving average of the compression ratio.
 const RATIO_WEIGHT: f64 = 0.2;
-/// The total slice size of all workers if records are spread over many topics or partitions.
+/// The limit on the combined slice size of all workers when slices grow because their records are
+/// spread over many topics or partitions.
 const SPREAD_BYTES_MAX: usize = 4 << 20;
 
-/// A slice grows by one batch for this many partitions with keyed records, memory permitting.
+/// A slice's target size grows by one batch for every this many partitions with keyed records, as
+/// far as memory allows.
 const PARTITIONS_PER_BATCH: usize = 16;
-/// The approximate spool space that a frame needs in addition to its batch.
+/// The approximate space that a spool frame needs in addition to the batch that it holds.
 const FRAME_OVERHEAD_BYTES: u64 = 256;
 
-/// The limit on builder memory that is kept for the next slice.
+/// The limit on the total capacity of the batch builders that an encoder keeps for the next slice.
 const BUILDER_BYTES_MAX: usize = 2 * SPREAD_BYTES_MAX;
 /// The number of batch buffers that are kept for reuse.
 const SPARE_BODIES_MAX: usize = 8;
 /// The body of the placeholder for a record that could not be parsed.
 const UNREADABLE: &[u8] = b"logdrive: a record was unreadable";
-/// A group's first batch number is its ticket number times this. No group has that many batches.
+/// The spacing of batch numbers between groups: a group's first batch number is its ticket number
+/// times this. No group has that many batches.
 const BATCHES_PER_GROUP_MAX: u64 = 1 << 16;
 
 /// The reason why a slice could not be encoded: a codec ran out of memory, or a bug.
@@ -73,13 +76,14 @@ pub(crate) struct Ticket {
     pub number: u64,
     /// Number of the slice's first record within the instance.
     pub first_record: u64,
-    /// Turns ticks into wall time.
+    /// The clock calibration that converts the records' ticks to wall-clock time.
     pub calibration: Calibration,
     /// Whether to compress with the configured codec.
     pub compresses: bool,
 }
 
-/// One sealed batch of a group.
+/// A finished (compressed and checksummed) batch of a group, with the metadata that the spool
+/// stores for it.
 #[derive(Debug)]
 pub(crate) struct SealedBatch {
     stream: StreamId,
@@ -97,15 +101,16 @@ pub(crate) struct SealedGroup {
     pub ticket: Ticket,
     batches: Vec<SealedBatch>,
     positions: Vec<SourcePosition>,
-    /// Records in the batches.
+    /// The total number of records in the group's batches.
     pub records: u64,
-    /// The total size of the original messages.
+    /// The total size of the records' messages before encoding.
     pub bytes_in: u64,
     /// Bytes of the compressed batches, headers included.
     pub bytes_out: u64,
     /// The number of unreadable records that were replaced by placeholders.
     pub malformed: u64,
-    /// Raw bytes that the encoder now expects to compress to `batch.bytes`.
+    /// The target size of the next slice in uncompressed bytes, as the encoder estimated it after
+    /// this group.
     pub slice_bytes: usize,
 }
 
@@ -129,7 +134,7 @@ impl SealedGroup {
         &self.positions
     }
 
-    /// The stream and record numbers of each batch.
+    /// Returns the stream and the range of record numbers of each batch.
     pub(crate) fn numbers(&self) -> impl Iterator<Item = (StreamId, Range<u64>)> {
         self.batches.iter().map(|batch| {
             let first = batch.identity.first_record;
@@ -137,12 +142,12 @@ impl SealedGroup {
         })
     }
 
-    /// Whether it has a record of severity ERROR or above.
+    /// Returns whether the group has a record of severity ERROR or above.
     pub(crate) fn has_errors(&self) -> bool {
         self.batches.iter().any(|batch| batch.severity_max >= Severity::Error as u8)
     }
 
-    /// Number of the last batch.
+    /// Returns the number of the group's last batch, or `None` if the group is empty.
     pub(crate) fn last_batch(&self) -> Option<u64> {
         self.batches.last().map(|batch| batch.identity.batch)
     }
@@ -174,15 +179,15 @@ impl SealedGroup {
 struct OpenBatch {
     builder: Builder,
     severity_max: u8,
-    /// Raw bytes that were sealed from the current slice.
+    /// The uncompressed size of the batches that this builder has finished for the current slice.
     sealed_bytes: usize,
     /// The uncompressed size that is expected to compress to the topic's batch size limit.
     raw_bytes_max: usize,
 }
 
 impl OpenBatch {
-    /// Returns whether to seal the batch before adding `bytes`. A slice is sized for about one
-    /// batch, so 25 % of slack avoids a tiny second one.
+    /// Returns whether the batch must be finished before a record of `bytes` is added. A slice is
+    /// sized for about one batch, so 25 % of slack avoids a tiny second batch.
     #[inline]
     fn is_full(&self, bytes: usize) -> bool {
         let raw_bytes = self.builder.raw_bytes();
@@ -195,7 +200,7 @@ pub(crate) struct Encoder {
     settings: Arc<Settings>,
     topic_metadata: Arc<TopicMetadata>,
     compressor: Compressor,
-    /// Taken while a slice is encoded, and recreated after an error.
+    /// The record parser. It is moved out while a slice is encoded, and recreated after an error.
     reader: Option<Reader>,
     /// The call-site descriptors of a recovered arena.
     stored_sites: Option<Arc<[u8]>>,
@@ -203,9 +208,10 @@ pub(crate) struct Encoder {
     site_counter: SiteCounter,
     /// The open batch of each stream for unkeyed records, followed by those for keyed records.
     open: Vec<OpenBatch>,
-    /// The most partitions of a stream that had keyed records in the last slice.
+    /// The highest partition count among the streams that had keyed records in the last slice.
     keyed_partitions: usize,
-    /// The slice size that suits the spread of the last slice over topics and partitions.
+    /// The target slice size that suits how the last slice's records were spread over topics and
+    /// partitions.
     spread_bytes: usize,
     arena_bytes: usize,
     spare_bodies: Vec<Vec<u8>>,
@@ -253,12 +259,13 @@ impl Encoder {
         })
     }
 
-    /// Makes a new encoder read the records of another process, with that arena's descriptors.
+    /// Makes a new encoder read the records of another process. `table` holds the call-site
+    /// descriptors from that process's arena.
     pub(super) fn with_stored_sites(self, table: Arc<[u8]>) -> Self {
         Self { stored_sites: Some(table), ..self }
     }
 
-    /// Adds the volume of each call site to `counts` from now on.
+    /// Makes the encoder add the records and bytes of each call site to `counts` from now on.
     pub(super) fn count_sites_in(&mut self, counts: Arc<SiteCounts>) {
         self.site_counter = SiteCounter::new(counts);
     }
@@ -268,8 +275,9 @@ impl Encoder {
         self.raw_batch_bytes().max(self.spread_bytes)
     }
 
-    /// Sizes the next slice so that its largest batch is full, but it fits the memory limits and
-    /// about a third of a segment.
+    /// Sets the target size of the next slice so that its largest batch will be full. The size is
+    /// capped by the memory limits, and so that the encoded group takes at most about a third of a
+    /// spool segment.
     fn update_slice_size(&mut self, slice: &Slice, group: &SealedGroup) {
         let sizes = self.open.iter().map(|open| open.sealed_bytes);
         let spread = sizes.clone().sum::<usize>() / sizes.max().unwrap_or(0).max(1);
@@ -284,7 +292,7 @@ impl Encoder {
             self.raw_batch_bytes().saturating_mul(spread).min(storable as usize).min(memory);
     }
 
-    /// Lets slices grow beyond one batch, up to a quarter of the arena that holds their records.
+    /// Sets the size of the arena. A slice may grow beyond one batch, up to a quarter of this size.
     pub(super) fn set_arena_bytes(&mut self, bytes: usize) {
         self.arena_bytes = bytes;
     }
@@ -304,13 +312,13 @@ impl Encoder {
         }
     }
 
-    /// Raw bytes that are expected to compress to `batch.bytes`.
+    /// Returns the uncompressed size that is expected to compress to `batch.bytes`.
     fn raw_batch_bytes(&self) -> usize {
         self.raw_bytes_for(self.settings.batch.bytes as usize)
     }
 
     fn raw_bytes_for(&self, bytes: usize) -> usize {
-        ((bytes as f64 * self.ratio) as usize).clamp(bytes, SLICE_BYTES_MAX)
+        ((bytes as f64 * self.ratio) as usize).clamp(bytes, RAW_BATCH_BYTES_MAX)
     }
 
     /// Keeps the buffers of a committed group for reuse.
@@ -322,7 +330,8 @@ impl Encoder {
         self.spare_bodies.truncate(SPARE_BODIES_MAX);
     }
 
-    /// Encodes all records of `slice`. Not inlined, so that `.ci/c-package` can count it.
+    /// Encodes all records of `slice` into a group of batches. The function is not inlined, so that
+    /// `.ci/c-package` can measure it.
     #[inline(never)]
     pub(crate) fn encode(
         &mut self,
@@ -408,7 +417,8 @@ impl Encoder {
         Ok(group)
     }
 
-    /// Appends a record by the plan of its call site. Returns false if it has none that applies.
+    /// Appends a record by using the compiled plan of its call site. Returns false if no plan
+    /// applies, in which case the caller must expand the record.
     #[inline(always)]
     fn push_call(
         &mut self,
@@ -493,7 +503,8 @@ impl Encoder {
         Ok(())
     }
 
-    /// Appends a record of about `bytes`, and returns its exact size in the batch.
+    /// Appends a record whose estimated size is `bytes`, and returns its exact uncompressed size in
+    /// the batch.
     #[inline]
     fn append(
         &mut self,

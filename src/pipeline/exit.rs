@@ -21,7 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 static OPEN: PerProcess<Mutex<Open>> = PerProcess::new();
-/// This is not a `Once`, because a child that was forked during registration would block on it.
+/// Whether the exit handler is registered. This is not a `Once`, because a child that was forked
+/// during registration would block on it.
 static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 
 #[derive(Default)]
@@ -29,7 +30,7 @@ struct Open {
     unflushed: Vec<Weak<Mutex<Pipeline>>>,
     /// Pipelines whose exit flush has delivered all of their own records.
     flushed: Vec<Weak<Mutex<Pipeline>>>,
-    /// How much of [`TIMEOUT`] is spent.
+    /// The part of [`TIMEOUT`] that exit flushes have already used.
     waited: Duration,
 }
 
@@ -37,10 +38,10 @@ fn open() -> MutexGuard<'static, Open> {
     OPEN.get_or_init(Mutex::default).lock()
 }
 
-/// Flushes and closes `pipeline` at exit, unless it is unregistered before.
+/// Registers `pipeline` to be flushed and closed when the process exits.
 pub(crate) fn register(pipeline: &Arc<Mutex<Pipeline>>) {
     open().unflushed.push(Arc::downgrade(pipeline));
-    // Relaxed: only elects one thread.
+    // Relaxed: the swap only elects the thread that registers the handler.
     if !HAS_HANDLER.swap(true, Ordering::Relaxed) {
         exit::register(at_exit, after_destructors);
     }
@@ -53,7 +54,8 @@ pub(crate) fn unregister(pipeline: &Arc<Mutex<Pipeline>>) {
     open.flushed.retain(is_other);
 }
 
-/// Skips the exit flush of `pipeline`, because a binding has completed its own.
+/// Skips the exit flush of `pipeline`, because a language binding has already flushed it. The
+/// pipeline is still closed at exit.
 pub(crate) fn mark_flushed(pipeline: &Arc<Mutex<Pipeline>>) {
     unregister(pipeline);
     open().flushed.push(Arc::downgrade(pipeline));

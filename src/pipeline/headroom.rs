@@ -1,24 +1,27 @@
 //! Keeps part of the spool free of the topics that fill it, so that other topics are still accepted
 //! under `spool.full=drop_newest` and `block`.
 //!
-//! The headroom lies above the reserve for WARN and above. Nothing is evicted under these policies,
-//! so what a blocked topic takes of it is gone until that topic is delivered.
+//! The headroom is in addition to the reserve for WARN and above. Nothing is evicted under these
+//! policies, so any headroom that a blocked topic takes is unavailable until that topic is
+//! delivered.
 
 use crate::coordination::topic_loads::TopicLoads;
 use crate::ring::StreamSet;
 
-/// Flowing topics need the active segment, one that awaits compaction, and the next.
+/// The headroom in segments. Topics that are being delivered need three: the active segment, one
+/// that awaits compaction, and the next one.
 const HEADROOM_SEGMENTS: u64 = 3;
 /// In a large spool, the headroom is the quota divided by this. That also covers the records
 /// already in the rings.
 const HEADROOM_DIVISOR: u64 = 10;
-/// A blocked topic is still admitted while it holds less than the headroom divided by this.
+/// A topic is never limited, even if it is blocked, while its stored bytes are less than the
+/// headroom divided by this.
 const SMALL_DIVISOR: u64 = 8;
 /// The largest topic is limited once it holds the quota divided by this, even without an error: its
 /// server may hang, or the spool may fill before the first response.
 const LARGE_DIVISOR: u64 = 4;
 
-/// The size of the headroom, and the streams that are kept out of it.
+/// The spool space that is kept for deliverable topics, and the streams that may not use it.
 pub(super) struct Headroom {
     pub(super) bytes: u64,
     large_bytes: u64,
@@ -39,16 +42,16 @@ impl Headroom {
         self.limited
     }
 
-    /// Lifts all limits. Called while the spool has more room than the headroom.
+    /// Lifts the limits on all streams. Called while the spool has more room than the headroom.
     pub(super) fn clear(&mut self) {
         self.limited = StreamSet::NONE;
     }
 
-    /// Returns the streams to limit once only the headroom is left. `topics` has the topic of each
-    /// stream.
+    /// Returns the streams that must admit only WARN and above once only the headroom is left.
+    /// `topics` has the topic of each stream.
     ///
     /// A stream is only limited in favour of another that can be delivered. It then stays limited
-    /// through an outage, during which it would otherwise take the headroom for good.
+    /// through an outage, during which it would otherwise take the headroom permanently.
     pub(super) fn limit(&mut self, loads: &TopicLoads, topics: &[String]) -> StreamSet {
         let largest = loads.topics.values().map(|load| load.bytes).max().unwrap_or(0);
         let flows = |topic: &String| loads.is_online && !loads.of(topic).is_blocked;

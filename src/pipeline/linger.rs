@@ -1,4 +1,5 @@
-//! The effective linger: longer while the sender is behind, so that the spool holds more records.
+//! Computes the effective linger, which is how long a slice waits for more records. It is extended
+//! while the sender is behind, so that the spool holds more records.
 //!
 //! Records wait in the rings meanwhile. That is only acceptable if the rings are as durable as the
 //! spool and nothing else waits for the commit.
@@ -7,14 +8,14 @@ use std::time::Duration;
 
 use crate::config::{Console, Settings, SpoolOrder};
 
-/// The linger is extended once the backlog is this old.
+/// The linger is extended once the oldest undelivered record is this old.
 const LAG_MIN: Duration = Duration::from_secs(2);
 
 /// The extended linger is this multiple of the configured one, up to [`EXTENDED_MAX`].
 const FACTOR: u32 = 10;
 const EXTENDED_MAX: Duration = Duration::from_millis(200);
 
-/// How long a slice stays open while the oldest undelivered record is `lag` old.
+/// Returns how long a slice stays open while the oldest undelivered record is `lag` old.
 ///
 /// `has_only_rings` is false in a sidecar, whose inputs are acknowledged by the commit.
 pub(super) fn effective(settings: &Settings, has_only_rings: bool, lag: Duration) -> Duration {

@@ -23,7 +23,7 @@ use crate::batch::LevelError;
 use crate::config::Settings;
 use crate::pipeline::branch::{Branch, Prepared};
 use crate::pipeline::control::Controlled;
-use crate::pipeline::recovery::Recovery;
+use crate::pipeline::recovery::RecoveryWaiter;
 use crate::pipeline::source::{RecordSource, Rings};
 use crate::pipeline::stop::{FlushRequest, Stopping, StoppingDestination};
 use crate::pipeline::telemetry::Telemetry;
@@ -84,7 +84,7 @@ pub enum StartError {
     /// Certificates, passwords or tokens cannot be used.
     #[error(transparent)]
     Credentials(#[from] CredentialsError),
-    /// The codec's level is out of its range.
+    /// The configured compression level is out of range for the codec.
     #[error(transparent)]
     Level(#[from] LevelError),
     /// A thread, file descriptor or mapping could not be created.
@@ -106,7 +106,7 @@ impl StartError {
 /// The rings of one client in one process, and the stages that deliver their records.
 pub(crate) struct Pipeline {
     registry: Arc<Registry>,
-    /// One per destination, the main one first.
+    /// The stages of each destination. The main destination is first.
     branches: Vec<Branch>,
 }
 
@@ -225,7 +225,7 @@ impl Pipeline {
         self.branches[0].telemetry.controlled.get_or_init(|| client);
     }
 
-    /// Whether the threads were started.
+    /// Returns whether the main destination's background threads were started.
     pub(crate) fn has_threads(&self) -> bool {
         !self.branches[0].threads.are_parked()
     }
@@ -247,8 +247,9 @@ impl Pipeline {
         request
     }
 
-    /// Asks for a scan for orphans, such as children that have ended since the last one.
-    pub(crate) fn request_recovery(&self) -> Recovery {
+    /// Requests a scan for orphans, such as child processes that have exited since the last scan.
+    /// Returns a handle for waiting until their records are delivered.
+    pub(crate) fn request_recovery(&self) -> RecoveryWaiter {
         let mut destinations = Vec::new();
         for Branch { telemetry: Telemetry { shared, .. }, threads } in &self.branches {
             let is_needed = !threads.are_parked()
@@ -256,10 +257,11 @@ impl Pipeline {
             shared.mailbox.request_scan();
             destinations.extend(is_needed.then(|| shared.clone()));
         }
-        Recovery { destinations }
+        RecoveryWaiter { destinations }
     }
 
-    /// Whether all orphans were found, so that `stored` includes them.
+    /// Returns whether all destinations have adopted the orphans found at startup, so that the
+    /// `stored` statistic includes their records.
     pub(crate) fn adoption_done(&self) -> bool {
         // Without threads there was nothing to adopt.
         self.branches.iter().all(|Branch { telemetry, threads }| {
@@ -294,16 +296,17 @@ impl Pipeline {
         self.branches.iter().map(|branch| branch.telemetry.clone()).collect()
     }
 
-    /// The current statistics of the main destination.
+    /// Returns the current statistics of the main destination.
     pub(crate) fn snapshot(&self) -> Snapshot {
         self.snapshot_of(0)
     }
 
-    /// The current statistics of the destination with this index.
+    /// Returns the current statistics of the destination with this index.
     pub(crate) fn snapshot_of(&self, destination: usize) -> Snapshot {
         let Branch { telemetry, threads } = &self.branches[destination];
         let mut snapshot = telemetry.read();
-        // Otherwise it keeps the value that the sender published together with `stored`.
+        // Without threads there is nothing to adopt. Otherwise the flag keeps the value that the
+        // sender published together with `stored`.
         snapshot.sender.adoption_done |= threads.are_parked();
         snapshot
     }

@@ -41,15 +41,18 @@ const SPOOL_BYTES_MAX: u64 = 64 * MIB;
 const SEGMENT_BYTES_MIN: u64 = 512 * KIB;
 /// A quarter of a tmpfs stays free for other programs, but at most this much.
 const OTHERS_BYTES_MAX: u64 = 256 * MIB;
-/// This many processes get an arena file even if it takes space meant for other programs.
+/// Up to this many processes get an arena file even if it takes the tmpfs space that is left for
+/// other programs.
 const PROCESSES_SURE: u64 = 16;
 /// The largest default quota of a spool on disk.
 pub(crate) const DISK_SPOOL_BYTES: u64 = 1024 * MIB;
 /// The default and minimum of `spool.segment_bytes`. On a small tmpfs, the default is reduced.
 const SEGMENT_BYTES_LEAST: u64 = 4 * MIB;
-/// The default size of the memory fallback, or two segments if that is more.
+/// The default limit on the memory that the spool uses when it cannot write its files. The limit is
+/// raised to two segments if that is more.
 const MEMORY_MODE_BYTES: u64 = 16 * MIB;
-/// Under a memory limit, the fallback takes at most that limit divided by this.
+/// If the process has a memory limit, the spool's memory fallback defaults to at most that limit
+/// divided by this.
 const MEMORY_MODE_DIVISOR: u64 = 16;
 
 /// Returns the description of a destination that is stored in the arena.
@@ -63,7 +66,7 @@ pub(crate) fn destination_info(slot: &Slot, settings: &Settings) -> DestinationI
     }
 }
 
-/// The size of a thread's buffer in the flight recorder, or 0 if that is off.
+/// Returns the size of each thread's buffer in the flight recorder, or 0 if the recorder is off.
 pub(crate) fn recorder_bytes(settings: &Settings) -> usize {
     settings.ring.recorder.map_or(0, |_| settings.ring.recorder_bytes as usize)
 }
@@ -123,14 +126,14 @@ pub(crate) fn create_arena(
     let arena = Arena::create_for(destination_infos, recorder_bytes, options, map)
         .and_then(|it| prepare(&it).map(|()| it));
     if arena.is_err() && is_created {
-        // Recovery removes a file that stays, since it has no records.
+        // If the removal fails, recovery removes the file later, since it has no records.
         let _removed = fs::remove_file(path);
     }
     arena
 }
 
-/// Whether the arena at `path` must stop growing, because many processes share its tmpfs and the
-/// rest of that is for other programs.
+/// Returns whether the arena at `path` must stop growing, because many processes share its tmpfs
+/// and the remaining space is reserved for other programs.
 pub(crate) fn must_stop_growing(path: &Path) -> bool {
     let dir = path.parent().unwrap_or(path);
     let Ok(system) = FileSystem::of(dir) else { return false };
@@ -192,7 +195,8 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
     }
 }
 
-/// The quota of the spools below `root`, however much of their file system is in use.
+/// Returns the quota of the spools below `root`, regardless of how much of their file system is in
+/// use.
 pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
     let automatic = || match FileSystem::of(root) {
         Ok(system) if system.is_tmpfs() => {
@@ -210,9 +214,10 @@ pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
 /// The space that a file system has for the spools that share a quota.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Volume {
-    /// `u64::MAX` if the file system reports no size.
+    /// The size of the file system, or `u64::MAX` if it reports none.
     pub total_bytes: u64,
-    /// The free space, plus what these spools occupy, so that a restart does not evict its backlog.
+    /// The free space plus the space that the spools already occupy. The latter is included so that
+    /// a restart does not shrink the quota and evict the backlog.
     pub available_bytes: u64,
 }
 
@@ -234,9 +239,11 @@ impl Volume {
         }
     }
 
-    /// The automatic quota on a disk. A quarter is left for dead letters and for other files.
+    /// Returns the default spool quota on a disk. A quarter of the space is left for dead letters
+    /// and for other files.
     pub(crate) fn spool_bytes(&self, segment_bytes: u64) -> u64 {
-        // No quota fits a full volume, and this one must still be useful once space is freed.
+        // No quota fits a full volume, so its total size is used. The quota must still be useful
+        // once space is freed.
         let is_full = self.available_bytes < 2 * segment_bytes;
         let bytes = if is_full { self.total_bytes } else { self.available_bytes };
         DISK_SPOOL_BYTES.min(bytes / 4 * 3)
@@ -313,7 +320,8 @@ impl TmpfsBudget {
         usual_bytes.min(own / SEGMENT_BYTES_MIN * SEGMENT_BYTES_MIN)
     }
 
-    /// The quota of the spools of one name. Free space is checked at each allocation instead.
+    /// Returns the default quota that the spools of one application name share. It ignores free
+    /// space, which is checked at each allocation instead.
     pub(crate) fn spool_bytes(&self) -> u64 {
         SPOOL_BYTES_MAX.min(self.common_bytes() / 2)
     }

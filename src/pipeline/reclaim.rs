@@ -22,19 +22,24 @@ use crate::sys::file::FileSystem;
 use crate::sys::guard;
 use crate::{sender, spool};
 
-/// Up to this many arenas are left to the background threads, which keeps an ordinary restart fast.
+/// Up to this many orphans with an arena are left to the background threads, which keeps an
+/// ordinary restart fast.
 const UNSEALED_MAX: usize = 8;
-/// This exceeds the one arena that this process may leave, so that a backlog of orphans shrinks.
+/// The limit on orphans whose rings a starting client commits, unless space is short. It exceeds
+/// the one arena that this process may leave, so that a backlog of orphans shrinks.
 const SEALED_PER_START: usize = 2;
-/// The limit on orphans opened per step, which bounds the caller's delay.
+/// The limit on orphans that each of sealing, eviction and merging opens, which bounds the delay in
+/// opening a client.
 const ATTEMPTS_MAX: usize = 64;
 /// A file system is short of space if less than half of it, and less than this, is free.
 const AMPLE_BYTES: u64 = 512 << 20;
 
-/// Up to this many orphans may be the workers of one run, whose backlog a restart delivers. More
-/// show that short processes come and go without delivering.
+/// Nothing is evicted at startup with up to this many slots, unless the file system is filling up.
+/// They may belong to the workers of one run, whose backlog a restart delivers. More slots show
+/// that short-lived processes exit without delivering.
 const UNEVICTED_MAX: usize = 64;
-/// Small enough to bound the caller's delay, and large enough for a backlog of orphans to shrink.
+/// The limit on orphans that a starting client evicts. It is small enough to bound the caller's
+/// delay, and large enough for a backlog of orphans to shrink.
 const EVICTED_PER_START: usize = 4;
 const MERGED_PER_START: usize = 2 * EVICTED_PER_START;
 /// The approximate space that the small files of an orphan without an arena occupy.
@@ -62,8 +67,8 @@ struct Reclaimer<'a> {
 }
 
 impl Reclaimer<'_> {
-    /// Locks an orphan below `place` and passes it to `work`. `None` if another process has it, or
-    /// after a failure.
+    /// Locks and opens the orphan `instance` below `place`, and passes it to `work`. Returns `None`
+    /// if another process has locked it, or after a failure.
     fn with_orphan<T>(
         &self,
         place: &SlotDirs,
@@ -111,7 +116,8 @@ impl Reclaimer<'_> {
         })
     }
 
-    /// Evicts the oldest of `orphans` that exceed the quota, and updates their sizes.
+    /// Evicts the records of the oldest `orphans` while their total size exceeds the quota, and
+    /// updates their sizes. Each orphan counts as its segments plus `overhead_bytes`.
     fn evict(&self, orphans: &mut [(InstanceId, u64)], overhead_bytes: u64) {
         let total: u64 = orphans.iter().map(|(_, bytes)| bytes + overhead_bytes).sum();
         let quota = prepare::nominal_quota_bytes(&self.slot_dirs.spool, self.settings);
@@ -132,9 +138,11 @@ impl Reclaimer<'_> {
         }
     }
 
-    /// Moves the losses of orphans without segments into one of them, and removes the others.
+    /// Collects the unreported losses of the `empty` orphans, which have no segments, in one of
+    /// these orphans, and removes the others.
     ///
-    /// Such an orphan stays until its losses are reported, which may take a whole outage.
+    /// Such an orphan would otherwise stay until its losses are reported, which may take a whole
+    /// outage.
     fn merge(&self, empty: Vec<InstanceId>) {
         let counted = empty.into_iter().map(|it| (self.slot_dirs.inherited_loss_count(it), it));
         let mut counted = Vec::from_iter(counted.filter(|(count, _)| *count < LOSSES_FULL));
@@ -159,7 +167,8 @@ impl Reclaimer<'_> {
             {
                 return;
             }
-            // If it stays, its losses are reported twice, which readers merge.
+            // If the orphan cannot be removed, its losses are reported twice, and readers merge the
+            // duplicates.
             let _kept = source.remove_drained();
         }
     }

@@ -12,14 +12,15 @@ const STANDSTILL_MAX: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A handle for waiting until the orphans found by a scan are delivered.
-pub(crate) struct Recovery {
+pub(crate) struct RecoveryWaiter {
     /// The destinations that have orphans, or threads to look for them.
     pub(super) destinations: Vec<DestinationContext>,
 }
 
-impl Recovery {
-    /// Waits as long as recovery makes progress, up to `deadline`. Without this, a short-lived
-    /// program would never deliver orphans. Returns whether none remains.
+impl RecoveryWaiter {
+    /// Waits for the orphans to be delivered, as long as recovery makes progress and at most for
+    /// `deadline`. Without this wait, a short-lived program would never deliver orphans. Returns
+    /// whether no orphan remains.
     pub(crate) fn wait(&self, deadline: Duration) -> bool {
         let Some(clock) = self.destinations.first().map(|shared| shared.clock) else { return true };
         let start = clock.moment();
@@ -29,7 +30,7 @@ impl Recovery {
         self.destinations.iter().filter(|shared| !wait(shared)).count() == 0
     }
 
-    /// Like [`Recovery::wait`], for one destination.
+    /// Like [`RecoveryWaiter::wait`], for one destination.
     pub(super) fn wait_for(shared: &DestinationContext, deadline: Duration) -> bool {
         let DestinationContext { counters, clock, mailbox, .. } = shared;
         let start = clock.moment();

@@ -1,7 +1,7 @@
-//! Reports refused log calls in the stream, from the counters in an arena.
+//! Generates records that report refused log calls, based on the counters in an arena.
 //!
-//! The arena also holds how many of them a committed report covers. The process that recovers it
-//! reports the rest.
+//! The arena also stores how many refusals the committed reports cover. After a crash, the process
+//! that recovers the arena reports the rest.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use crate::stats::health::records;
 /// The interval between reads of the refusal counters. A flush reads them too.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Periodic reports pause while this many are undelivered, so that they do not fill the spool in an
-/// outage. The next one includes what was refused meanwhile.
+/// outage. The next report includes what was refused meanwhile.
 const PERIODIC_PENDING_MAX: usize = 64;
-/// The same limit for the reports of flushes.
+/// Flushes stop adding refusal reports while this many reports are undelivered.
 const PENDING_MAX: usize = 1_024;
 
 /// Returns the reasons that are reported, which are those caused by a lack of capacity.
@@ -32,7 +32,8 @@ fn reasons() -> impl Iterator<Item = Refusal> {
     [Refusal::RingFull, Refusal::TooManyThreads, Refusal::SpoolFull, Refusal::Starting].into_iter()
 }
 
-/// Appends a report that will be stored in the spool of `reporter`.
+/// Appends a record that reports `refused` to `slice`. `reporter` is the instance whose spool will
+/// store it.
 fn push(slice: &mut Slice, refused: &Refused, reporter: InstanceId, ticks: u64) {
     let (Refused { instance, reason, total }, value) = (refused, refused.to_string());
     let records = records(*total);
@@ -55,7 +56,7 @@ pub(super) struct Unreported {
     arena: Arc<Arena>,
     destination: usize,
     totals: Vec<(Refusal, u64)>,
-    /// How many calls no earlier report covers.
+    /// The number of refused log calls that no earlier report covers.
     pub(super) count: u64,
 }
 
@@ -70,7 +71,8 @@ impl Unreported {
         Self { arena: arena.clone(), destination, totals, count }
     }
 
-    /// Appends the reports for the spool of `reporter`, unless they are committed.
+    /// Appends the refusal reports to `slice`, unless they are already committed. `reporter` is the
+    /// instance whose spool will store them.
     pub(super) fn report(&self, slice: &mut Slice, reporter: InstanceId, ticks: u64) {
         for &(reason, total) in &self.totals {
             let (instance, reason) = (
@@ -92,13 +94,13 @@ impl Unreported {
 struct Count {
     /// The arena's counter when it was last read.
     seen: u64,
-    /// What earlier arenas had counted before their files were lost.
+    /// The refusals that earlier arenas had counted before they were replaced.
     before: u64,
     is_due: bool,
 }
 
-/// Reports the refusals of this process. The reports form groups of their own, which fixes their
-/// record numbers in advance.
+/// Reports the log calls that this process has refused. The reports are committed in groups without
+/// other records, so their record numbers are known in advance.
 pub(super) struct Reporter {
     /// The original arena. Use [`Arena::current`], since it may have been replaced.
     arena: Arc<Arena>,
@@ -106,7 +108,8 @@ pub(super) struct Reporter {
     counters: Arc<Counters>,
     counts: [Count; Refusal::ALL.len()],
     checked_at: Option<Moment>,
-    /// The record number of each uncommitted report, and the arena's count that it covers.
+    /// The reports that are not yet committed. Each entry has the report's record number, the
+    /// reason, and the arena's refusal count that the report covers.
     uncommitted: VecDeque<(u64, Refusal, u64)>,
 }
 
@@ -117,7 +120,8 @@ impl Reporter {
         Self { arena, destination, counters, counts, checked_at: None, uncommitted }
     }
 
-    /// Reads the counters, if that is due. During `close` only its flushes do, because nothing
+    /// Reads the arena's refusal counters if `INTERVAL` has passed or `is_flush` is set, and marks
+    /// the reports that are due. While the client closes, only flushes read them, because nothing
     /// would wait for a later report.
     pub(super) fn poll(&mut self, now: Moment, is_flush: bool) {
         let arena = self.arena.current();
@@ -148,7 +152,8 @@ impl Reporter {
         self.counts.iter().any(|count| count.is_due)
     }
 
-    /// Fills an empty slice, whose first record will have the number `first_record`.
+    /// Appends the reports that are due to the empty `slice`, whose first record will have the
+    /// number `first_record`.
     pub(super) fn report(&mut self, slice: &mut Slice, first_record: u64, ticks: u64, now: Moment) {
         let instance = self.arena.destination_infos()[self.destination].instance;
         let mut reports = self.counters.refusal_reports.lock();
@@ -165,8 +170,9 @@ impl Reporter {
         self.checked_at = Some(now);
     }
 
-    /// Records that the records below `next_record` are committed, and returns how many of the new
-    /// ones are reports. Those that are only in memory are repeated after a crash.
+    /// Notes that the records below `next_record` are committed, and returns how many of the newly
+    /// committed records are refusal reports. Reports that the spool holds only in memory are not
+    /// marked in the arena, so they are repeated after a crash.
     pub(super) fn on_committed(&mut self, next_record: u64, is_in_file: impl Fn() -> bool) -> u64 {
         let count = self.uncommitted.partition_point(|(number, ..)| *number < next_record);
         for (_, reason, total) in self.uncommitted.drain(..count).filter(|_| is_in_file()) {

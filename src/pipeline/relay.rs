@@ -35,12 +35,13 @@ use crate::spool::{CommitError, DropReason};
 use crate::stats::Counters;
 use crate::{pipeline, spool};
 
-/// A sealed batch received from a producer.
+/// A complete, encoded batch that the relay has received from a producer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Incoming<'a> {
     /// The destination topic.
     pub topic: &'a str,
-    /// The key of all its records, which selects the partition; `None` for any partition.
+    /// The key that all records of the batch share, which selects the partition. `None` allows any
+    /// partition.
     pub key: Option<&'a [u8]>,
     /// The decoded header. The caller has validated it, including the checksum.
     pub header: &'a Header,
@@ -70,13 +71,14 @@ pub(crate) enum DropCause {
     NoRoom,
     /// The batch was lost to spool corruption.
     Damaged,
-    /// The outcome is unknown, because too many later losses have displaced it.
+    /// The outcome is unknown, because too many later losses have displaced the batch from the loss
+    /// history.
     Forgotten,
 }
 
 /// Stores received batches in a spool and forwards them in the background.
 ///
-/// Dropping it leaves the stored batches for the next relay with the same name.
+/// Dropping the relay leaves the stored batches for the next relay with the same name.
 pub(crate) struct Relay {
     shared: DestinationContext,
     slot_dirs: SlotDirs,
@@ -96,7 +98,8 @@ pub(crate) struct Progress<'a> {
 impl Progress<'_> {
     /// Returns the outcome of batch `number`, or `None` while it is pending.
     ///
-    /// The result does not depend on earlier batches, so a blocked one delays no other response.
+    /// The result does not depend on earlier batches, so a blocked batch does not delay the
+    /// responses for others.
     pub(crate) fn of(&self, number: u64) -> Option<Result<(), DropCause>> {
         if !self.flush_tracker.is_resolved(number) {
             return None;
@@ -121,12 +124,13 @@ impl Progress<'_> {
 /// The final outcomes of a relay whose spool was deleted.
 pub(crate) struct Discarded {
     flush_tracker: Arc<FlushTracker>,
-    /// The numbers of the resolved records of unresolved batches.
+    /// The numbers of the records that were delivered or dropped although the rest of their batch
+    /// was not.
     ended: BTreeSet<u64>,
 }
 
 impl Discarded {
-    /// Whether the record at `index` of batch `number` was delivered or dropped.
+    /// Returns whether the record at `index` of batch `number` was delivered or dropped.
     pub(crate) fn is_resolved(&self, number: u64, index: u32) -> bool {
         self.flush_tracker.is_resolved(number) || self.ended.contains(&(number + u64::from(index)))
     }
@@ -242,7 +246,8 @@ impl Relay {
 
     /// Waits up to `deadline` for all accepted batches to be resolved, and stops the threads.
     ///
-    /// Returns true if none remains. Otherwise the next relay with the same name delivers the rest.
+    /// Returns true if no batch remains undelivered. Otherwise the next relay with the same name
+    /// delivers the rest.
     pub(crate) fn stop(self, deadline: Duration) -> bool {
         let is_answered =
             self.taken.is_none_or(|last| self.shared.flush_tracker.wait_through(last, deadline));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::coordination::flush_tracker::FlushTracker;
 use crate::coordination::mailbox::SpoolHandle;
 use crate::pipeline::batcher::Batcher;
-use crate::pipeline::recovery::Recovery;
+use crate::pipeline::recovery::RecoveryWaiter;
 use crate::pipeline::telemetry::Telemetry;
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
 use crate::primitives::clock::Clock;
@@ -24,7 +24,7 @@ const GRACE: Duration = Duration::from_secs(10);
 /// A pending flush.
 pub(crate) struct FlushRequest {
     clock: Clock,
-    /// The request number at each destination that has something to flush.
+    /// The tracker and the flush request number of each destination that has something to flush.
     parts: Vec<(Arc<FlushTracker>, u64)>,
 }
 
@@ -33,7 +33,8 @@ impl FlushRequest {
         Self { clock, parts: Vec::new() }
     }
 
-    /// Asks a destination to seal everything accepted so far. Its batcher must be woken next.
+    /// Asks a destination to commit all records accepted so far. The caller must then wake that
+    /// destination's batcher.
     pub(super) fn add(&mut self, flush_tracker: &Arc<FlushTracker>) {
         self.parts.push((flush_tracker.clone(), flush_tracker.request()));
     }
@@ -63,15 +64,16 @@ pub(super) struct StoppingDestination {
     pub(super) batcher: StoppingThread<BatcherThread>,
     pub(super) sender: StoppingThread<Sender>,
     pub(super) telemetry: Telemetry,
-    /// Whether all of its records are acknowledged or accounted for.
+    /// Whether all of the destination's records are acknowledged or accounted for.
     pub(super) is_resolved: bool,
 }
 
 impl Stopping {
     /// Commits what was accepted, waits for its delivery until `deadline`, and ends the threads.
     ///
-    /// Returns whether every destination has resolved all records of this run. The slots of those
-    /// that have are removed. The event callback gets the queued events and is never called again.
+    /// Returns whether every destination has resolved all records of this run. The slot of each
+    /// destination that has done so is removed. The event callback gets the queued events and is
+    /// never called again.
     pub(crate) fn finish(self, deadline: Duration) -> bool {
         let (clock, notifier) = (self.main.shared.clock, self.main.shared.notifier.clone());
         let start = clock.moment();
@@ -80,8 +82,9 @@ impl Stopping {
         is_resolved
     }
 
-    /// Like [`Stopping::finish`], after the exit flush has waited for recovery. It leaves the
-    /// callbacks alone, because their runtime or their data may be gone.
+    /// Like [`Stopping::finish`], but for use at process exit, after the exit flush has waited for
+    /// recovery. It does not wait for the event callback and sends warnings to standard error,
+    /// because the callbacks' runtime or data may be gone.
     pub(super) fn finish_at_exit(self, deadline: Duration) {
         self.main.warnings.use_stderr();
         self.end(deadline, false);
@@ -116,7 +119,8 @@ impl Stopping {
         is_complete
     }
 
-    /// Flushes all destinations concurrently, so that one that is down costs the others no time.
+    /// Flushes all destinations concurrently, so that an unreachable destination does not delay the
+    /// others. `rest` returns the time left until the deadline.
     fn flush(&mut self, rest: &dyn Fn() -> Duration, awaits_recovery: bool) {
         let has_rings = self.main.arena.current().has_rings();
         let requests = Vec::from_iter(self.destinations.iter().map(|it| it.request_flush()));
@@ -126,7 +130,7 @@ impl Stopping {
         }
         for destination in self.destinations.iter_mut().filter(|it| it.is_resolved) {
             if awaits_recovery && destination.runs() && !rest().is_zero() {
-                Recovery::wait_for(&destination.telemetry.shared, rest());
+                RecoveryWaiter::wait_for(&destination.telemetry.shared, rest());
                 // Losses during recovery are reported in new records, which need another flush.
                 destination.is_resolved =
                     destination.request_flush().is_some_and(|it| it.wait(rest()));
@@ -147,7 +151,7 @@ impl StoppingDestination {
         Some(request)
     }
 
-    /// Joins the threads and returns the slot, or `None` if one of them hangs.
+    /// Joins the destination's threads and returns its spool and slot, or `None` if a thread hangs.
     fn join(self, rest: &dyn Fn() -> Duration) -> Option<SpoolHandle> {
         let (runs, shared) = (self.runs(), &self.telemetry.shared);
         let ended = self.batcher.join_within(rest() + GRACE).and_then(|thread| thread.batcher);
@@ -189,7 +193,8 @@ fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
     is_empty.then_some(writer)
 }
 
-/// Removes a slot if it is drained. Returns false if undelivered records keep it.
+/// Removes the client's slot if its spool is drained. Returns false if the slot must stay because
+/// it has undelivered records.
 fn remove_drained(own: SpoolHandle) -> bool {
     // Unreadable records are counted as damaged and left for the next process, since waiting would
     // not help.

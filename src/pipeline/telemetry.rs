@@ -24,7 +24,7 @@ use crate::sys::{file, process};
 
 /// The time between two writes of the statistics file.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The limits on the published call sites: their number, and the size of their JSON.
+/// The limits on the call sites in the statistics file: their number, and the size of their JSON.
 const SITES_MAX: usize = 50;
 const SITES_BYTES_MAX: usize = 24 << 10;
 
@@ -38,12 +38,12 @@ pub(crate) struct Telemetry {
     spool_bytes_max: u64,
     place_is_passing: bool,
     pub(crate) warnings: Arc<Warnings>,
-    /// Set only for the main destination.
+    /// The client to which the control file applies. Set only for the main destination.
     pub(super) controlled: Arc<OnceLock<Weak<dyn Controlled>>>,
 }
 
 impl Telemetry {
-    /// `writer` identifies the destination's spool.
+    /// Creates the telemetry of the destination whose spool `writer` writes.
     pub(crate) fn new(
         shared: &DestinationContext,
         arena: &Arc<Arena>,
@@ -61,8 +61,9 @@ impl Telemetry {
         }
     }
 
-    /// Counts how many of the resolved records `numbers` were permanently rejected. Returns `None`
-    /// if any was lost for another reason, or if its outcome is forgotten.
+    /// Counts how many of the resolved records with the given `numbers` were permanently rejected.
+    /// Returns `None` if any of them was lost for another reason, or if its outcome is no longer
+    /// known.
     #[cfg(feature = "cli")]
     pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
         use crate::primitives::loss::{Cause, DropReason};
@@ -104,8 +105,8 @@ impl Telemetry {
     pub(crate) fn read(&self) -> Snapshot {
         let arena = self.arena.current();
         let batch = &self.shared.counters.batch;
-        // Read first, so that records committed meanwhile briefly count twice instead of not at
-        // all.
+        // `committed` is read first, so that records committed meanwhile briefly count twice
+        // instead of not at all.
         let committed = batch.committed.value();
         let accepted = batch.drained.value() + batch.waiting.value();
         let mut sender = self.shared.counters.sender().clone();
@@ -157,8 +158,8 @@ impl Telemetry {
     }
 }
 
-/// Performs the main loop's once-a-second duties: it writes the statistics file, issues warnings
-/// and polls the control file.
+/// Performs the batcher thread's once-a-second duties: it writes the statistics file, issues
+/// warnings and polls the control file.
 pub(crate) struct StatsPublisher {
     telemetry: Telemetry,
     /// This process's token from `sys::process`. It has only digits and spaces, so JSON needs no
@@ -166,15 +167,16 @@ pub(crate) struct StatsPublisher {
     owner: String,
     writer: StatsFileWriter,
     written_at: Option<Moment>,
-    /// Weak, because the registry owns the threads.
+    /// The registry of the threads' rings. The reference is weak, because the registry owns the
+    /// background threads.
     registry: Weak<Registry>,
     sites: Arc<SiteCounts>,
-    /// `None` with `control=off`.
+    /// The reader of the control file. `None` with `control=off`.
     follower: Option<Follower>,
 }
 
 impl StatsPublisher {
-    /// The statistics file is written under `slot_dirs`.
+    /// Creates a publisher that writes its statistics file under `slot_dirs`.
     pub(crate) fn new(
         telemetry: Telemetry,
         slot_dirs: &SlotDirs,

@@ -10,7 +10,8 @@ const HEX: &[u8; 16] = b"0123456789abcdef";
 /// A template ID as hexadecimal digits.
 pub(crate) type Digits = [u8; 16];
 
-/// Returns the attribute's name and value, or `None` if it is disabled or the record has no format.
+/// Returns the name and value of the `template` attribute, or `None` if it is disabled or the
+/// record has no format string.
 ///
 /// A statement that was formatted in the log call already carries its format as an attribute.
 #[inline]
@@ -29,7 +30,8 @@ pub(crate) fn attribute<'a>(
     Some((TEMPLATE_NAME.as_bytes(), value(choice, format, digits)))
 }
 
-/// Returns the value of the attribute for a format.
+/// Returns the value of the `template` attribute for the format string `format`: either the string
+/// itself or its ID, which is written to `digits`.
 pub(crate) fn value<'a>(choice: Template, format: &'a [u8], digits: &'a mut Digits) -> &'a [u8] {
     if choice != Template::Id {
         return format;

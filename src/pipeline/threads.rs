@@ -34,7 +34,8 @@ const STOPPED: u8 = 3;
 
 /// The state of the batcher thread, which alternates between batching and adopting orphans.
 pub(crate) struct BatcherThread {
-    /// `None` in a relay, where the thread only adopts orphans.
+    /// The batcher and its statistics publisher. `None` in a relay, where the thread only adopts
+    /// orphans.
     pub batcher: Option<(Batcher, StatsPublisher)>,
     adoption: Adoption,
 }
@@ -93,7 +94,7 @@ impl<T> StoppingThread<T> {
 }
 
 impl Threads {
-    /// No thread runs until [`Threads::start`] is called.
+    /// Prepares the threads of a destination. No thread runs until [`Threads::start`] is called.
     pub(crate) fn new(
         shared: &DestinationContext,
         batcher: Option<(Batcher, StatsPublisher)>,
@@ -115,18 +116,20 @@ impl Threads {
 
     /// Starts the threads, unless they are running or another caller is starting them.
     ///
-    /// It does not wait for that caller, since the rings can already be used. After a failure to
-    /// create a thread, it fails for [`RETRY_AFTER`] without trying.
+    /// The call does not wait for another caller that is starting them, since the rings can already
+    /// be used. After a failure to create a thread, calls fail for [`RETRY_AFTER`] without trying
+    /// again.
     pub(crate) fn start(&self) -> io::Result<()> {
         // Acquire: pairs with the store below.
         if self.state.load(Ordering::Acquire) != PARKED {
             return Ok(());
         }
-        // Relaxed: a hint.
+        // Relaxed: the retry time is only a hint.
         if self.clock.moment().0 < self.retry_at.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        // Acquire: as above. Relaxed on failure: the loser reads no other state.
+        // Acquire: pairs with the Release store of `state` below. Relaxed on failure: the loser
+        // reads no other state.
         let won =
             self.state.compare_exchange(PARKED, STARTING, Ordering::Acquire, Ordering::Relaxed);
         if won.is_err() {
@@ -135,7 +138,7 @@ impl Threads {
         let started = self.start_both();
         if started.is_err() {
             let retry_at = self.clock.moment().after(RETRY_AFTER);
-            // Relaxed: a hint.
+            // Relaxed: the retry time is only a hint.
             self.retry_at.store(retry_at.0, Ordering::Relaxed);
         }
         // Release: pairs with the load above and the exchange in `stop`.
@@ -150,9 +153,10 @@ impl Threads {
         }
     }
 
-    /// Whether no thread was ever started.
+    /// Returns whether the threads are still waiting to be started, which includes after a failed
+    /// start.
     pub(crate) fn are_parked(&self) -> bool {
-        // Acquire: as in `start`.
+        // Acquire: pairs with the Release store in `start`.
         self.state.load(Ordering::Acquire) == PARKED
     }
 
@@ -160,14 +164,15 @@ impl Threads {
     /// another caller is starting them. Returns `None` if it was called before.
     pub(crate) fn stop(&self) -> Option<(StoppingThread<BatcherThread>, StoppingThread<Sender>)> {
         loop {
-            // Acquire: as in `start`.
+            // Acquire: pairs with the Release store in `start`.
             let state = self.state.load(Ordering::Acquire);
             match state {
                 STOPPED => return None,
                 STARTING => std::thread::yield_now(),
                 parked_or_running => {
                     let before = parked_or_running;
-                    // Acquire: as in `start`. Relaxed on failure: the loop loads the state again.
+                    // Acquire: pairs with the Release store in `start`. Relaxed on failure: the
+                    // loop loads the state again.
                     let (seen, other) = (Ordering::Acquire, Ordering::Relaxed);
                     if self.state.compare_exchange(before, STOPPED, seen, other).is_ok() {
                         return Some((self.batcher.end()?, self.sender.end()?));

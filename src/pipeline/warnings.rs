@@ -37,7 +37,8 @@ struct State {
     pending: VecDeque<Warning>,
     is_dispatching: bool,
     dispatcher: Option<ThreadId>,
-    /// Not dropped implicitly, because a forked child must not detach its parent's thread.
+    /// The handle of the `logdrive-warn` thread. It is not dropped implicitly, because a forked
+    /// child must not detach its parent's thread.
     thread: ManuallyDrop<Option<thread::Thread<()>>>,
 }
 
@@ -82,7 +83,8 @@ impl Warnings {
         if check != Check::Periodic
             && state.dispatcher.is_none_or(|id| id != std::thread::current().id())
         {
-            // Joined, so that it outlives neither an unloaded plugin nor a leak check at exit.
+            // The thread is joined, so that it outlives neither an unloaded plugin nor a leak check
+            // at exit.
             let thread = state.thread.take();
             drop(state);
             if let Some(thread) = thread {
@@ -91,13 +93,13 @@ impl Warnings {
         }
     }
 
-    /// Removes the pending warnings, for a binding that polls.
+    /// Removes and returns the pending warnings, for a language binding that polls for them.
     pub(crate) fn take(&self) -> Vec<Warning> {
         self.state.lock().pending.drain(..).collect()
     }
 
-    /// Switches to standard error at exit, when a binding's runtime has shut down and static
-    /// destructors may have freed what a callback uses.
+    /// Sends further warnings to standard error. This is used at exit, when a binding's runtime has
+    /// shut down and static destructors may have freed what a callback uses.
     pub(super) fn use_stderr(&self) {
         self.state.lock().sink = WarningSink::Stderr;
     }

@@ -28,7 +28,8 @@ use crate::sys::thread::Thread;
 const SLICES_PER_WORKER: usize = 2;
 /// The maximum sleep of an idle worker. It is also woken for each slice.
 const IDLE: Duration = Duration::from_millis(500);
-/// Pause before a slice that could not even be encoded as placeholders is tried again.
+/// The delay before another attempt to encode a slice that could not even be encoded as
+/// placeholders.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
 /// Returns the number of encoders to use.
@@ -45,7 +46,7 @@ struct Job {
 
 /// The result of a [`Job`].
 pub(crate) struct Done {
-    /// The input, returned so that its buffer can be reused.
+    /// The slice that was encoded, returned so that its buffer can be reused.
     pub slice: Slice,
     /// The encoded batches.
     pub group: SealedGroup,
@@ -66,7 +67,8 @@ pub(crate) struct Workers {
     threads: Vec<Thread<Encoder>>,
     /// The encoders of threads that have not been started yet.
     parked: Vec<Encoder>,
-    /// Used on the batcher thread if there is one worker, or if no thread could be created.
+    /// The encoder that runs on the batcher thread if there is only one worker, or if no worker
+    /// thread could be created.
     inline: Option<Encoder>,
     next: u64,
     out: usize,
@@ -94,7 +96,7 @@ impl Workers {
         Self { shared, threads, parked, inline, next: 0, out: 0, slice_bytes, sites }
     }
 
-    /// The records and bytes that the encoders have counted per call site.
+    /// Returns the records and bytes that the encoders have counted per call site.
     pub(crate) fn site_counts(&self) -> &Arc<SiteCounts> {
         &self.sites
     }
@@ -209,8 +211,8 @@ fn work(shared: &WorkQueue, encoder: &mut Encoder) {
 }
 
 /// Encodes a slice. If that fails because of a bug or lack of memory, the records become
-/// placeholders, since their numbers are already assigned. That fallback is retried until it
-/// succeeds.
+/// placeholders, since their numbers are already assigned. Encoding the placeholders is retried
+/// until it succeeds.
 fn run(shared: &WorkQueue, encoder: &mut Encoder, job: Job) -> Done {
     let Job { slice, ticket } = job;
     // Unwind safety: the encoder clears its builders at the start of each slice.

@@ -15,7 +15,7 @@ use thiserror::Error;
 use crate::config::Settings;
 use crate::coordination::mailbox::SpoolHandle;
 use crate::pipeline::crash::Crash;
-use crate::pipeline::encode::{EncodeError, Encoder, SLICE_BYTES_MAX, Ticket};
+use crate::pipeline::encode::{EncodeError, Encoder, RAW_BATCH_BYTES_MAX, Ticket};
 use crate::pipeline::prepare;
 use crate::pipeline::refusals::Unreported;
 use crate::primitives::clock::{Calibration, Clock};
@@ -28,7 +28,7 @@ use crate::sys::faults::{Point, crash_point};
 use crate::sys::mapping::Mapping;
 use crate::{ring, slots, spool};
 
-/// Ring records per commit, which keeps each step short.
+/// The maximum number of ring records per commit, which keeps each step of an adoption short.
 const SLICE_RECORDS_MAX: u32 = 1 << 14;
 /// A cap on counts read from an untrusted arena, which prevents overflow.
 const COUNT_MAX: u64 = 1 << 62;
@@ -45,7 +45,7 @@ pub(crate) enum AdoptError {
     /// The records from the rings could not be encoded.
     #[error("cannot encode the recovered ring records: {0}")]
     Encode(#[from] EncodeError),
-    /// The codec's level is out of its range.
+    /// The configured compression level is out of range for the codec.
     #[error(transparent)]
     Level(#[from] crate::batch::LevelError),
     /// A new slot for the rings could not be created.
@@ -65,7 +65,7 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Derives the options from the adopting process's own.
+    /// Derives the options for orphans from the settings and spool options of the adopting process.
     pub(crate) fn new(settings: Arc<Settings>, spool: spool::Options) -> Self {
         let ring = prepare::ring_options(&settings, prepare::ARENA_BYTES_MAX);
         // There is no quota, since the records are already accepted. There is no memory fallback,
@@ -82,23 +82,26 @@ impl Options {
     }
 }
 
-/// An orphan under recovery. Its rings are committed to its spool one slice at a time.
+/// An orphan under recovery. The records in its rings are committed to its spool one slice at a
+/// time.
 ///
 /// The arena moves to a new slot in three cases: damage hides which record numbers were used, the
-/// spool cannot be written, or the slot is a copy. The new slot has a new instance ID and is
+/// spool cannot be written, or the arena file is a copy. The new slot has a new instance ID and is
 /// adopted like any other orphan, so a crash at any point is still safe.
 pub(crate) struct OpenOrphan {
     slot: Slot,
-    /// `None` if the owner died before creating the spool, or if its files were deleted.
+    /// The spool's writer and reader. `None` if the owner died before creating the spool, or if its
+    /// files were deleted.
     spool: Option<(spool::Writer, spool::Reader)>,
-    /// `None` if the slot has no arena, or if the arena has moved.
+    /// The orphan's rings. `None` if the slot has no readable arena, or if the arena has moved to a
+    /// new slot.
     rings: Option<OrphanRings>,
     rings_moved_to: Option<InstanceId>,
 }
 
 impl OpenOrphan {
-    /// Opens `slot`. The arena moves to a new slot under `slot_dirs` if it cannot stay with its
-    /// spool, or if `moves_rings` is set.
+    /// Opens the spool and the rings of the orphan `slot`. The arena moves to a new slot under
+    /// `slot_dirs` if it cannot stay with its spool, or if `moves_rings` is set.
     pub(crate) fn begin(
         slot: Slot,
         options: &Options,
@@ -111,16 +114,17 @@ impl OpenOrphan {
         let Some(mut rings) = OrphanRings::open(&slot, &mut positions, options, clock)? else {
             return Ok(Self { slot, spool, rings: None, rings_moved_to: None });
         };
-        // Records that the arena has numbered but the spool lacks were only in memory, and are lost
-        // unless they were already resolved. A copy proves no loss, since the original may have
-        // them.
+        // If the arena shows that a record number was assigned but the spool lacks that record, it
+        // was only in memory. It is lost unless it was already resolved. A copied arena proves no
+        // loss, since the original's spool may have the record.
         if let Some((_, reader)) = &mut spool {
             reader.expect_ended(rings.ended.clone());
             if !rings.is_copy {
                 reader.expect_records_through(rings.numbered.min(COUNT_MAX));
             }
         }
-        // The original of a copy may have kept running and used the following record numbers.
+        // If the arena is a copy, the process that owns the original may have kept running and used
+        // the following record numbers.
         let may_stay = !rings.is_copy && !moves_rings;
         match next.filter(|(_, record)| may_stay && *record >= rings.numbered) {
             Some(next) => (rings.next_group, rings.next_record) = next,
@@ -136,7 +140,8 @@ impl OpenOrphan {
         Ok(Self { slot, spool, rings: Some(rings), rings_moved_to: None })
     }
 
-    /// Returns the slot to which the arena moved. The caller must adopt it too.
+    /// Returns the instance ID of the slot to which the arena moved, if it did. The caller must
+    /// adopt that slot too.
     pub(crate) fn rings_moved_to(&self) -> Option<InstanceId> {
         self.rings_moved_to
     }
@@ -154,8 +159,8 @@ impl OpenOrphan {
         self.rings.as_ref().map_or(0, |rings| rings.refused)
     }
 
-    /// Returns how many of those refusals were never reported. [`OpenOrphan::commit_next`] reports
-    /// them.
+    /// Returns how many of the dead process's refused log calls were never reported.
+    /// [`OpenOrphan::commit_next`] reports them.
     pub(crate) fn unreported_refusals(&self) -> u64 {
         self.rings.as_ref().map_or(0, |rings| rings.unreported.count.min(rings.refused))
     }
@@ -190,7 +195,8 @@ impl OpenOrphan {
     }
 }
 
-/// Saves the source positions from all orphans. It must run before a sidecar's sources resume.
+/// Saves the read positions of a sidecar's sources from the spools of all orphans. This must run
+/// before those sources resume reading.
 pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
     for slot_dirs in slot_dirs.searched() {
         for slot in slot_dirs.orphans().into_iter().filter_map(|left| slot_dirs.adopt(left)) {
@@ -202,7 +208,8 @@ pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
 
 /// The numbers of the next group and the next record.
 type Next = (u64, u64);
-/// The spool if there is one, its source positions, and the next numbers unless damage hides them.
+/// The result of `open_spool`: the spool if there is one, its committed source positions, and the
+/// next group and record numbers unless damage hides them.
 type OpenedSpool = (Option<(spool::Writer, spool::Reader)>, Vec<SourcePosition>, Option<Next>);
 
 fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, AdoptError> {
@@ -269,7 +276,8 @@ fn open_arena(
     }
     // A failed mapping may be temporary, so it is an error and adoption is retried later.
     let opened = Arena::open(Mapping::open(&path)?, options).ok().and_then(|arena| {
-        // Rings that have moved to another slot keep their name, but not their instance.
+        // An arena that has moved to another slot still has the destination's name, but its
+        // instance ID differs from the slot's.
         let is_own = |destination_info: &DestinationInfo| {
             destination_info.instance == slot.instance()
                 || slot.application_dir().ends_with(&destination_info.name)
@@ -297,7 +305,8 @@ fn is_blank(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Adds the names that the arena's owner redacted to the recovering process's own.
+/// Returns `settings` with the attribute names that the arena's owner redacted added to the
+/// redaction list.
 fn with_redaction_of(
     destination_info: &DestinationInfo,
     settings: &Arc<Settings>,
@@ -330,11 +339,12 @@ struct OrphanRings {
     refused: u64,
     unreported: Unreported,
     crash: Option<Crash>,
-    /// According to the arena, all record numbers below this were assigned.
+    /// The next record number according to the arena. All lower numbers were assigned to records.
     numbered: u64,
     /// The records that were delivered or reported as lost, according to the arena.
     ended: spool::ResolvedWatermark,
-    /// Whether the arena file is a copy, whose original may have been used further.
+    /// Whether the arena file is a copy. The owner of the original may have logged more records
+    /// after the copy was made.
     is_copy: bool,
 }
 
@@ -370,7 +380,7 @@ impl OrphanRings {
         if let Some(first) = topics.first_mut().filter(|_| arena.is_shared()) {
             first.clone_from(&destination_info.topic);
         }
-        // The main destination counts the refusals.
+        // Only the main destination counts refused log calls, so that each is counted once.
         let refused = Refusal::ALL.into_iter().filter(|_| destination == 0);
         let refused = refused.map(|reason| arena.refused(reason));
         // The orphan has its own stream IDs, so our topic metadata does not apply.
@@ -400,7 +410,8 @@ impl OrphanRings {
         }))
     }
 
-    /// Whether there is nothing to commit.
+    /// Returns whether there is nothing to commit: no ring records, no refusal report and no crash
+    /// report.
     fn is_empty(&mut self) -> bool {
         self.consumer.is_drained() && self.unreported.count == 0 && self.crash.is_none()
     }
@@ -408,7 +419,7 @@ impl OrphanRings {
     /// Encodes and commits the next slice. Returns false once the rings are empty.
     fn commit_next(&mut self, writer: &mut spool::Writer) -> Result<bool, AdoptError> {
         let mut slice = Slice::default();
-        let limits = Limits { bytes: SLICE_BYTES_MAX / 2, records: SLICE_RECORDS_MAX };
+        let limits = Limits { bytes: RAW_BATCH_BYTES_MAX / 2, records: SLICE_RECORDS_MAX };
         // A slice may be empty because its records were for other destinations.
         while self.consumer.drain(&mut slice, limits) && slice.is_empty() {}
         self.consumer.seal(&mut slice);

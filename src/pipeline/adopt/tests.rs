@@ -56,7 +56,7 @@ impl Owner {
     /// Takes what is in the rings; into memory alone where the disk `refuses` it.
     fn drain(&mut self, refuses: bool) {
         let mut slice = Slice::default();
-        let limits = Limits { bytes: SLICE_BYTES_MAX / 2, records: u32::MAX };
+        let limits = Limits { bytes: RAW_BATCH_BYTES_MAX / 2, records: u32::MAX };
         self.consumer.drain(&mut slice, limits);
         self.consumer.seal(&mut slice);
         let calibration = self.clock.calibrate();

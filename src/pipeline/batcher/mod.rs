@@ -38,16 +38,18 @@ use crate::spool::CommitError;
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::file;
 
-/// If a source's buffer is this full, the open slice is sealed regardless of its age.
+/// The buffer usage of a source, from 0 to 1, at which the open slice is sealed regardless of its
+/// age.
 const PRESSURE: f64 = 0.8;
-/// The threshold for rings with several destinations. It is lower, because even a small slice can
-/// pin many records of other destinations.
+/// The equivalent of `PRESSURE` for rings with several destinations. It is lower, because even a
+/// small slice can keep many records of other destinations from being freed.
 const SHARED_PRESSURE: f64 = 0.6;
-/// If the buffers are less full than this, the batcher polls less often.
+/// The buffer usage of the sources, from 0 to 1, below which the batcher polls less often.
 const ROOMY: f64 = 0.125;
 /// How often the sources are polled per linger while their usage is below [`ROOMY`].
 const POLLS_PER_LINGER: u32 = 4;
-/// A smaller slice frees too little to be worth sealing because of [`PRESSURE`].
+/// The minimum size of a slice that is sealed because of [`PRESSURE`]. A smaller slice would free
+/// too little buffer space.
 const PRESSURE_BYTES_MIN: usize = 64 * 1024;
 /// The interval between checks that the spool's files still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -75,16 +77,19 @@ pub(crate) struct Batcher {
     /// The number of committed groups, which is also the next ticket to be committed.
     committed_tickets: u64,
     last_batch: Option<u64>,
-    /// The last batch of the last group with an application's record of severity ERROR or above.
+    /// The number of the last batch in the latest committed group that has an application's record
+    /// of severity ERROR or above.
     last_error_batch: Option<u64>,
     /// A group whose commit failed and will be retried.
     blocked: Option<SealedGroup>,
     flush: Option<Flush>,
     served: u64,
     reported_at: Option<Moment>,
-    /// The ticket of the group with the latest loss report, until it is committed.
+    /// The ticket number of the group that holds the latest loss report, until that group is
+    /// committed.
     report: Option<u64>,
-    /// Whether that group has ERROR records besides its reports.
+    /// Whether the group with the latest loss report also has other records of severity ERROR or
+    /// above.
     report_has_errors: bool,
     checked_at: Option<Moment>,
     /// The effective user ID at the last check, to detect a change of user.
@@ -95,7 +100,8 @@ pub(crate) struct Batcher {
 /// A flush in progress. It covers a fixed set of records, so continued logging cannot starve it.
 struct Flush {
     request: u64,
-    /// Set once all records before the request are submitted. Their tickets are below this value.
+    /// The ticket number below which all groups must be committed to complete the flush. `None`
+    /// until all records accepted before the request are submitted to the workers.
     ticket: Option<u64>,
 }
 
@@ -184,8 +190,8 @@ impl Batcher {
 
     /// Runs one round, and returns true once the batcher should exit.
     ///
-    /// That is after a stop request, when all accepted records are committed or the spool is full.
-    /// The round does not sleep if the thread `is_busy` with other work.
+    /// The batcher exits after a stop request, once all accepted records are committed or a commit
+    /// fails. The round does not sleep if the thread `is_busy` with other work.
     pub(crate) fn step(&mut self, is_busy: bool) -> bool {
         self.begin_flush();
         let stops = self.shared.mailbox.batcher_stops();
@@ -257,7 +263,8 @@ impl Batcher {
         self.sources.iter().map(|source| source.used_share()).fold(0.0, f64::max)
     }
 
-    /// Returns the current linger. An extended linger ends as soon as the rings begin to fill.
+    /// Returns how long the open slice may wait for more records. The linger is extended while the
+    /// sender is behind, but only until the rings begin to fill.
     fn linger(&self) -> Duration {
         let oldest_ms = self.shared.mailbox.oldest_flowing_ms();
         let lag = match oldest_ms > 0 && self.used_share() < ROOMY {
@@ -268,7 +275,9 @@ impl Batcher {
         linger::effective(&self.shared.settings, self.sources.len() == 1, lag)
     }
 
-    /// Whether the open slice is to be sealed: by size, count, age, pressure or request.
+    /// Returns whether the open slice must go to the workers now because of its size, record count
+    /// or age, the sources' buffer usage, or `is_urgent`. `more` is true if the last drain left
+    /// records in the sources.
     fn is_due(&self, more: bool, is_urgent: bool) -> bool {
         if self.slice.is_empty() {
             return false;
@@ -329,7 +338,8 @@ impl Batcher {
         committed
     }
 
-    /// Commits one group. If the spool refuses it, keeps it for a retry and returns false.
+    /// Commits one group to the spool. If that fails, keeps the group for a retry and returns
+    /// false.
     fn commit(&mut self, group: SealedGroup) -> bool {
         if let Err(error) = group.commit(&mut self.writer, &topics(&self.streams, &self.shared)) {
             self.on_commit_failed(&error);
@@ -338,7 +348,7 @@ impl Batcher {
         }
         self.backpressure.on_committed();
         self.committed_tickets += 1;
-        // Earlier loss reports count as stored only once the latest one is.
+        // Earlier loss reports count as stored only once the latest report is committed.
         let has_reports = self.report.take_if(|report| *report < self.committed_tickets).is_some();
         if has_reports {
             self.shared.mailbox.losses().on_reports_stored(group.last_batch());
@@ -412,7 +422,8 @@ impl Batcher {
 
     /// Returns whether to add loss reports to the open slice.
     ///
-    /// The interval is ignored if unreported ranges are about to be forgotten.
+    /// Reports are normally `REPORT_INTERVAL` apart. The interval is ignored if `is_urgent` is set,
+    /// or if unreported losses are about to be forgotten.
     fn reports_losses(&self, is_urgent: bool) -> bool {
         let now = self.shared.clock.moment();
         let is_due = is_urgent || is_over(self.reported_at, REPORT_INTERVAL, now);
@@ -479,17 +490,20 @@ impl Batcher {
         }
     }
 
-    /// Whether to refuse DEBUG and TRACE records, which would soon evict ERROR records.
+    /// Returns whether to refuse DEBUG and TRACE records, because storing them would soon evict
+    /// ERROR records.
     ///
-    /// Not if calls would wait instead: `drop_oldest` must not slow the application down. Nor if
-    /// other destinations would lose them too.
+    /// They are not refused if log calls would block instead, since `drop_oldest` must not slow the
+    /// application down. They are also not refused if the client has other destinations, which
+    /// would lose them too.
     fn sheds_debug(&self) -> bool {
         let DestinationContext { settings, counters, flush_tracker, mailbox, .. } = &self.shared;
         self.backpressure.drops_oldest()
             && settings.ring.full != RingFull::Block
             && settings.role.is_none()
             && self.backpressure.is_tight(&self.writer)
-            // A small share of the quota always looks tight, so the backlog must really be large.
+            // A spool with a small share of the quota always looks nearly full, so the backlog must
+            // also be large.
             && counters.sender().stored_bytes >= self.writer.quota_bytes() / 2
             // A dead process's records are evicted first, and may explain its crash.
             && (self.last_error_batch > flush_tracker.resolved() || mailbox.adopted_slots() > 0)

@@ -12,14 +12,14 @@ use crate::record::{RecordView, Severity, Time, stored};
 pub(super) struct Headers {
     converter: Converter,
     has_nanos: bool,
-    /// The headers of the client-wide attributes.
+    /// The encoded Kafka record headers for the client-wide attributes.
     common: CommonHeaders,
     /// The complete headers of a record without attributes, for each severity.
     plain: [CommonHeaders; Severity::ALL.len()],
     /// The attributes of the previous record. The lines of a file repeat them.
     last_attributes: Vec<u8>,
-    /// The encoded headers of `last_attributes` for each severity, and a last entry without one.
-    /// Each is filled on its first repeat.
+    /// The cached headers for `last_attributes`: one entry per severity, and a last entry without a
+    /// severity header. Each entry is filled when a record first needs it.
     repeated: Option<Box<[Option<CommonHeaders>; Severity::ALL.len() + 1]>>,
 }
 
@@ -32,7 +32,8 @@ struct Converter {
 }
 
 impl Converter {
-    /// Returns a record's own headers, or `None` if it changes the client-wide ones.
+    /// Converts a record's attributes to header strings. Returns `None` if they affect the
+    /// client-wide headers, in which case the caller must use `all`.
     fn own<'a>(&'a mut self, fields: Fields<'a>) -> Option<Fields<'a>> {
         if !self.stores_types {
             let is_overridden = |(name, _)| fields.pairs().any(|(own, _)| overrides(own, name));
@@ -47,7 +48,7 @@ impl Converter {
         Some(self.strings.fields())
     }
 
-    /// Returns a record's own headers and the client-wide ones.
+    /// Converts a record's attributes to header strings, and adds the client-wide attributes.
     fn all(&mut self, fields: Fields<'_>) -> Fields<'_> {
         self.strings.clear();
         if self.stores_types {
@@ -73,8 +74,9 @@ impl Headers {
         Self { converter, has_nanos, common, plain, last_attributes: Vec::new(), repeated: None }
     }
 
-    /// Returns whether a record gets a header with its time. A typed record keeps the full
-    /// resolution of a time that its source gave it.
+    /// Returns whether a record gets a header with its time in nanoseconds. Besides when it is
+    /// configured, this is the case if attribute types are stored and the record's source supplied
+    /// a time with sub-millisecond precision.
     #[inline]
     pub(super) fn has_nanos(&self, time: Time, nanos: u64) -> bool {
         self.has_nanos
@@ -83,8 +85,9 @@ impl Headers {
                 && !nanos.is_multiple_of(NANOS_PER_MILLI)
     }
 
-    /// Returns whether `fields` equal the previous record's, so that its headers can be reused,
-    /// which is faster than a plan. Otherwise it remembers `fields`.
+    /// Returns whether `fields` are empty or equal the previous record's attributes. Cached headers
+    /// can then be reused, which is faster than a plan. Otherwise remembers `fields` for the next
+    /// call.
     #[inline]
     pub(super) fn repeats(&mut self, fields: Fields<'_>) -> bool {
         let is_repeated = fields.is_empty() || fields.as_bytes() == self.last_attributes;
@@ -140,7 +143,7 @@ impl Headers {
         })
     }
 
-    /// Appends a record whose headers differ from those of the previous one.
+    /// Appends a record for which no complete set of cached headers applies.
     #[inline(never)]
     fn push_unique(
         &mut self,

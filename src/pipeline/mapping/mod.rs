@@ -6,7 +6,8 @@
 //! * `format=json`, `otel`, `ecs`: the value is one JSON object.
 //! * Outputs that encode when they send: as `text`, with the types of `record::stored`.
 //!
-//! Call sites and shapes that recur are compiled into plans, which write the same bytes.
+//! Recurring call sites and *shapes* (attribute names and types) are compiled into *plans*, which
+//! write the same bytes as the general encoders.
 
 mod headers;
 #[cfg(test)]
@@ -35,7 +36,7 @@ use crate::record::{Entry, RecordView, SUPPRESSED_NAME, Severity, Time};
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
-/// Appends records to batches.
+/// Converts records to Kafka records in the configured format, and appends them to batches.
 #[derive(Debug)]
 pub(crate) struct Mapping {
     template: Template,
@@ -55,7 +56,8 @@ enum Layout {
 }
 
 impl Mapping {
-    /// `origin` has client-wide attributes in addition to the configured ones.
+    /// Creates the mapping for an output with `scheme`. `origin` holds client-wide attributes in
+    /// addition to the configured ones, such as the host name.
     pub(crate) fn new(settings: &BatchSettings, origin: Fields<'_>, scheme: &Scheme) -> Self {
         let stores_types = scheme.makes_documents;
         let resource = Resource::new(settings, origin);
@@ -85,13 +87,14 @@ impl Mapping {
         object
     }
 
-    /// Evicts the plans if their cache is persistently full. Call it only between slices.
+    /// Drops the compiled plans if their cache is persistently full. Call this only between slices.
     pub(crate) fn evict_plans(&mut self) {
         self.plans.evict();
     }
 
-    /// Appends a call by the plan of its descriptor, and returns the length of its message. Returns
-    /// `None` if the record must be expanded and passed to [`Mapping::push`] instead.
+    /// Appends `call` by using the compiled plan of its call site, and returns the length of its
+    /// message. Returns `None` if the record must be expanded and passed to [`Mapping::push`]
+    /// instead.
     #[inline]
     pub(crate) fn push_call(
         &mut self,
@@ -113,7 +116,7 @@ impl Mapping {
         Some(rendered.message_bytes)
     }
 
-    /// Like [`Mapping::push_call`], for a call with a context.
+    /// Like [`Mapping::push_call`], for a call that also carries context attributes.
     pub(crate) fn push_call_in_context(
         &mut self,
         builder: &mut Builder,
@@ -137,7 +140,7 @@ impl Mapping {
         Some(rendered.message_bytes)
     }
 
-    /// Appends `record` to `builder`, its ticks turned into wall time by `calibration`.
+    /// Appends `record` to `builder`. `calibration` converts the record's ticks to wall-clock time.
     #[inline]
     pub(crate) fn push(
         &mut self,
@@ -176,7 +179,8 @@ impl Mapping {
     }
 }
 
-/// Whether logdrive has added the record: a loss report, or a summary of suppressed records.
+/// Returns whether logdrive itself generated the record, as a loss report or a summary of
+/// suppressed records.
 #[inline]
 fn is_notice(record: &RecordView<'_>) -> bool {
     match record.severity {
@@ -231,8 +235,9 @@ impl Layout {
     }
 }
 
-/// Ends a plan's value, and appends the severity header and `others`. If a header has a [`Slot`],
-/// the slot supplies its value.
+/// Ends the record value in the plan that `out` compiles, and appends the severity header and the
+/// headers in `others`. If a header has a [`Slot`], that placeholder supplies its value for each
+/// record.
 fn compile_headers(
     out: &mut Compiler,
     severity: Severity,
@@ -251,7 +256,8 @@ fn compile_headers(
     }
 }
 
-/// Like [`add_template`], for a call site. Returns `None` if it has an attribute of that name.
+/// Like [`add_template`], but adds the `template` attribute to the outline of a call site. Returns
+/// `None` if the call site already has an attribute of that name.
 fn add_constant_template(
     outline: &mut Outline,
     choice: Template,
@@ -269,7 +275,8 @@ fn add_constant_template(
     }
 }
 
-/// Returns the attributes of `record`, with `template` last if it has one.
+/// Returns the attributes of `record`. If `choice` yields a `template` attribute for the record, it
+/// comes last and replaces any attribute of that name.
 #[inline(never)]
 fn add_template<'a>(
     out: &'a mut FieldsBuf,
@@ -338,7 +345,7 @@ impl Documents {
     }
 }
 
-/// A record's time in nanoseconds since 1970.
+/// Returns a record's time in nanoseconds since the Unix epoch.
 #[inline]
 pub(crate) fn wall_nanos(time: Time, calibration: &Calibration) -> u64 {
     match time {

@@ -1,4 +1,4 @@
-//! The plans of one encoder, by call site and by shape.
+//! Caches one encoder's compiled plans, by call site and by shape (attribute names and types).
 
 use crate::record::Severity;
 use crate::record::plan::Plan;
@@ -6,13 +6,14 @@ use crate::record::shapes::Shapes;
 use crate::record::site::{Call, Table};
 use crate::record::value::{Fields, Kind};
 
-/// The memory of all plans. Beyond it, new call sites and shapes use the general encoders.
+/// The limit on the memory of all plans. Once it is reached, new call sites and shapes use the
+/// general encoders.
 const PLAN_BYTES_MAX: usize = 4 << 20;
 /// After this many records found no room for a plan, all plans are dropped, so that unused plans do
 /// not occupy the cache forever.
 const MISSES_MAX: u32 = 1 << 20;
 
-/// What selects a plan besides the call site or shape.
+/// The properties of a record that select its plan, in addition to its call site or shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Variant {
     pub(super) severity: Severity,
@@ -30,7 +31,8 @@ pub(super) struct Plans {
 
 #[derive(Debug)]
 struct Site {
-    /// The number of values, and a bit for each that has a variable length.
+    /// The number of values that the call site logs, and a mask with a bit for each value of
+    /// variable length.
     layout: (usize, u64),
     variants: Variants,
 }
@@ -38,7 +40,8 @@ struct Site {
 /// The plans of one call site or shape. A plan of `None` marks a variant that cannot be compiled.
 #[derive(Debug, Default)]
 struct Variants {
-    /// A call site or shape that occurs only once is not worth a compilation.
+    /// Whether the call site or shape has occurred before. One that occurs only once is not worth
+    /// compiling.
     is_seen: bool,
     plans: Vec<(Variant, Option<Plan>)>,
 }
@@ -50,7 +53,8 @@ struct Budget {
 }
 
 impl Plans {
-    /// Returns the plan of a call, and the bits of its variable-length values.
+    /// Returns the plan for `call`, and a mask with a bit for each value of variable length.
+    /// Returns `None` if no plan applies.
     #[inline]
     pub(super) fn of_call(
         &mut self,
@@ -108,7 +112,7 @@ impl Plans {
         self.shapes.get(&[fields], Variants::default).get(variant, &mut self.budget, compile)
     }
 
-    /// Drops all plans if too many records have found no room for theirs.
+    /// Drops all plans if too many records could not get a plan because the cache was full.
     pub(super) fn evict(&mut self) {
         if self.budget.misses >= MISSES_MAX {
             *self = Self::default();

@@ -17,7 +17,8 @@ pub(super) struct Resource {
     merged: FieldsBuf,
 }
 
-/// Returns whether a record needs [`Resource::split`].
+/// Returns whether any attribute has a reserved name, in which case the record needs
+/// [`Resource::split`].
 #[inline]
 pub(super) fn has_reserved(fields: Fields<'_>) -> bool {
     fields.pairs().any(|(name, _)| is_reserved(name))
@@ -52,7 +53,9 @@ impl Resource {
         self.common.fields()
     }
 
-    /// Returns the attributes and the resource of a record. Restores the types of an older ring.
+    /// Splits `fields` into the record's own attributes and its resource, which includes the
+    /// client-wide attributes. Restores the types of attributes that an older version stored as
+    /// strings.
     pub(super) fn split(&mut self, fields: Fields<'_>) -> (Fields<'_>, Fields<'_>) {
         self.own.clear();
         self.merged.clear();

@@ -38,14 +38,15 @@ pub(crate) fn with_rings(
     std::iter::once(Box::new(rings) as Box<dyn RecordSource>).chain(others).collect()
 }
 
-/// Input that a source has not read yet and that is safe where it is.
+/// Input that a source has not read yet and that stays available outside the process, such as the
+/// rest of a followed file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unread {
     /// The number of followed files.
     pub files: u64,
     /// The total unread bytes in those files.
     pub bytes: u64,
-    /// The files with the most unread bytes, and their counts.
+    /// The files with the most unread bytes, each with its number of unread bytes.
     pub largest: Vec<(PathBuf, u64)>,
 }
 
@@ -54,10 +55,11 @@ pub(crate) struct Unread {
 /// Only `drain`, `seal` and `release` are required. Most other methods serve sources that buffer
 /// accepted records, which can fill up and which a flush must wait for.
 pub(crate) trait RecordSource: Send {
-    /// Called once before all other methods, with the destination's slot and clock.
+    /// Gives the source the destination's slot and clock. Called once, before the source is first
+    /// drained.
     fn begin(&mut self, _slot: &Slot, _clock: Clock) {}
 
-    /// Provides the counters for input that the source refuses or drops.
+    /// Gives the source the counters in which it counts the input that it refuses or drops.
     fn count_in(&mut self, _counters: &Arc<Counters>) {}
 
     /// Appends records to `slice` up to `limits`. Returns true if more are waiting.
@@ -67,7 +69,8 @@ pub(crate) trait RecordSource: Send {
     /// atomically with its records.
     fn seal(&mut self, slice: &mut Slice);
 
-    /// Provides the stream and record numbers of each batch of a group, before its release.
+    /// Tells the source the stream and the record numbers of each batch of a committed group.
+    /// Called before `release` for that group.
     fn on_numbers_assigned(&mut self, _batches: &mut dyn Iterator<Item = (StreamId, Range<u64>)>) {}
 
     /// Frees the records of a committed group.
@@ -76,7 +79,8 @@ pub(crate) trait RecordSource: Send {
     /// assigned.
     fn release(&mut self, positions: &[SourcePosition], next_record: u64);
 
-    /// Marks the records accepted so far, for a flush.
+    /// Remembers which records have been accepted so far, so that `has_reached_mark` can tell a
+    /// flush when they are all drained.
     fn mark(&mut self) {}
 
     /// Returns whether all records before the last mark have been drained.
@@ -107,7 +111,7 @@ pub(crate) trait RecordSource: Send {
 
     /// Called before the batcher sleeps. Returns false to prevent the sleep.
     ///
-    /// From then on, the source may unpark the thread if its buffer fills.
+    /// After this call, the source may unpark the thread if its buffer fills.
     fn may_sleep(&mut self) -> bool {
         true
     }

@@ -1,9 +1,10 @@
-//! Source 0: the rings that log calls write to. The batchers of all destinations take turns here.
+//! The record source for the rings that log calls write to. The batchers of all destinations share
+//! one consumer under a lock.
 //!
-//! Also maintains the arena's file. If that is truncated, wiped or removed, a new arena replaces
-//! it, and the pipeline keeps its instances and spools. The records in a truncated file are lost. A
-//! removed one is intact, but recovery would not find it. Producers find the new arena through the
-//! old one (`ring::arena::succession`).
+//! This module also maintains the arena's file. If the file is truncated, wiped or removed, a new
+//! arena replaces it, and the pipeline keeps its instances and spools. The records in a truncated
+//! file are lost. A removed one is intact, but recovery would not find it. Producers find the new
+//! arena through the old one (`ring::arena::succession`).
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
@@ -44,9 +45,9 @@ struct Destination {
     shared: DestinationContext,
     /// The arena's path in the destination's slot.
     path: PathBuf,
-    /// Record numbers below this are used.
+    /// The destination's next record number. All lower numbers belong to committed records.
     next_record: u64,
-    /// The number of sealed slices that are not committed yet.
+    /// The number of slices that were submitted for encoding and are not committed yet.
     uncommitted: u32,
     /// The number of free chunks at the destination's last drain.
     free_before: u32,
@@ -66,13 +67,15 @@ struct State {
     peak: RecentPeak,
     clock: Clock,
     calibration: Calibration,
-    /// `None` before the first check of an arena.
+    /// When the arena's file was last checked, or `None` if the current arena has not been checked
+    /// yet.
     checked_at: Option<Moment>,
 }
 
 impl Rings {
-    /// Returns a handle for each destination. Each is given with the arena's path in its slot. The
-    /// file must exist at one of these paths, and is hard-linked to the others.
+    /// Returns a handle to the rings for each destination. `destinations` pairs each destination
+    /// with the arena's path in its slot. The file must exist at one of these paths, and is
+    /// hard-linked to the others.
     pub(crate) fn open(
         arena: Arc<Arena>,
         options: ring::Options,
@@ -117,7 +120,8 @@ impl State {
         self.consumer.arena()
     }
 
-    /// Links a shared arena into the slots that lack it. Returns whether any slot has it.
+    /// Hard-links the file of an arena with several destinations into the slots that lack it.
+    /// Returns whether any slot has the file, or false if the arena has only one destination.
     fn link(&self, arena: &Arena) -> bool {
         if !arena.is_shared() {
             return false;
@@ -191,7 +195,8 @@ impl State {
         prepare::create_arena(path, parts, &self.options, self.is_sparse, Arena::allocate_directory)
     }
 
-    /// Keeps memory ready, so that calls neither allocate nor take page faults.
+    /// Prepares free chunks of the arena in advance, so that log calls neither allocate nor take
+    /// page faults. A sparse arena also releases the memory that it no longer needs.
     fn resize(&mut self, now: Moment) {
         if !self.arena().is_sparse() {
             return self.arena().warm_up(MARGIN_CHUNKS_MAX);
@@ -294,7 +299,8 @@ impl RecordSource for Rings {
         let State { consumer, destinations, peak, .. } = &mut *self.lock();
         let own = &mut destinations[self.destination];
         (own.next_record, own.uncommitted) = (next_record, own.uncommitted.saturating_sub(1));
-        // First, so that recovery can count the records that a crash takes from memory.
+        // The record number is stored before the rings are released, so that recovery can count the
+        // records that were only in memory at a crash.
         consumer.arena().progress(self.destination).store_numbered(next_record);
         peak.record(consumer.arena().used_chunks());
         consumer.release(positions);

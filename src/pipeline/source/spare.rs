@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use crate::primitives::ids::Moment;
 
-/// Memory is returned after it has been unused for one to two windows.
+/// The period over which peak usage is measured. Memory is released after it has been unused for
+/// one to two windows.
 const WINDOW: Duration = Duration::from_secs(10);
 /// The minimum margin during the first window. It is small, since the process may be short-lived.
 const FIRST_MARGIN_CHUNKS: u32 = 2;
 /// The fewest spare chunks that stay allocated once the first [`WINDOW`] has passed. They hold a
 /// record of the default `record.bytes_max`, even if tmpfs fills up.
 const MARGIN_CHUNKS_MIN: u32 = 20;
-/// The largest margin, 1 MiB.
+/// The largest margin of spare chunks above the recent peak, which amounts to 1 MiB.
 pub(super) const MARGIN_CHUNKS_MAX: u32 = 64;
 
 /// The most chunks that were in use during the current and the previous window.
