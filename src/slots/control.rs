@@ -19,20 +19,21 @@ use std::time::Duration;
 use crate::primitives::checksum::crc32c;
 use crate::sys::{file, uptime};
 
-/// Located in the application directory. It outlives the slots, so later processes see it too.
+/// The name of the control file in the application directory. The file outlives the slots, so later
+/// processes see it too.
 pub(crate) const CONTROL_FILE: &str = "@control";
 const HEADER: &str = "logdrive-control 1";
 const UNKNOWN_BOOT: &str = "-";
 const FILE_BYTES_MAX: u64 = 16 << 10;
 
-/// One temporary setting or action.
+/// An entry of the control file: a temporary setting or an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Request {
-    /// Readers ignore keys that they do not know.
+    /// The name of the setting or action. Readers ignore keys that they do not know.
     pub key: String,
     pub from: Duration,
     pub until: Duration,
-    /// Must not contain a line break.
+    /// The value of the setting, which must not contain a line break.
     pub value: String,
 }
 
@@ -55,7 +56,8 @@ impl Request {
     }
 }
 
-/// Reads the requests of this boot, including expired ones. A missing file has none.
+/// Reads the requests that were written since the system booted, including expired ones. A missing
+/// file has no requests.
 ///
 /// # Errors
 ///

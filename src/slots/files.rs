@@ -27,33 +27,37 @@ pub(crate) const SCAN_MARK_PREFIX: &str = "looked-";
 /// The prefix of an empty marker file, followed by a client's `name`. A client with several
 /// destinations creates one next to the slots of each.
 const CLIENT_PREFIX: &str = "client-";
-/// Holds one line with the destination of the slot's records (see `config::Destination`).
+/// The file that holds one line with the destination of the slot's records (see
+/// `config::Destination`).
 ///
-/// Written once, in both directories.
+/// It is written once, in both the ring directory and the spool directory.
 pub(crate) const DESTINATION_FILE: &str = "destination";
 /// The read limit for [`DESTINATION_FILE`]. A URL has at most 64 KiB.
 const DESTINATION_BYTES_MAX: u64 = 128 << 10;
 /// The arena's file in a slot's ring directory.
 pub(crate) const ARENA_FILE: &str = "arena";
-/// An arena whose header this version cannot read. It is kept for a version that can.
+/// The file name for an arena whose header this version cannot read. The file is kept for a version
+/// that can.
 pub(crate) const UNREADABLE_ARENA_FILE: &str = "arena.unreadable";
-/// A recovered arena that had corrupt ranges. It is kept for diagnosis.
+/// The file name for a recovered arena that had corrupt ranges. The file is kept for diagnosis.
 pub(crate) const DAMAGED_ARENA_FILE: &str = "arena.damaged";
-/// Marks a ring directory whose spool is elsewhere. Its two lines are the spool directory and the
-/// owner's process token.
+/// The file that marks a ring directory whose spool is elsewhere. Its two lines are the spool
+/// directory and the owner's process token.
 ///
-/// The rings become a slot of their own only if that directory is under our spool root and is
-/// missing while its parent exists.
+/// The rings become a slot of their own only if the recorded spool directory is under our spool
+/// root and is missing while its parent exists.
 pub(crate) const SPOOL_DIR_FILE: &str = "spool";
-/// Accompanies an unreadable arena. Each line has a ring number and that ring's read position.
+/// The file that preserves the read positions for an unreadable arena. Each line has a ring number
+/// and that ring's read position.
 pub(crate) const POSITIONS_FILE: &str = "positions";
 /// The read limit for [`POSITIONS_FILE`]: 32 bytes for each possible ring.
 const POSITIONS_BYTES_MAX: u64 = 32 * 65_536;
-/// Holds two lines: the slot's ring directory and the owner's process token (see `sys::process`).
+/// The file in a spool directory that holds two lines: the slot's ring directory and the owner's
+/// process token (see `sys::process`).
 pub(crate) const SLOT_FILE: &str = "slot";
 /// The temporary name of [`SLOT_FILE`] while it is written.
 const NEW_SLOT_FILE: &str = "slot.new";
-/// Replaces the owner's token when a running process releases a slot.
+/// The value that replaces the owner's process token when a running process releases a slot.
 pub(crate) const NO_OWNER: &str = "-";
 /// The read limit for [`SLOT_FILE`] and [`SPOOL_DIR_FILE`].
 const NAMES_BYTES_MAX: u64 = 2 * libc::PATH_MAX as u64;
@@ -88,7 +92,8 @@ fn remove_unused_above(slot_dir: &Path) {
     }
 }
 
-/// The file in `folder` that marks its slots as those of one of several destinations of `client`.
+/// Returns the path of the marker file which shows that the slots in `folder` belong to one of
+/// several destinations of `client`.
 pub(super) fn client_mark(folder: &Path, client: &str) -> PathBuf {
     folder.join(format!("{CLIENT_PREFIX}{client}"))
 }
@@ -129,8 +134,8 @@ pub(crate) fn is_empty_but_for_the_lock(dir: &Path) -> bool {
     fs::read_dir(dir).is_ok_and(|mut entries| entries.all(is_nothing))
 }
 
-/// Whether `name` belongs to a deleted file. FUSE and NFS rename a file that is deleted while open,
-/// and remove it asynchronously after its last close.
+/// Returns whether `name` belongs to a deleted file. FUSE and NFS rename a file that is deleted
+/// while open, and remove it asynchronously after its last close.
 fn is_pending_delete(name: &OsStr) -> bool {
     name.to_str().is_some_and(|name| name.starts_with(".fuse_hidden") || name.starts_with(".nfs"))
 }

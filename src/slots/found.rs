@@ -31,7 +31,7 @@ pub(crate) enum Owner {
 pub(crate) struct FoundSlot {
     /// The application's name.
     pub name: String,
-    /// The name of the client, if this is one of its several destinations.
+    /// The name of the client, if the slot belongs to one of several destinations of that client.
     pub client: Option<String>,
     /// The instance that created the slot.
     pub instance: InstanceId,

@@ -13,20 +13,21 @@ use crate::primitives::loss::{HEADER_BYTES, Loss};
 use crate::sys::file;
 
 pub(super) const LOSSES_FILE: &str = "losses";
-/// A file with this many entries does not take the losses of further orphans.
+/// A `losses` file with this many entries counts as full, and does not take the losses of further
+/// orphans.
 pub(crate) const LOSSES_FULL: usize = 256;
-/// The hard limit. It exceeds what a writer can produce by appending a full file's entries to an
-/// almost full file.
+/// The hard limit on the entries of a `losses` file. It exceeds what a writer can produce by
+/// appending a full file's entries to an almost full file.
 const ENTRIES_MAX: usize = 4 * LOSSES_FULL;
-/// An entry is the value of a loss report's header, followed by its CRC-32C.
+/// The size of an entry, which is the value of a loss report's header followed by its CRC-32C.
 const ENTRY_BYTES: usize = HEADER_BYTES + 4;
 
-/// The number of entries in the file in `dir`, judged by its length.
+/// Returns the number of entries in the `losses` file in `dir`, computed from the file's length.
 pub(super) fn count(dir: &Path) -> usize {
     dir.join(LOSSES_FILE).metadata().map_or(0, |it| it.len() as usize / ENTRY_BYTES)
 }
 
-/// The valid entries of the file in `dir`, if there is one.
+/// Returns the valid entries of the `losses` file in `dir`. A missing file has no entries.
 pub(super) fn read(dir: &Path) -> io::Result<Vec<Loss>> {
     let file = match file::open_private(&dir.join(LOSSES_FILE), OpenOptions::new().read(true)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -39,7 +40,8 @@ pub(super) fn read(dir: &Path) -> io::Result<Vec<Loss>> {
     Ok(valid.filter_map(|(value, _)| Loss::from_header(value, InstanceId([0; 16]))).collect())
 }
 
-/// Appends `losses`, overwriting a torn entry that an earlier attempt may have left.
+/// Appends `losses` to the `losses` file in `dir`, overwriting a torn entry that an earlier attempt
+/// may have left. Syncs the file if `is_durable` is set.
 pub(super) fn append(dir: &Path, losses: &[Loss], is_durable: bool) -> io::Result<()> {
     let mut bytes = Vec::new();
     for value in losses.iter().map(Loss::to_header) {

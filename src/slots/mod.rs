@@ -5,8 +5,8 @@
 //! <spool root>/<name>/@slots/<instance>/  lock  destination  slot  and the spool's files
 //! ```
 //!
-//! Both are the same directory unless `spool.dir` is set. `@slots` hides them from the first
-//! release, which takes over every slot directly under `<name>`.
+//! The ring directory and the spool directory are the same unless `spool.dir` is set. `@slots`
+//! hides them from the first release, which takes over every slot directly under `<name>`.
 //!
 //! A slot is an *orphan* when its lock is free and its owner has exited; no timeout is
 //! involved. The next process with the same name *adopts* it: it delivers the records and removes

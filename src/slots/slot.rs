@@ -30,7 +30,8 @@ pub(super) const UNFINISHED_EXTENSION: &str = "new";
 #[derive(Debug)]
 pub(crate) struct Slot {
     pub(super) instance: InstanceId,
-    /// `None` if unknown, as for a slot of the first release.
+    /// The destination of the slot's records. `None` if it is unknown, as for a slot of the first
+    /// release.
     pub(super) destination: Option<Destination>,
     /// The client's name, if it has several destinations.
     pub(super) client: Option<String>,
@@ -38,7 +39,8 @@ pub(crate) struct Slot {
     pub(super) spool_dir: PathBuf,
     pub(super) owner: String,
     pub(super) ring_lock: Option<SlotLock>,
-    /// Empty until the spool directory has been created. The current lock is last.
+    /// The locks on the spool directory, with the current lock last. Empty until that directory has
+    /// been created.
     ///
     /// Earlier locks belong to directories that were moved away. They are kept so that no process
     /// adopts those directories while this one runs.
@@ -50,12 +52,12 @@ impl Slot {
         self.instance
     }
 
-    /// Returns whether both spools are in the same application directory.
+    /// Returns whether the spools of this slot and `other` are in the same application directory.
     pub(crate) fn lies_beside(&self, other: &Slot) -> bool {
         self.application_dir() == other.application_dir()
     }
 
-    /// Returns `<spool root>/<name>`.
+    /// Returns the application directory, `<spool root>/<name>`.
     pub(crate) fn application_dir(&self) -> &Path {
         application_dir(&self.spool_dir)
     }
@@ -112,7 +114,8 @@ impl Slot {
         Ok(())
     }
 
-    /// Builds the directory under a temporary name and then renames it, which preserves the lock.
+    /// Builds the spool directory under a temporary name and then renames it, which preserves the
+    /// lock.
     pub(super) fn make_spool_dir(&mut self) -> io::Result<()> {
         let fresh = self.unfinished_dir();
         file::create_private_directory(&fresh)?;
@@ -145,19 +148,20 @@ impl Slot {
         fs::rename(self.arena_path(), to.arena_path())
     }
 
-    /// Removes the arena, all of whose records are in the spool or accounted for.
+    /// Removes the arena's file. All of its records must be in the spool or accounted for.
     pub(crate) fn remove_arena(&self) -> io::Result<()> {
         remove_if_exists(&self.arena_path())
     }
 
-    /// Renames an unreadable arena and saves its ring positions, because the spool that has them
-    /// may be gone by the time another version can read the arena.
+    /// Renames an unreadable arena and saves its ring `positions` next to it. The spool that stores
+    /// these positions may be gone by the time another version can read the arena.
     pub(crate) fn set_arena_aside(&self, positions: &[SourcePosition]) -> io::Result<()> {
         write_positions(&self.ring_dir, positions)?;
         fs::rename(self.arena_path(), self.ring_dir.join(UNREADABLE_ARENA_FILE))
     }
 
-    /// Restores an arena that was set aside, for another attempt. Returns false if there is none.
+    /// Undoes `set_arena_aside`, for another attempt to read the arena. Returns false if there is
+    /// no arena to restore.
     ///
     /// If `positions` is empty, it is filled with the positions saved with the arena.
     pub(crate) fn take_arena_back(&self, positions: &mut Vec<SourcePosition>) -> io::Result<bool> {
@@ -171,7 +175,7 @@ impl Slot {
         Ok(is_aside)
     }
 
-    /// Whether an arena was set aside because it cannot be read.
+    /// Returns whether the slot has an arena that was renamed because it cannot be read.
     pub(crate) fn has_unreadable_arena(&self) -> bool {
         self.ring_dir.join(UNREADABLE_ARENA_FILE).exists()
     }
@@ -181,12 +185,13 @@ impl Slot {
         fs::rename(self.arena_path(), self.ring_dir.join(DAMAGED_ARENA_FILE))
     }
 
-    /// The losses of removed orphans, which are to be reported with this slot's own.
+    /// Returns the losses that this slot has taken over from removed orphans. They are reported
+    /// together with its own.
     pub(crate) fn inherited_losses(&self) -> io::Result<Vec<Loss>> {
         inherited::read(&self.spool_dir)
     }
 
-    /// Stores the losses of an orphan that is about to be removed.
+    /// Stores in this slot the unreported losses of another orphan that is about to be removed.
     pub(crate) fn inherit_losses(&self, losses: &[Loss], is_durable: bool) -> io::Result<()> {
         inherited::append(&self.spool_dir, losses, is_durable)
     }
@@ -243,11 +248,11 @@ pub(crate) fn is_made(dir: &Path) -> bool {
     [SLOT_FILE, SPOOL_DIR_FILE].iter().any(|file| dir.join(file).exists())
 }
 
-/// Returns an extension that includes the owner, so that another copy of this library in the same
-/// process leaves the directory alone.
+/// Returns the extension for a spool directory under construction. It includes `owner`, so that
+/// another copy of this library in the same process does not remove the directory.
 ///
-/// The lock cannot protect it: that copy would be granted the lock, and would release it for both
-/// by closing the file.
+/// The lock cannot protect the directory: the other copy would be granted the lock, and would
+/// release it for both by closing the file.
 pub(super) fn unfinished_extension(owner: &str) -> String {
     format!("{}.{UNFINISHED_EXTENSION}", owner.replace(' ', "-"))
 }

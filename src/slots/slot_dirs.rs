@@ -29,7 +29,8 @@ use crate::sys::file::{FileSystem, remove_if_exists};
 use crate::sys::lock::{LOCK_FILE, SlotLock};
 use crate::sys::{file, process};
 
-/// How often creation is attempted, since another process's cleanup can interfere with it.
+/// The maximum number of attempts to create a slot. Another process's cleanup can make an attempt
+/// fail.
 const CREATE_TRIES_MAX: u32 = 16;
 
 /// The files that a separate ring directory may contain.
@@ -46,11 +47,11 @@ const RING_FILES: [&str; 7] = [
 /// The directories that hold the slots of one application name.
 #[derive(Clone, Debug)]
 pub(crate) struct SlotDirs {
-    /// Directory of arenas; on tmpfs unless the user chose otherwise.
+    /// The root directory for arenas, which is on tmpfs unless `ring.dir` says otherwise.
     pub ring: PathBuf,
-    /// Directory of spools; the same as `ring` unless `spool.dir` is set.
+    /// The root directory for spools, which is the same as `ring` unless `spool.dir` is set.
     pub spool: PathBuf,
-    /// The application's name: a directory below each root.
+    /// The application's name, which is also the name of its directory below each root.
     pub name: String,
     /// The destination of new slots, and the rule for which orphans to adopt. `None` for tools that
     /// only inspect slots.
@@ -63,7 +64,8 @@ pub(crate) struct SlotDirs {
 }
 
 impl SlotDirs {
-    /// A directory of `None` selects the default.
+    /// Returns the directories of the application `name`. `ring_dir` defaults to `default_root()`,
+    /// and `spool_dir` to the ring root.
     pub(crate) fn new(ring_dir: Option<&Path>, spool_dir: Option<&Path>, name: &str) -> Self {
         // The host may change its working directory later, so paths are made absolute if possible.
         let absolute = |dir: &Path| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
@@ -128,7 +130,8 @@ impl SlotDirs {
                 }
             }
         }
-        // A persistent `NotFound` is no race: the path is unusable, like one under /proc.
+        // A persistent `NotFound` is not caused by a race: the path is unusable, like one under
+        // /proc.
         Ok(self.try_create(random_instance()?, destination).0)
     }
 
@@ -143,8 +146,8 @@ impl SlotDirs {
         }
     }
 
-    /// Creates as much of the slot as possible. The flag is true if another process interfered, so
-    /// that a retry may succeed.
+    /// Creates as much of the slot as possible. The returned flag is true if another process
+    /// interfered, so that a retry may succeed.
     fn try_create(&self, instance: InstanceId, destination: Option<&Destination>) -> (Slot, bool) {
         let mut slot = Slot {
             instance,
@@ -272,7 +275,7 @@ impl SlotDirs {
         self.ring_dir(instance).join(ARENA_FILE).exists()
     }
 
-    /// The orphans of our destination that still have an arena.
+    /// Lists the orphans of our destination that still have an arena.
     pub(crate) fn unsealed_orphans(&self) -> Vec<InstanceId> {
         let mut instances = instances_in(&self.folder(&self.spool));
         instances.retain(|it| self.has_arena(*it) && self.is_reclaimable(*it));
@@ -280,7 +283,7 @@ impl SlotDirs {
     }
 
     /// Lists our destination's orphans that have no arena left, oldest first, with the size of
-    /// their segments. Returns nothing unless there are more than `count_min` slots.
+    /// their segments. The list is empty unless there are more than `count_min` slots.
     pub(crate) fn sealed_orphans(&self, count_min: usize) -> Vec<(InstanceId, u64)> {
         let mut instances = instances_in(&self.folder(&self.spool));
         if instances.len() <= count_min {
@@ -349,7 +352,8 @@ impl SlotDirs {
             return Ok(());
         }
         write_slot_file(dir, dir, NO_OWNER)?;
-        // This file is removed last, so that one of the two always makes the rings discoverable.
+        // `SPOOL_DIR_FILE` is removed after `SLOT_FILE` is written, so that one of them always
+        // makes the rings discoverable.
         remove_if_exists(&dir.join(SPOOL_DIR_FILE))
     }
 
@@ -362,12 +366,14 @@ impl SlotDirs {
         rings
     }
 
-    /// Returns whether the spool of these rings was deleted. Its parent directory must exist, which
-    /// rules out a file system that is merely not mounted.
+    /// Returns whether the rings of `instance` refer to a spool directory that no longer exists.
+    /// The parent of that directory must exist, which rules out a file system that is merely not
+    /// mounted.
     fn has_lost_its_spool(&self, instance: InstanceId) -> bool {
         let spool_dir = self.spool_dir(instance);
         let recorded = || read_names(&self.ring_dir(instance).join(SPOOL_DIR_FILE));
-        // As in `may_be_adopted`: another copy of this library may own them.
+        // The owner is checked because another copy of this library in this process may own the
+        // rings, and the lock does not exclude that copy.
         is_gone(&spool_dir)
             && recorded().is_ok_and(|(dir, owner)| dir == spool_dir && owner != process::token())
             && spool_dir.parent().is_some_and(Path::is_dir)
@@ -388,9 +394,9 @@ impl SlotDirs {
             let is_free = || !SlotLock::probe(&path).unwrap_or(false);
             let is_empty = || is_free() && is_empty_but_for_the_lock(&path);
             let is_unused = || is_in_the_making || is_slot && is_empty();
-            // A running creator that has not locked the directory yet fails to and starts over. The
-            // content is checked again under the lock, because an owner may have written to it and
-            // died since the first check.
+            // If a running process has created the directory but not locked it yet, its attempt
+            // fails and it starts over. The content is checked again under the lock, because an
+            // owner may have written to it and died since the first check.
             if is_unused()
                 && fs::remove_dir(&path).is_err()
                 && let Ok(Some(lock)) = SlotLock::acquire(&path)
@@ -413,7 +419,8 @@ impl SlotDirs {
         [self.clone(), self.of_first_release()].into_iter().map(bytes_in).sum()
     }
 
-    /// Bytes that orphans of our destination occupy in the spool directory apart from segments.
+    /// Returns the bytes that our destination's orphans occupy in their spool directories, not
+    /// counting segments.
     pub(crate) fn orphan_overhead_bytes(&self) -> u64 {
         let mut orphans = instances_in(&self.folder(&self.spool));
         orphans.retain(|instance| self.is_our_orphan(*instance));

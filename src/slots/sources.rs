@@ -14,7 +14,8 @@ use crate::slots::slot::is_made;
 use crate::sys::file;
 use crate::sys::file::sync_directory;
 
-/// A subdirectory of the application directory, with one file per adopted slot.
+/// The subdirectory of the application directory that holds one file of read positions per adopted
+/// slot.
 const SOURCES_DIR: &str = "@sources";
 /// The suffix of a positions file while it is written.
 const UNFINISHED_SUFFIX: &str = ".new";
@@ -52,7 +53,8 @@ impl SourcesDir {
         }
     }
 
-    /// Removes all saved positions. Call it once the checkpoints include them.
+    /// Removes all read positions that were saved during adoptions. Call this once the sidecar's
+    /// checkpoints include them.
     pub(crate) fn forget_kept(&self) {
         let entries = fs::read_dir(self.path()).into_iter().flatten().flatten();
         for entry in entries {

@@ -23,15 +23,17 @@ use crate::sys::descriptor::Descriptor;
 use crate::sys::file;
 use crate::sys::file::open_private;
 
-/// A subdirectory of the application directory, with one file per slot.
+/// The subdirectory of the application directory that holds one statistics file per slot.
 pub(super) const STATS_DIR: &str = "@figures";
-/// Holds the files of exited processes. `logdrive metrics` creates it in the ring root.
+/// The directory that holds the final statistics files of exited processes. `logdrive metrics`
+/// creates it in the ring root.
 pub(crate) const ENDED_DIR: &str = "@ended";
 /// The maximum number of files in [`ENDED_DIR`], about 2 MiB in all.
 pub(crate) const ENDED_MAX: usize = 256;
 const HALF_BYTES: u64 = 64 << 10;
 const HEAD_BYTES: usize = 16;
-/// A longer text is not written.
+/// The maximum size of the statistics text, which must fit into half of the file. A longer text is
+/// not written.
 const TEXT_BYTES_MAX: usize = HALF_BYTES as usize - HEAD_BYTES;
 
 /// Writes this process's statistics file.
@@ -43,7 +45,8 @@ pub(crate) struct StatsFileWriter {
 }
 
 impl StatsFileWriter {
-    /// The file is created by the first write.
+    /// Creates a writer for the statistics file of `instance`. The file itself is created by the
+    /// first write.
     pub(crate) fn new(slot_dirs: &SlotDirs, instance: InstanceId) -> Self {
         Self {
             path: path_of(&slot_dirs.ring.join(&slot_dirs.name), instance),
@@ -52,8 +55,8 @@ impl StatsFileWriter {
         }
     }
 
-    /// Replaces the text, and recreates the file if it was deleted. On error, readers keep seeing
-    /// the previous text.
+    /// Replaces the published statistics with `text`, and recreates the file if it was deleted. On
+    /// error, readers keep seeing the previous text.
     pub(crate) fn write(&mut self, text: &str) -> io::Result<()> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
@@ -78,7 +81,8 @@ impl StatsFileWriter {
 pub(crate) struct StatsFileReader(File);
 
 impl StatsFileReader {
-    /// Opens the file of the slot with `ring_dir`. It stays readable after it is removed.
+    /// Opens the statistics file of the slot whose ring directory is `ring_dir`. The open file
+    /// stays readable after it is removed.
     ///
     /// Fails with `NotFound` if the process has not published statistics yet.
     pub(crate) fn open(ring_dir: &Path, instance: InstanceId) -> io::Result<Self> {
@@ -94,7 +98,8 @@ impl StatsFileReader {
         self.0.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
-    /// Returns the newer of the halves that have a valid checksum, if any.
+    /// Returns the most recently written text that has a valid checksum, if either half of the file
+    /// has one.
     pub(crate) fn read(&self) -> Option<String> {
         let halves = [0, HALF_BYTES].into_iter().filter_map(|offset| self.read_half(offset));
         halves.max_by_key(|(writes, _)| *writes).map(|(_, text)| text)
@@ -130,7 +135,8 @@ pub(super) fn remove(application_dir: &Path, instance: InstanceId) {
     }
 }
 
-/// Where an exporter expects the final statistics, if one has asked for them and there is room.
+/// Returns the path at which a metrics exporter expects the final statistics of `instance`. Returns
+/// `None` if no exporter has created `ENDED_DIR`, or if that directory is full.
 fn ended_path(application_dir: &Path, instance: InstanceId) -> Option<PathBuf> {
     let (dir, name) = (application_dir.with_file_name(ENDED_DIR), application_dir.file_name()?);
     let has_room = std::fs::symlink_metadata(&dir).ok()?.is_dir()
