@@ -13,10 +13,11 @@ use std::time::Duration;
 
 use crate::sys::mutex::{Condvar, Mutex};
 
-/// Served flush requests that are tracked separately. Further ones complete together.
+/// The limit on flush requests that are tracked separately while their committed records await
+/// delivery. Further requests complete together.
 const SERVED_MAX: usize = 1024;
 
-/// Called whenever more batches may be resolved.
+/// A callback that the sender calls whenever more batches may have been resolved.
 pub(crate) type Watcher = Box<dyn Fn() + Send + Sync>;
 
 /// The progress of flush requests and batches, shared by callers, the batcher and the sender.
@@ -30,16 +31,17 @@ pub(crate) struct FlushTracker {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Requests whose records are committed but not yet resolved, each with its last batch.
+    /// The flush requests whose records are committed but not yet resolved, each with the number of
+    /// its last batch.
     served: VecDeque<(u64, Option<u64>)>,
-    /// The highest request whose records are all resolved.
+    /// The ID of the latest flush request whose records are all resolved.
     completed: u64,
-    /// The threads have stopped, so waiting is pointless.
+    /// Whether the background threads have stopped, so that waiting is pointless.
     is_closed: bool,
-    /// Every batch up to this one is acknowledged or accounted for.
+    /// The batch number up to which every batch is acknowledged or counted as lost.
     resolved_through: Option<u64>,
-    /// Tracked only with a watcher: every batch up to this one is resolved, except for those in
-    /// `unresolved`.
+    /// The number of the last batch that the sender has read from the spool. Every batch up to it
+    /// is resolved, except for those in `unresolved`. Tracked only if there is a watcher.
     taken: Option<u64>,
     unresolved: BTreeSet<u64>,
 }
@@ -72,7 +74,8 @@ impl FlushTracker {
         self.complete(&mut state);
     }
 
-    /// Ends current and future waits. They succeed if everything was resolved.
+    /// Ends all current and future waits for flush requests. They succeed if `is_resolved` is true,
+    /// which means that all records were acknowledged or counted as lost.
     pub(crate) fn close(&self, is_resolved: bool) {
         let mut state = self.state.lock();
         state.is_closed = true;
@@ -95,7 +98,7 @@ impl FlushTracker {
     }
 
     /// Publishes the sender's progress: all batches up to `through` are resolved, and those up to
-    /// `taken` have been read.
+    /// `taken` have been read from the spool.
     ///
     /// `changes` lists the batches read or resolved since the last call, with `true` for those that
     /// are still unresolved.
@@ -132,12 +135,13 @@ impl FlushTracker {
         }
     }
 
-    /// Returns the last batch that is resolved together with all earlier ones.
+    /// Returns the batch number up to which every batch is acknowledged or counted as lost.
     pub(crate) fn resolved(&self) -> Option<u64> {
         self.state.lock().resolved_through
     }
 
-    /// Returns whether `batch` is resolved. Valid only if there is a watcher.
+    /// Returns whether `batch` is acknowledged or counted as lost. The result is valid only if the
+    /// tracker has a watcher.
     pub(crate) fn is_resolved(&self, batch: u64) -> bool {
         let state = self.state.lock();
         state.taken >= Some(batch) && !state.unresolved.contains(&batch)

@@ -19,13 +19,14 @@ use crate::primitives::loss::{Cause, Loss};
 use crate::record::{Record, Severity};
 use crate::ring::Slice;
 
-/// The limit on the client's own ranges, about 80 KiB. Reported ranges are kept too, so that later
-/// losses can be merged with them.
+/// The limit on the tracked ranges of the client's own lost records, about 80 KiB. Reported ranges
+/// are kept too, so that later losses can be merged with them.
 const RANGES_MAX: usize = 1 << 10;
-/// The limit on ranges of other instances, up to 1.3 MiB. A crash loop leaves one per run.
+/// The limit on the tracked ranges of records that other instances have lost, up to 1.3 MiB. A
+/// crash loop leaves one range per run.
 const ORPHAN_RANGES_MAX: usize = 1 << 14;
 
-/// The limit on the client's own ranges whose cause is remembered, about 1 MiB.
+/// The limit on the client's own lost ranges whose cause is remembered, about 1 MiB.
 ///
 /// A relay may look up a batch long after many others were rejected. If the cause is forgotten by
 /// then, the producer must resend the batch, although it may have been delivered.
@@ -35,7 +36,7 @@ const CAUSES_MAX: usize = 1 << 14;
 #[derive(Debug, PartialEq, Eq)]
 enum ReportState {
     Pending,
-    /// The report's own record number lies within `by`.
+    /// A loss report for the range was generated. That report's own record number lies within `by`.
     Reported {
         by: Range<u64>,
         /// The last batch of the commit that contains the report, once it is in the spool.
@@ -48,15 +49,15 @@ enum ReportState {
 pub(crate) struct Losses {
     own: InstanceId,
     ranges: Vec<(Loss, ReportState)>,
-    /// Maps the start of each of the client's own lost ranges to its end and cause. The ranges do
-    /// not overlap.
+    /// Maps the first record number of each of the client's own lost ranges to the range's end and
+    /// cause. The ranges do not overlap.
     causes: BTreeMap<u64, (u64, Cause)>,
     /// The end of the last range that was evicted from `causes`.
     forgotten_end: u64,
 }
 
 impl Losses {
-    /// `own` is the ID of the client's own instance.
+    /// Creates an empty set of losses. `own` is the ID of the client's own instance.
     pub(crate) fn new(own: InstanceId) -> Self {
         Self { own, ranges: Vec::new(), causes: BTreeMap::new(), forgotten_end: 0 }
     }
@@ -133,15 +134,18 @@ impl Losses {
         self.ranges.iter().any(|(_, report)| *report == ReportState::Pending)
     }
 
-    /// Returns whether so many ranges are unreported that some may soon be forgotten.
+    /// Returns whether so many lost ranges are unreported that some may soon be evicted without a
+    /// report.
     pub(crate) fn is_crowded(&self) -> bool {
         let report = self.ranges.iter().filter(|(_, report)| *report == ReportState::Pending);
         report.count() >= RANGES_MAX / 2
     }
 
-    /// Whether the report of another instance's loss is still to be delivered.
+    /// Returns whether any loss in an adopted spool has a report that is still to be generated or
+    /// delivered.
     ///
-    /// The caller must already have added the losses among the batches up to `resolved`.
+    /// `resolved` is the batch number up to which all batches are resolved. The caller must already
+    /// have added the losses among those batches.
     pub(crate) fn has_pending_orphans(&self, resolved: Option<u64>) -> bool {
         let is_safe = |report: &ReportState| match report {
             ReportState::Reported { batch, .. } => batch.is_some() && *batch <= resolved,
@@ -159,8 +163,8 @@ impl Losses {
         }
     }
 
-    /// Appends one report per instance and cause, covering up to [`RANGES_MAX`] ranges, and returns
-    /// the number of reports.
+    /// Appends to `slice` one loss report per instance and cause, covering up to [`RANGES_MAX`]
+    /// ranges, and returns the number of reports.
     ///
     /// `first_number` must contain the record number that the first report will get. A wider range
     /// is safe: at worst a report is repeated.

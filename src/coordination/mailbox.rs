@@ -22,14 +22,16 @@ use crate::sys::mutex::Mutex;
 /// An open spool to be delivered, with the slot that contains it.
 pub(crate) struct SpoolHandle {
     pub reader: spool::Reader,
-    /// Needed to remove the spool. `None` for the client's own spool while the batcher runs.
+    /// The spool's writer, which is needed to remove the spool. `None` for the client's own spool
+    /// while the batcher runs.
     pub writer: Option<spool::Writer>,
-    /// An adopted slot is removed once its spool is drained.
+    /// The slot that contains the spool. An adopted slot is removed once its spool is drained.
     pub slot: Slot,
 }
 
 impl SpoolHandle {
-    /// Takes the losses that indexing has found, and the number of corrupt ranges.
+    /// Takes the losses that the reader has found while indexing the spool. Also returns the number
+    /// of corrupt ranges.
     pub(crate) fn take_losses(&mut self) -> (Vec<Loss>, u64) {
         let (mut losses, mut damages) = (Vec::from_iter(self.reader.take_adopted_losses()), 0);
         while let Some(damage) = self.reader.take_damage() {
@@ -61,7 +63,7 @@ impl SpoolHandle {
     }
 }
 
-/// Why a drained slot could not be removed; it is adopted and removed later.
+/// The reason why a drained slot could not be removed. The slot is adopted and removed later.
 #[derive(Debug, Error)]
 pub(crate) enum RemoveError {
     #[error(transparent)]
@@ -94,12 +96,14 @@ pub(crate) struct Mailbox {
     scans_finished: AtomicU64,
     /// The thread that adopts orphans.
     adopter: OnceLock<Thread>,
-    /// The bytes that adopted spools should give up to keep the quota.
+    /// The number of bytes that the sender should evict from adopted spools to stay within the
+    /// quota.
     overdraft_bytes: AtomicU64,
     /// The number of adopted spools that were handed to the sender and are still open.
     adopted_slots: AtomicUsize,
     parking: Mutex<Parking>,
-    /// The timestamp of the oldest record of a queue that is not blocked, or 0.
+    /// The timestamp, in milliseconds since the Unix epoch, of the oldest record in any of the
+    /// sender's queues that is not blocked. It is 0 if there is none.
     oldest_flowing_ms: AtomicU64,
     topic_loads: Mutex<TopicLoads>,
     compaction_wanted: AtomicBool,
@@ -107,21 +111,24 @@ pub(crate) struct Mailbox {
 
 /// Adopted spools that the sender has closed to stay within `adoption.slots_max`.
 ///
-/// It remembers their queues and holds back newer records of those, so that keys stay in order.
+/// The sender remembers which of its queues have records in a closed spool, and holds back newer
+/// records of those queues, so that records with the same key stay in order.
 #[derive(Default)]
 pub(crate) struct Parking {
-    /// Closed spools, which must not be adopted again until the sender recalls them.
+    /// The spools that the sender has closed. They must not be adopted again until the sender lists
+    /// them in `recalled`.
     pub(crate) parked: BTreeSet<InstanceId>,
     /// Adopted spools that the sender has closed and now needs reopened, most urgent first.
     pub(crate) recalled: Vec<InstanceId>,
-    /// Recalled spools that could not be adopted again.
+    /// The spools that the sender asked to have reopened, but that could not be adopted again.
     pub(crate) gone: Vec<InstanceId>,
     /// Whether an orphan waits for the sender to close a spool.
     pub(crate) wants_slot: bool,
 }
 
 impl Mailbox {
-    /// `own` is the ID of the client's own instance, whose losses are tracked separately.
+    /// Creates an empty mailbox. `own` is the ID of the client's own instance, whose losses are
+    /// tracked separately.
     pub(crate) fn new(own: InstanceId) -> Self {
         Self {
             adopted: Mutex::default(),
@@ -148,7 +155,8 @@ impl Mailbox {
         self.parking.lock()
     }
 
-    /// The timestamp of the oldest record of a queue that is not blocked, or 0.
+    /// Returns the timestamp, in milliseconds since the Unix epoch, of the oldest record in any of
+    /// the sender's queues that is not blocked. Returns 0 if there is none.
     pub(crate) fn oldest_flowing_ms(&self) -> u64 {
         // Relaxed: a hint for the linger.
         self.oldest_flowing_ms.load(Ordering::Relaxed)
@@ -159,12 +167,13 @@ impl Mailbox {
         self.oldest_flowing_ms.store(oldest_ms, Ordering::Relaxed);
     }
 
-    /// Locks each topic's share of the spools, as last published by the sender.
+    /// Locks and returns each topic's spool usage, as last published by the sender.
     pub(crate) fn topic_loads(&self) -> MutexGuard<'_, TopicLoads> {
         self.topic_loads.lock()
     }
 
-    /// Returns whether the spool is so full that delaying compaction could refuse a log call.
+    /// Returns whether the spool is so full that delaying compaction could cause a log call to be
+    /// refused.
     pub(crate) fn is_compaction_wanted(&self) -> bool {
         // Relaxed: a hint for when to compact.
         self.compaction_wanted.load(Ordering::Relaxed)
@@ -184,13 +193,13 @@ impl Mailbox {
 
     /// Returns the number of adopted spools that are open.
     pub(crate) fn adopted_slots(&self) -> usize {
-        // Relaxed: as in `give`.
+        // Relaxed: the count only enforces a limit and publishes no data.
         self.adopted_slots.load(Ordering::Relaxed)
     }
 
     /// Records that an adopted spool was removed or closed, which makes room to adopt another.
     pub(crate) fn on_adopted_closed(&self) {
-        // Relaxed: as in `give`.
+        // Relaxed: the count only enforces a limit and publishes no data.
         self.adopted_slots.fetch_sub(1, Ordering::Relaxed);
         self.wake_adopter();
     }
@@ -212,11 +221,12 @@ impl Mailbox {
     }
 
     pub(crate) fn scans_requested(&self) -> u64 {
-        // Relaxed: as in `request_scan`.
+        // Relaxed: the counter publishes no other data.
         self.scans_requested.load(Ordering::Relaxed)
     }
 
-    /// Marks the first `requests` scans as finished. Their orphans must already be handed over.
+    /// Marks the first `requests` scan requests as finished. The orphans that these scans found
+    /// must already be handed to the sender.
     pub(crate) fn finish_scans(&self, requests: u64) {
         // Release: pairs with `is_scan_pending`, whose caller then sees the adopted spools.
         self.scans_finished.store(requests, Ordering::Release);
@@ -232,13 +242,14 @@ impl Mailbox {
         self.overdraft_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Takes the bytes that adopted spools should give up to keep the quota.
+    /// Returns and clears the number of bytes that the sender should evict from adopted spools to
+    /// stay within the quota.
     pub(crate) fn take_overdraft_bytes(&self) -> u64 {
         // Relaxed: the value publishes no other data.
         self.overdraft_bytes.swap(0, Ordering::Relaxed)
     }
 
-    /// Whether [`Mailbox::take`] would return a spool.
+    /// Returns whether [`Mailbox::take`] would return a spool.
     pub(crate) fn has_adopted(&self) -> bool {
         !self.adopted.lock().is_empty()
     }

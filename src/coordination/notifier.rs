@@ -28,7 +28,7 @@ use crate::sys::mutex::{Condvar, Mutex};
 
 /// The queue's capacity. Further events are dropped and counted in `Snapshot::events_lost`.
 const QUEUE_EVENTS_MAX: usize = 1024;
-/// Pause after each burst of calls.
+/// The pause after each burst of callback calls, which limits the bursts to ten per second.
 const BURST_INTERVAL: Duration = Duration::from_millis(100);
 /// How long closing waits for a running callback, even after the deadline has passed.
 const CALLBACK_WAIT_MIN: Duration = Duration::from_secs(1);
@@ -49,17 +49,17 @@ struct EventQueue {
 #[derive(Default)]
 struct State {
     queue: VecDeque<Queued>,
-    /// The thread that is inside the callback now.
+    /// The thread that is currently running the callback, if any.
     calling: Option<ThreadId>,
-    /// Set to make the thread deliver the remaining events without pauses and then exit.
+    /// Whether the event thread must deliver the remaining events without pauses and then exit.
     ends: bool,
-    /// Set once no further event may be delivered.
+    /// Whether the notifier has stopped, after which no further event may be delivered.
     is_cut: bool,
     /// True from [`Notifier::start`] until the thread has delivered its last event.
     is_running: bool,
 }
 
-/// A queued event. A loss can be extended while it waits.
+/// An entry of the event queue. A queued loss can be merged with adjacent losses while it waits.
 enum Queued {
     Event(Event),
     Loss(Loss),
@@ -95,8 +95,8 @@ impl Notifier {
         Self { shared }
     }
 
-    /// Starts the thread, if there is a callback and it does not run yet. It is never joined,
-    /// because a callback may block.
+    /// Starts the event thread if there is a callback and the thread is not running yet. The thread
+    /// is never joined, because a callback may block.
     pub(crate) fn start(&self) -> io::Result<()> {
         let Some(shared) = &self.shared else { return Ok(()) };
         let (parts, counters) =
@@ -143,8 +143,8 @@ impl Notifier {
 
     /// Delivers queued events until `deadline` and discards the rest.
     ///
-    /// It then waits up to [`CALLBACK_WAIT_MIN`] for a running callback. If the callback itself is
-    /// the caller, it returns immediately.
+    /// The call then waits up to [`CALLBACK_WAIT_MIN`] for a running callback to return. If the
+    /// callback itself is the caller, the call does not wait.
     pub(crate) fn stop(&self, deadline: Duration) {
         let Some(shared) = &self.shared else { return };
         let mut state = shared.state.lock();

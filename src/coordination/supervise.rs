@@ -16,8 +16,8 @@ use crate::sys::thread::Thread;
 /// The pause after a panic, so that a recurring panic does not occupy a core.
 const PAUSE_AFTER_PANIC: Duration = Duration::from_millis(100);
 
-/// Starts a thread that takes the state from `parts` and runs `body` on it, again after each panic.
-/// If the thread cannot be created, the state stays in `parts`.
+/// Starts a thread that takes its state from `parts` and runs `body` on that state. After a panic,
+/// `body` is run again. If the thread cannot be created, the state stays in `parts`.
 pub(crate) fn start<T: Send + 'static>(
     name: &str,
     counters: Arc<Counters>,

@@ -1,10 +1,11 @@
-//! How much of the spools each topic holds. The sender publishes it, and the batcher decides from
-//! it which streams are admitted near the quota.
+//! The spool usage of each topic. The sender publishes it, and the batcher uses it to decide which
+//! streams to admit when the spool is near its quota.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A topic's unresolved frames in all spools.
+/// The space that a topic's undelivered batches take in all spools, and whether the topic is
+/// blocked.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TopicLoad {
     pub bytes: u64,
@@ -14,14 +15,15 @@ pub(crate) struct TopicLoad {
 
 #[derive(Debug, Default)]
 pub(crate) struct TopicLoads {
-    /// The topics that have unresolved records.
+    /// The load of each topic that has undelivered records.
     pub topics: BTreeMap<Arc<str>, TopicLoad>,
     /// Whether any connection is open.
     pub is_online: bool,
 }
 
 impl TopicLoads {
-    /// Adds up `queues`, each given by its topic and its bytes.
+    /// Sums the stored bytes per topic. `queues` yields the topic and the stored bytes of each of
+    /// the sender's queues.
     pub(crate) fn new<'a>(
         queues: impl Iterator<Item = (&'a Arc<str>, u64)>,
         is_blocked: impl Fn(&str) -> bool,
@@ -39,7 +41,7 @@ impl TopicLoads {
         self.topics.get(topic).copied().unwrap_or_default()
     }
 
-    /// Whether a topic is blocked although the destination is reachable.
+    /// Returns whether any topic is blocked although the destination is reachable.
     pub(crate) fn has_blocked(&self) -> bool {
         self.is_online && self.topics.values().any(|load| load.is_blocked)
     }

@@ -14,7 +14,8 @@ use crate::sys::mutex::Mutex;
 /// The partition value of a batch that may go to any partition.
 pub(crate) const ANY: i32 = -1;
 
-/// The number of topics whose metadata is kept. Only adopted spools can exceed it.
+/// The number of topics whose metadata is kept. Only adopted spools can bring more topics than
+/// this.
 const TOPICS_MAX: usize = 1024;
 
 /// The partition count and batch size limit of each topic.
@@ -33,13 +34,14 @@ pub(crate) struct TopicMetadata {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct TopicEntry {
-    /// 0 if unknown.
+    /// The topic's number of partitions, or 0 if it is unknown.
     partition_count: u32,
     batch_bytes_max: u32,
 }
 
 impl TopicMetadata {
-    /// `partitions_by_key` says whether records are partitioned by key.
+    /// Creates empty metadata. `partitions_by_key` says whether the output partitions records by
+    /// key.
     pub(crate) fn new(partitions_by_key: bool) -> Self {
         Self {
             partitions_by_key,
@@ -50,7 +52,8 @@ impl TopicMetadata {
         }
     }
 
-    /// Returns and clears the flag that says that [`TopicMetadata::update_streams`] must be called.
+    /// Returns whether the metadata has changed since the last call. If so, the caller must call
+    /// [`TopicMetadata::update_streams`].
     pub(crate) fn take_changed(&self) -> bool {
         // AcqRel: pairs with `learn`. The lock orders the values themselves.
         self.has_changed.swap(false, Ordering::AcqRel)
@@ -85,7 +88,7 @@ impl TopicMetadata {
         bytes.map_or(u32::MAX, |bytes| bytes.load(Ordering::Relaxed)) as usize
     }
 
-    /// Forgets the size limits, since the topics may accept larger batches by now.
+    /// Forgets the learned batch size limits, since the topics may accept larger batches by now.
     pub(crate) fn forget_limits(&self) {
         self.by_topic.lock().values_mut().for_each(|known| known.batch_bytes_max = u32::MAX);
         // Release: pairs with `take_changed`.
@@ -119,10 +122,10 @@ impl TopicMetadata {
         }
     }
 
-    /// The current partition count of each stream. A slice uses one snapshot, so that all records
-    /// of a key sort alike.
+    /// Returns the current partition count of each stream, if known. The encoder takes one snapshot
+    /// per slice, so that all records with the same key sort into the same partition.
     pub(crate) fn partition_counts(&self) -> [Option<NonZeroU32>; STREAMS_MAX] {
-        // Relaxed: as in `update_streams`.
+        // Relaxed: only hints. A stale count makes the sender repartition batches.
         self.by_stream.each_ref().map(|count| NonZeroU32::new(count.load(Ordering::Relaxed)))
     }
 }
@@ -137,12 +140,13 @@ pub(crate) fn mark_of(key: &[u8]) -> i32 {
     }
 }
 
-/// Resolves a batch's partition value, which is a partition or an encoded key hash.
+/// Returns the partition for a batch's partition value `mark`, which is either a partition number
+/// or a key hash encoded by `mark_of`.
 pub(crate) fn place(mark: i32, partition_count: NonZeroU32) -> i32 {
     if mark >= 0 { mark } else { (mark.abs_diff(ANY) % partition_count).cast_signed() }
 }
 
-/// Java's `toPositive`.
+/// The mask that makes a hash non-negative, as `toPositive` does in Kafka's Java client.
 const POSITIVE: u32 = 0x7fff_ffff;
 
 #[cfg(test)]
