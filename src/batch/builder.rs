@@ -1,7 +1,8 @@
-//! Encodes records into one buffer and seals it as a batch.
+//! Encodes records into one buffer and *seals* it: compresses the records and adds the header of a
+//! Kafka record batch.
 //!
 //! [`Builder::push`] runs for every record and checks nothing. Its caller must limit the record's
-//! size (`record.bytes_max`) and seal in time.
+//! size (`record.bytes_max`) and seal the batch before it exceeds `RECORDS_BYTES_MAX_HARD`.
 //!
 //! Records are contiguous, with offset deltas from 0 to n-1. The first one has the identity header,
 //! which `push` reserves and `seal` fills in.
@@ -17,7 +18,7 @@ use crate::primitives::checksum;
 use crate::primitives::ids::BatchIdentity;
 use crate::record::plan::Rendered;
 
-/// Name (UTF-8 by convention) and value of a record header; a value may be absent.
+/// The name (UTF-8 by convention) and the optional value of a Kafka record header.
 pub type RecordHeader<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// One record to be encoded.
@@ -25,7 +26,7 @@ pub type RecordHeader<'a> = (&'a [u8], Option<&'a [u8]>);
 /// `headers` is iterated twice, first to compute its size, so it should be cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Record<'a, H> {
-    /// Milliseconds since the Unix epoch.
+    /// The record's timestamp, in milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
     /// The key; `None` is Kafka's null, which differs from empty.
     pub key: Option<&'a [u8]>,
@@ -67,19 +68,21 @@ impl CommonHeaders {
 /// The header and checksum of a batch whose body [`Builder::seal`] has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sealed {
-    /// The header with producer id, epoch and sequence -1 and CRC 0, until [`crate::batch::bind`].
+    /// The encoded batch header. Its producer ID, epoch and sequence are -1 and its CRC is 0 until
+    /// [`crate::batch::bind`] sets them.
     pub header: [u8; HEADER_BYTES],
     /// CRC-32C of the body.
     pub body_crc: u32,
-    /// Bytes of the body, as appended to `out`.
+    /// The length in bytes of the compressed body.
     pub body_bytes: u32,
-    /// Records in the batch, at least 1.
+    /// The number of records in the batch, which is at least 1.
     pub record_count: u32,
-    /// The latest timestamp of all records, milliseconds since the Unix epoch.
+    /// The latest timestamp of any record, in milliseconds since the Unix epoch.
     pub max_timestamp: i64,
 }
 
-/// Why a batch was not sealed. The builder keeps its records, and `out` is unchanged.
+/// The reason why `Builder::seal` failed. The builder keeps its records, and the output buffer is
+/// unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SealError {
     /// A batch must have at least one record.
@@ -88,7 +91,7 @@ pub enum SealError {
     /// The records exceed [`RECORDS_BYTES_MAX_HARD`].
     #[error("{raw_bytes} bytes of records are above the limit of 16 MiB: seal earlier")]
     TooLarge {
-        /// Their uncompressed size.
+        /// The uncompressed size of the records.
         raw_bytes: usize,
     },
     /// The codec failed, for lack of memory for example. [`Compressor::none`] cannot fail.
@@ -100,7 +103,8 @@ pub enum SealError {
 #[derive(Debug, Default)]
 pub struct Builder {
     records: Vec<u8>,
-    /// The offsets of the plans' constants in `records`, for the compressor.
+    /// The offsets in `records` of the constant text that encoding plans have written. The LZ4
+    /// compressor uses them to find matches.
     hints: Vec<Hint>,
     record_count: u32,
     base_timestamp: i64,
@@ -115,10 +119,11 @@ type EncodedHeaders<'a> = (usize, &'a [u8]);
 const NO_HEADERS: EncodedHeaders<'_> = (0, &[]);
 /// The encoded length of a null key or value: -1 in zig-zag form.
 const NULL_LENGTH: u64 = 1;
-/// Room for a record's length, attributes, timestamp delta, offset delta, and key and value
-/// lengths. It is rounded up, so that a few wide stores copy it.
+/// The buffer size for a record's prefix: its length, attributes, timestamp delta, offset delta,
+/// and key and value lengths. The size is rounded up, so that a few wide stores copy the buffer.
 const PREFIX_BYTES: usize = 64;
-/// The end of a plain record is copied in pieces of this size, which avoids a `memcpy` call.
+/// `Builder::push_plain` copies a record's headers in pieces of this size, which avoids a `memcpy`
+/// call.
 const PIECE_BYTES: usize = 32;
 const IDENTITY_HEADER_BYTES: usize = 1 + IDENTITY_NAME.len() + 1 + IDENTITY_BYTES;
 
@@ -130,17 +135,17 @@ impl Builder {
         Self { records: Vec::with_capacity(raw_bytes), ..Self::default() }
     }
 
-    /// Bytes of all records so far, uncompressed.
+    /// Returns the uncompressed size in bytes of the records appended so far.
     pub fn raw_bytes(&self) -> usize {
         self.records.len()
     }
 
-    /// Records so far.
+    /// Returns the number of records appended so far.
     pub fn record_count(&self) -> u32 {
         self.record_count
     }
 
-    /// Whether there is nothing to seal.
+    /// Returns whether the builder has no records.
     pub fn is_empty(&self) -> bool {
         self.record_count == 0
     }
@@ -154,7 +159,7 @@ impl Builder {
 
     /// Appends a record. Allocates only if the batch grows beyond all earlier ones.
     ///
-    /// It checks nothing. The caller must limit the record's size, and seal before
+    /// The call validates nothing. The caller must limit the record's size, and seal before
     /// [`Builder::raw_bytes`] exceeds [`RECORDS_BYTES_MAX_HARD`].
     #[inline]
     pub fn push<'a, H>(&mut self, record: &Record<'a, H>)
@@ -201,7 +206,8 @@ impl Builder {
         self.records.truncate(end);
     }
 
-    /// Appends a record whose value and headers a plan has encoded.
+    /// Appends a record whose value and headers were already encoded by a compiled plan (see
+    /// `record::plan`).
     #[inline]
     pub(crate) fn push_rendered(
         &mut self,
@@ -254,11 +260,13 @@ impl Builder {
         true
     }
 
-    /// Appends the body to `out` and resets the builder. An empty `out` may be exchanged for the
-    /// builder's own buffer instead of copying.
+    /// Finishes the batch: writes `identity` into its first record, appends the compressed body to
+    /// `out`, and resets the builder. An empty `out` may be swapped with the builder's own buffer
+    /// to avoid a copy.
     ///
-    /// `identity.record_count` counts the records up to the next identity. The result may exceed
-    /// [`crate::batch::BATCH_BYTES_MAX_HARD`]; such a batch must be split before it is sent.
+    /// `identity.record_count` is the number of records up to the next identity header, or to the
+    /// end of the batch. The result may exceed [`crate::batch::BATCH_BYTES_MAX_HARD`]; such a batch
+    /// must be split before it is sent.
     pub fn seal(
         &mut self,
         identity: &BatchIdentity,
@@ -274,7 +282,8 @@ impl Builder {
         self.seal_as_is(compressor, out)
     }
 
-    /// Appends a record that brings its own identity header, if it needs one.
+    /// Appends a record without adding an identity header. If the record needs one, it must already
+    /// be among its headers.
     pub(super) fn push_as_is<'a, H>(&mut self, record: &Record<'a, H>)
     where
         H: Iterator<Item = RecordHeader<'a>> + Clone,
@@ -283,8 +292,9 @@ impl Builder {
         self.append(record, NO_HEADERS, false);
     }
 
-    /// Appends encoded `records` of a batch with this `base_timestamp`, with new offset and
-    /// timestamp deltas. Keys, values and headers are copied unparsed.
+    /// Appends already encoded `records` from another batch, whose base timestamp is
+    /// `base_timestamp`. Their offset and timestamp deltas are rewritten. Keys, values and headers
+    /// are copied unparsed.
     pub(super) fn push_encoded(
         &mut self,
         mut records: &[u8],
@@ -320,7 +330,7 @@ impl Builder {
         self.max_timestamp = self.max_timestamp.max(timestamp_ms);
     }
 
-    /// Bytes allocated for records.
+    /// Returns the number of bytes that the builder has allocated.
     pub(crate) fn capacity(&self) -> usize {
         self.records.capacity() + self.hints.capacity() * size_of::<Hint>()
     }
@@ -372,7 +382,8 @@ impl Builder {
         }
     }
 
-    /// `varint length | attributes 0 | timestamp delta | offset delta | key | value | headers`.
+    /// Encodes one record as `varint length | attributes 0 | timestamp delta | offset delta | key |
+    /// value | headers`.
     #[inline]
     fn append<'a, H>(
         &mut self,
@@ -453,7 +464,7 @@ pub(crate) fn append_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     out.extend_from_slice(bytes.unwrap_or_default());
 }
 
-/// Encoded bytes of a key, a value or a header's name: the length and what it counts.
+/// Returns the encoded size of a key, a value or a header's name, including its length prefix.
 #[inline]
 fn nullable_bytes(bytes: Option<&[u8]>) -> usize {
     match bytes.map_or(0, <[u8]>::len) {
@@ -462,7 +473,7 @@ fn nullable_bytes(bytes: Option<&[u8]>) -> usize {
     }
 }
 
-/// The golden vectors were made without an identity header.
+/// Builds a batch without an identity header, because the golden test vectors have none.
 #[cfg(test)]
 pub(super) fn seal_without_identity<'a, H>(
     records: &[Record<'a, H>],

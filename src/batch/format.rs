@@ -23,9 +23,9 @@ const PRODUCER_EPOCH: usize = PRODUCER_ID + 8;
 const BASE_SEQUENCE: usize = PRODUCER_EPOCH + 2;
 const RECORD_COUNT: usize = BASE_SEQUENCE + 4;
 
-/// Bytes of the header; the body follows.
+/// The size in bytes of a batch header, which the body follows.
 pub const HEADER_BYTES: usize = BATCH_HEADER_BYTES;
-/// The only batch format we write and read.
+/// The magic byte of record batch format v2, the only format that is written and read.
 pub const MAGIC_V2: u8 = 2;
 /// The bytes that `batch_length` does not count: the base offset and the length field itself.
 pub const LENGTH_OVERHEAD_BYTES: usize = PARTITION_LEADER_EPOCH;
@@ -37,14 +37,15 @@ const LOG_APPEND_TIME: u16 = 1 << 3;
 const TRANSACTIONAL: u16 = 1 << 4;
 const CONTROL: u16 = 1 << 5;
 
-/// The fields of a batch header of magic 2.
+/// The fields of a Kafka record batch header in format v2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// Offset of the first record in its partition; 0 from a producer.
     pub base_offset: i64,
     /// The length of the batch without its first 12 bytes.
     pub batch_length: i32,
-    /// Written by brokers; -1 from a producer. Not covered by the CRC.
+    /// The epoch of the partition's leader, which brokers set. A producer sends -1. The CRC does
+    /// not cover it.
     pub partition_leader_epoch: i32,
     /// CRC-32C of everything from the attributes on; 0 until [`bind`] is called.
     pub crc: u32,
@@ -58,13 +59,13 @@ pub struct Header {
     pub base_timestamp: i64,
     /// The latest timestamp of any record, in milliseconds since the Unix epoch.
     pub max_timestamp: i64,
-    /// -1 without idempotence.
+    /// The ID of the idempotent producer, or -1 without idempotence.
     pub producer_id: i64,
-    /// -1 without idempotence.
+    /// The epoch of the idempotent producer, or -1 without idempotence.
     pub producer_epoch: i16,
     /// Sequence number of the first record; -1 without idempotence.
     pub base_sequence: i32,
-    /// Records in the body, at least 1.
+    /// The number of records in the body, which is at least 1.
     pub record_count: i32,
 }
 
@@ -77,7 +78,7 @@ pub enum HeaderError {
         /// The length of the input.
         bytes: usize,
     },
-    /// A format older or newer than v2.
+    /// The magic byte names a batch format other than v2.
     #[error("batch magic {magic} is not supported: send magic 2 (Kafka 0.11 or later)")]
     Magic {
         /// The magic byte.
@@ -98,19 +99,19 @@ pub enum HeaderError {
     /// The batch has the timestamp type `LogAppendTime`, which only a broker may set.
     #[error("the timestamp type is LogAppendTime, which a producer may not set")]
     LogAppendTime,
-    /// Transactions are not supported.
+    /// The batch is transactional, which is not supported.
     #[error("the batch is transactional, which is not supported")]
     Transactional,
-    /// A broker-only batch.
+    /// The batch is a control batch, which only a broker may write.
     #[error("the batch is a control batch, which a producer may not send")]
     Control,
-    /// No records, or a negative number of them.
+    /// The record count is zero or negative.
     #[error("record count {record_count} is not positive")]
     RecordCount {
         /// The count field.
         record_count: i32,
     },
-    /// The two counts contradict each other.
+    /// The last offset delta is not the record count minus one.
     #[error("last offset delta {last_offset_delta} does not fit record count {record_count}")]
     LastOffsetDelta {
         /// The last offset delta field.
@@ -118,7 +119,7 @@ pub enum HeaderError {
         /// The count field.
         record_count: i32,
     },
-    /// A producer id without an epoch.
+    /// The batch has a producer ID but a negative producer epoch.
     #[error("producer id {producer_id} has the epoch {producer_epoch}")]
     ProducerEpoch {
         /// The producer id field.
@@ -126,7 +127,7 @@ pub enum HeaderError {
         /// The epoch field.
         producer_epoch: i16,
     },
-    /// A producer id without a sequence.
+    /// The batch has a producer ID but a negative base sequence.
     #[error("producer id {producer_id} has the base sequence {base_sequence}")]
     BaseSequence {
         /// The producer id field.

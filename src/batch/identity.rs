@@ -1,4 +1,5 @@
-//! The record header that holds a batch's permanent identity (I11).
+//! The record header that holds a batch's identity: its instance, batch number and record range.
+//! The identity survives renumbering, relays and Kafka (I11).
 //!
 //! It is the first header of the batch's first record. Its value has a fixed 36 bytes, so the
 //! builder can reserve it with that record and fill it in when sealing.
@@ -11,9 +12,10 @@
 use crate::batch::reader::RecordView;
 use crate::primitives::ids::{BatchIdentity, InstanceId};
 
-/// The name of the header. Attributes of applications should not begin with `logdrive.`.
+/// The name of the identity header. Applications should not use attribute names that begin with
+/// `logdrive.`.
 pub const IDENTITY_NAME: &[u8] = b"logdrive.id";
-/// Bytes of the header's value.
+/// The size in bytes of the identity header's value.
 pub const IDENTITY_BYTES: usize = RECORD_COUNT + 4;
 
 const INSTANCE: usize = 0;
@@ -32,7 +34,7 @@ pub fn identity(record: &RecordView<'_>) -> Option<BatchIdentity> {
     value?.try_into().ok().map(decode)
 }
 
-/// Encodes the header's value.
+/// Encodes `identity` as the value of the identity header.
 pub(super) fn encode(identity: &BatchIdentity) -> [u8; IDENTITY_BYTES] {
     let mut bytes = [0; IDENTITY_BYTES];
     bytes[INSTANCE..BATCH].copy_from_slice(&identity.instance.0);

@@ -8,13 +8,13 @@ use std::ops::Range;
 
 use crate::batch::{Builder, Codec, Compressor, Record, Rewrite, Sealed, Unpacked};
 
-/// Limit on the uncompressed records of a batch that has several inputs.
+/// The limit on the uncompressed size of a batch that is merged from several inputs.
 const RAW_BYTES_MAX: usize = 4 << 20;
 
 /// A sealed batch that [`Merger`] has built.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct MergedBatch {
-    /// Header and checksums.
+    /// The batch's header and the checksum of its body.
     pub sealed: Sealed,
     /// The compressed records.
     pub body: Vec<u8>,
@@ -33,8 +33,8 @@ impl Merger {
         self.builder.clear();
     }
 
-    /// Appends `records` of a batch. Returns false if they are malformed or do not fit; the merger
-    /// must then be cleared.
+    /// Appends the records of `batch` whose indices are in `records`. Returns false if they are
+    /// malformed or do not fit, in which case the merger must be cleared.
     pub(crate) fn push(
         &mut self,
         batch: &Unpacked,
@@ -46,8 +46,9 @@ impl Merger {
             && batch.append(&mut self.builder, records.clone(), records.end, rewrite).is_ok()
     }
 
-    /// Appends the records of a batch from the first of `kept` to the last, under one identity.
-    /// Records between the ranges become empty placeholders, which preserves the numbering.
+    /// Appends the records of `batch` in the index ranges `kept`, under one identity header.
+    /// Records between the ranges become empty placeholders, which preserves the numbering. Returns
+    /// false if `kept` is empty or a record is malformed.
     pub(crate) fn push_sparse(&mut self, batch: &Unpacked, kept: &[Range<u32>]) -> bool {
         let Some((first, last)) = kept.first().zip(kept.last()) else { return false };
         let (timestamp_ms, headers) = (batch.header().base_timestamp, std::iter::empty());
@@ -63,7 +64,8 @@ impl Merger {
 
     /// Compresses the appended records. Returns `None` if there are none or the codec fails.
     ///
-    /// Ignores `codec.level`, because a process with other options may repeat the merge.
+    /// The `codec.level` option is ignored, because a process with other options may repeat the
+    /// merge and must produce the same bytes.
     pub(crate) fn seal(&mut self, codec: Codec) -> Option<MergedBatch> {
         if self.builder.is_empty() {
             return None;

@@ -11,7 +11,7 @@ use crate::batch::format::Header;
 use crate::batch::varint;
 use crate::batch::varint::VarintError;
 
-/// What is wrong with a record.
+/// The error for a malformed record in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("record {index}: {problem}")]
 pub struct RecordError {
@@ -33,7 +33,7 @@ pub enum RecordProblem {
         /// The number of extra bytes.
         bytes: usize,
     },
-    /// An integer is malformed.
+    /// A variable-length integer is malformed.
     #[error(transparent)]
     Varint(#[from] VarintError),
     /// A length is below -1, or is -1 for a field that cannot be null.
@@ -47,10 +47,10 @@ pub enum RecordProblem {
     LengthExceeded {
         /// The length.
         length: usize,
-        /// The bytes that are left.
+        /// The number of bytes that remain in the enclosing record or batch.
         left: usize,
     },
-    /// The record ends before its attributes.
+    /// The record ends before its attributes byte.
     #[error("the record has no attributes")]
     NoAttributes,
     /// The number of headers is negative.
@@ -70,32 +70,32 @@ pub enum RecordProblem {
 /// One record, borrowed from the batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordView<'a> {
-    /// Milliseconds since the Unix epoch.
+    /// The record's timestamp, in milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
     /// The offset relative to the batch's base offset. Only [`crate::batch::validate()`] checks it.
     pub offset_delta: i32,
-    /// The key; `None` is null.
+    /// The record's key, or `None` if it is null.
     pub key: Option<&'a [u8]>,
-    /// The value; `None` is null.
+    /// The record's value, or `None` if it is null.
     pub value: Option<&'a [u8]>,
     headers: Headers<'a>,
 }
 
 impl<'a> RecordView<'a> {
-    /// Names and values of the headers, in order.
+    /// Returns an iterator over the names and values of the record's headers, in order.
     pub fn headers(&self) -> Headers<'a> {
         self.headers.clone()
     }
 }
 
-/// The headers of a record.
+/// An iterator over the headers of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Headers<'a> {
     rest: &'a [u8],
     count: u32,
 }
 
-/// The records of a batch, in order; made by [`RecordIter::new`].
+/// An iterator over the records of a batch, created by [`RecordIter::new`].
 #[derive(Clone, Debug)]
 pub struct RecordIter<'a> {
     rest: &'a [u8],
@@ -154,7 +154,7 @@ impl<'a> Iterator for RecordIter<'a> {
 impl std::iter::FusedIterator for RecordIter<'_> {}
 
 impl<'a> Headers<'a> {
-    /// The encoding of the remaining headers.
+    /// Returns the encoded bytes of the remaining headers.
     pub(crate) fn as_bytes(&self) -> &'a [u8] {
         self.rest
     }
@@ -171,7 +171,7 @@ impl<'a> Iterator for Headers<'a> {
     }
 }
 
-/// The key of an encoded record, without parsing what follows it.
+/// Returns the key of an encoded record, without parsing its value and headers.
 pub(super) fn parse_key(mut input: &[u8]) -> Result<Option<&[u8]>, RecordProblem> {
     let mut rest = take_bytes(&mut input)?;
     rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;

@@ -16,30 +16,32 @@ use crate::batch::reader::RecordError;
 use crate::batch::unpacked::Unpacked;
 use crate::primitives::ids::BatchIdentity;
 
-/// The header that keeps a rewritten record's original timestamp, in decimal milliseconds since
-/// 1970.
+/// The name of the header that keeps a rewritten record's original timestamp, in decimal
+/// milliseconds since the Unix epoch.
 pub const TIME_BEFORE_NAME: &[u8] = b"logdrive.time_ms";
 
-/// A sealed part of a batch, without producer fields.
+/// A complete batch that was built from some records of another batch. Its producer fields are not
+/// set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SplitBatch {
-    /// Header and checksums.
+    /// The batch's header and the checksum of its body.
     pub sealed: Sealed,
-    /// The body.
+    /// The compressed records.
     pub body: Vec<u8>,
     /// The identity of the part's records.
     pub identity: BatchIdentity,
 }
 
-/// How timestamps are rewritten. A changed record keeps its original one in [`TIME_BEFORE_NAME`].
+/// How the timestamps of copied records are rewritten. A changed record keeps its original
+/// timestamp in the header [`TIME_BEFORE_NAME`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Times {
-    /// They are unchanged.
+    /// Timestamps are unchanged.
     #[default]
     Kept,
-    /// Later ones are set to this time, in milliseconds since 1970.
+    /// Timestamps later than this time, in milliseconds since the Unix epoch, are set to it.
     AtMost(i64),
-    /// All are set to this time.
+    /// All timestamps are set to this time, in milliseconds since the Unix epoch.
     All(i64),
 }
 
@@ -56,7 +58,7 @@ impl Times {
 /// The changes to apply to copied records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rewrite<'a> {
-    /// How to rewrite their timestamps.
+    /// How to rewrite the records' timestamps.
     pub times: Times,
     /// A header to add to every record.
     pub note: Option<RecordHeader<'a>>,
@@ -77,7 +79,7 @@ pub enum SplitError {
     /// The batch's identity headers are missing or do not cover its records.
     #[error("the batch does not begin with the identity of its {record_count} records")]
     Identity {
-        /// Records in the batch.
+        /// The number of records in the batch.
         record_count: u32,
     },
     /// The requested range is empty or exceeds the batch.
@@ -87,10 +89,10 @@ pub enum SplitError {
         start: u32,
         /// The exclusive end of the range.
         end: u32,
-        /// Records in the batch.
+        /// The number of records in the batch.
         record_count: u32,
     },
-    /// A part could not be sealed again.
+    /// A part could not be encoded as a new batch.
     #[error(transparent)]
     Seal(#[from] SealError),
 }

@@ -15,15 +15,17 @@ use crate::primitives::ids::BatchIdentity;
 pub(crate) struct Unpacked {
     header: Header,
     raw: Vec<u8>,
-    /// Where each record starts, and where the last one ends.
+    /// The offset in `raw` at which each record starts, followed by the end of the last record.
     offsets: Vec<u32>,
-    /// The identities, each with the index of its first record. A merged batch has several. Empty
-    /// unless they cover all records.
+    /// The batch's *runs*, which are consecutive records under one identity header. Each entry has
+    /// the index of the run's first record and its identity. A merged batch has several runs. The
+    /// list is empty unless the runs cover all records.
     runs: Vec<(u32, BatchIdentity)>,
 }
 
 impl Unpacked {
-    /// Finds the records of a batch. Their contents are checked when they are used.
+    /// Decompresses a batch and finds the boundaries of its records. Their contents are checked
+    /// when they are used.
     pub(crate) fn new(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<Self, SplitError> {
         let (header, mut raw) = (Header::decode(header)?, Vec::new());
         decompress(header.codec, body, RECORDS_BYTES_MAX_HARD, &mut raw)?;
@@ -79,23 +81,23 @@ impl Unpacked {
         RecordIter::new(&self.header, &self.raw)
     }
 
-    /// Whether identity headers cover all records, so that they keep their numbers in any other
-    /// batch.
+    /// Returns whether identity headers cover all records, so that the records keep their numbers
+    /// when they are copied into another batch.
     pub(crate) fn has_identity(&self) -> bool {
         !self.runs.is_empty()
     }
 
-    /// Returns its heap size.
+    /// Returns the heap memory, in bytes, that the records and their offsets use.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.raw.len() + 4 * self.offsets.len()
     }
 
-    /// Uncompressed bytes of `records`.
+    /// Returns the uncompressed size of the records whose indices are in `records`.
     pub(crate) fn raw_bytes(&self, records: &Range<u32>) -> usize {
         self.encoded(records.clone()).len()
     }
 
-    /// The key of a record; `None` if it has none or is malformed.
+    /// Returns the key of the record at `index`, or `None` if it has no key or is malformed.
     pub(crate) fn key(&self, index: u32) -> Option<&[u8]> {
         reader::parse_key(self.encoded(index..index + 1)).ok()?
     }
@@ -109,8 +111,8 @@ impl Unpacked {
             .map_err(|problem| RecordError { index, problem })
     }
 
-    /// Returns the identity of `part` up to the end of the run in which it starts, and whether
-    /// `part` starts that run.
+    /// Returns an identity for the records of `part` that are under the same identity header as its
+    /// first record. The flag is true if that first record carries the header itself.
     fn identity_of(&self, part: Range<u32>) -> Option<(BatchIdentity, bool)> {
         let run = self.runs.partition_point(|(first, _)| *first <= part.start).checked_sub(1)?;
         let (first, run) = self.runs[run];
@@ -119,15 +121,17 @@ impl Unpacked {
         Some((BatchIdentity { first_record, record_count, ..run }, first == part.start))
     }
 
-    /// Appends `records` unchanged.
+    /// Appends the records whose indices are in `records` to the builder `to`, with unchanged
+    /// contents.
     pub(super) fn copy(&self, to: &mut Builder, records: Range<u32>) -> Result<(), RecordError> {
         let (index, encoded) = (records.start, self.encoded(records));
         to.push_encoded(encoded, self.header.base_timestamp)
             .map_err(|problem| RecordError { index, problem })
     }
 
-    /// Appends `records`. The first record of each run gets an identity for the records of that run
-    /// before `identity_end`.
+    /// Appends the records whose indices are in `records` to the builder `to`. The first record
+    /// copied from each run gets an identity header, which covers the rest of that run up to the
+    /// index `identity_end`.
     pub(super) fn append(
         &self,
         to: &mut Builder,
@@ -150,8 +154,8 @@ impl Unpacked {
         Ok(())
     }
 
-    /// Appends one record with `identity` as its first header. The flag says whether the record
-    /// already has an identity header, which is then replaced.
+    /// Appends one record with `identity` as its first header. The flag in `identity` says whether
+    /// the record already has an identity header, which is then replaced.
     fn rewrite(
         &self,
         to: &mut Builder,
@@ -171,7 +175,8 @@ impl Unpacked {
         Ok(())
     }
 
-    /// One batch with the records of `parts`. Each part starts with its own identity.
+    /// Builds one batch from the records in the index ranges `parts`. Each part starts with its own
+    /// identity header.
     pub(crate) fn cut(
         &self,
         parts: &[Range<u32>],

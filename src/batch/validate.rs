@@ -1,6 +1,6 @@
 //! Validates an untrusted batch before a receiver stores and acknowledges it.
 //!
-//! The cheap checks come first. It rejects what a Kafka broker rejects
+//! The cheap checks come first. Validation rejects what a Kafka broker rejects
 //! (`ProduceRequest.validateRecords`, `UnifiedLog.analyzeAndValidateRecords`, `LogValidator`). It
 //! also rejects uncompressed batches whose offset deltas are not 0 to n-1, which no client sends.
 
@@ -13,9 +13,9 @@ use crate::batch::reader::{RecordError, RecordIter};
 /// How thoroughly a batch is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Validation {
-    /// Header, length and CRC.
+    /// Checks the header, the length and the CRC.
     Header,
-    /// Also decompresses the body and parses every record.
+    /// Makes the checks of `Header`, and also decompresses the body and parses every record.
     Records,
 }
 
@@ -45,15 +45,15 @@ pub enum BatchError {
     /// The body cannot be decompressed within the limit.
     #[error(transparent)]
     Decompress(#[from] DecompressError),
-    /// A record is malformed, or their number is wrong.
+    /// A record is malformed, or the number of records differs from the header's count.
     #[error(transparent)]
     Record(#[from] RecordError),
-    /// Offset deltas must be 0..n-1.
+    /// The records' offset deltas are not consecutive from 0.
     #[error("record {index} has the offset delta {offset_delta}")]
     OffsetDelta {
         /// The record's index in the batch.
         index: u32,
-        /// Its offset delta.
+        /// The record's offset delta.
         offset_delta: i32,
     },
 }

@@ -18,7 +18,7 @@ pub enum VarintError {
     /// The integer has more bits than its type.
     #[error("a variable-length integer has more than {bits} bits")]
     Overflow {
-        /// The bits of the type.
+        /// The width of the integer type, in bits.
         bits: u32,
     },
 }
@@ -29,13 +29,13 @@ pub const fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
-/// [`zigzag`] of a length, which is never negative.
+/// Applies [`zigzag`] to a length, which is never negative.
 #[inline]
 pub const fn zigzag_length(length: usize) -> u64 {
     (length as u64) << 1
 }
 
-/// How many bytes [`write()`] takes for a zig-zagged integer: 1..=10.
+/// Returns the number of bytes, from 1 to 10, that [`write()`] takes for a zig-zagged integer.
 #[inline]
 pub const fn encoded_bytes(zigzagged: u64) -> usize {
     // ceil(bits / 7) without a division, for 1..=64 bits.

@@ -1,4 +1,4 @@
-//! One gzip member (RFC 1952) around `flate2`'s deflate.
+//! The gzip codec. A batch body is one gzip member (RFC 1952), compressed with `flate2`'s deflate.
 //!
 //! Concatenated members are valid gzip, but librdkafka silently reads only the first, so they are
 //! rejected.
@@ -12,9 +12,10 @@ use crate::batch::codec::{CappedOutput, Failure, check_end};
 
 pub(super) const LEVELS: RangeInclusive<i32> = 1..=9;
 
-/// Magic, deflate, no flags, no time, no hint, operating system unknown.
+/// The fixed gzip header: the magic, the deflate method, no flags, no modification time, no extra
+/// flags and an unknown operating system.
 const MEMBER_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
-/// By how much the output grows when deflate has filled it.
+/// The number of bytes by which the output buffer grows when deflate has filled it.
 const GROW_BYTES: usize = 64 << 10;
 
 pub(super) struct Compressor {

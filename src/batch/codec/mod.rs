@@ -2,8 +2,8 @@
 //!
 //! Each submodule implements the framing of one codec.
 //!
-//! A body is exactly one frame or member. The size limit is enforced during decompression, whatever
-//! size a frame header claims.
+//! A body is exactly one frame of its codec, or one gzip member. The size limit is enforced during
+//! decompression, whatever size a frame header claims.
 
 mod gzip;
 mod lz4;
@@ -21,7 +21,7 @@ use thiserror::Error;
 
 use output::CappedOutput;
 
-/// How a body is compressed; the numbers are Kafka's.
+/// The compression codec of a batch body. The discriminants are Kafka's codec numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Codec {
@@ -44,7 +44,7 @@ pub struct UnknownCodec {
     name: String,
 }
 
-/// The codec has no such level.
+/// The error for a compression level that the codec does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum LevelError {
     /// The codec has no levels at all.
@@ -55,7 +55,7 @@ pub enum LevelError {
         /// The level asked for.
         level: i32,
     },
-    /// The level is outside the range.
+    /// The level is outside the codec's range.
     #[error("level {level} of codec {codec} is outside {min}..={max}")]
     OutOfRange {
         /// The codec.
@@ -79,13 +79,13 @@ pub struct CompressError {
     pub detail: String,
 }
 
-/// Why a body was not decompressed.
+/// The reason why a batch body could not be decompressed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DecompressError {
     /// The decompressed body exceeds the limit.
     #[error("the body decompresses to more than the limit of {limit} bytes")]
     LimitExceeded {
-        /// The limit.
+        /// The limit on the decompressed size, in bytes.
         limit: usize,
     },
     /// The body is corrupt or truncated.
@@ -93,10 +93,10 @@ pub enum DecompressError {
     Damaged {
         /// The codec.
         codec: Codec,
-        /// What is wrong.
+        /// A description of the damage.
         detail: String,
     },
-    /// Bytes follow the frame or member.
+    /// Extra bytes follow the body's single compressed frame or gzip member.
     #[error("{bytes} bytes follow the {codec} body: a batch has exactly one frame")]
     TrailingBytes {
         /// The codec.
@@ -109,20 +109,20 @@ pub enum DecompressError {
 impl Codec {
     /// Every codec, in the order of its number.
     pub const ALL: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
-    /// Their names as configured, in the same order.
+    /// The names of the codecs as they are written in the configuration, in the order of `ALL`.
     pub const NAMES: [&'static str; Codec::ALL.len()] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
-    /// The number in the batch's attributes.
+    /// Returns the number that identifies the codec in a batch header's attributes.
     pub const fn number(self) -> u8 {
         self as u8
     }
 
-    /// The codec with this number, if there is one.
+    /// Returns the codec with this Kafka codec number, if there is one.
     pub fn from_number(number: u8) -> Option<Codec> {
         Codec::ALL.get(usize::from(number)).copied()
     }
 
-    /// The name as configured.
+    /// Returns the codec's name as it is written in the configuration.
     pub const fn name(self) -> &'static str {
         Codec::NAMES[self as usize]
     }
@@ -153,17 +153,20 @@ impl FromStr for Codec {
     }
 }
 
-/// Marks bytes that probably repeat those at the previous hint with the same key. They are compared
-/// anyway, so a wrong hint costs only compression.
+/// A position in the uncompressed records at which the bytes probably repeat those at the previous
+/// hint with the same key. The compressor compares them anyway, so a wrong hint only worsens the
+/// compression.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hint {
     pub(super) at: u32,
     pub(super) key: u16,
 }
 
-/// One codec at one level with its working memory, reusable batch after batch.
+/// A compressor for one codec and level. It owns its working memory and can be reused for many
+/// batches.
 ///
-/// It allocates when it is created and when `out` grows, not for each batch. Use one per thread.
+/// It allocates when it is created and when the output buffer grows, not for each batch. Use one
+/// per thread.
 pub struct Compressor(State);
 
 enum State {
@@ -191,7 +194,8 @@ impl Compressor {
         }))
     }
 
-    /// A compressor for merged batches: the default level, and for LZ4 a better ratio.
+    /// Creates a compressor for merged batches. It uses the default level, except that LZ4 uses an
+    /// encoder with a better compression ratio.
     pub(crate) fn dense(codec: Codec) -> Result<Self, LevelError> {
         match codec {
             Codec::Lz4 => Ok(Self(State::Lz4(Box::new(lz4::Compressor::dense())))),
@@ -204,7 +208,7 @@ impl Compressor {
         Self(State::None)
     }
 
-    /// The codec it was made for.
+    /// Returns the codec that this compressor uses.
     pub fn codec(&self) -> Codec {
         match &self.0 {
             State::None => Codec::None,
@@ -220,7 +224,8 @@ impl Compressor {
         self.compress_with_hints(records, &[], out)
     }
 
-    /// Like [`Compressor::compress`]. The `hints` are ascending; only the default LZ4 uses them.
+    /// Like [`Compressor::compress`], with `hints` about repeated bytes in ascending order of
+    /// position. Only LZ4 at its default level uses them.
     pub(super) fn compress_with_hints(
         &mut self,
         records: &[u8],
@@ -308,7 +313,8 @@ fn check_level(codec: Codec, level: i32) -> Result<(), LevelError> {
     }
 }
 
-/// Fails unless `rest` is empty.
+/// Fails with `Failure::TrailingBytes` unless `rest`, the input after the compressed data, is
+/// empty.
 fn check_end(rest: &[u8]) -> Result<(), Failure> {
     if rest.is_empty() { Ok(()) } else { Err(Failure::TrailingBytes(rest.len())) }
 }

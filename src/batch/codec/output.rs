@@ -9,8 +9,8 @@ use crate::batch::codec::Failure;
 
 /// How much is read from a streaming decoder at a time.
 const READ_BYTES: usize = 64 << 10;
-/// New bytes are copied from this array, because `Vec::resize` writes one byte at a time when
-/// optimised for size.
+/// The zeros with which the buffer is extended. They are copied from this array because
+/// `Vec::resize` writes one byte at a time when optimised for size.
 const ZEROES: [u8; 4096] = [0; 4096];
 
 pub(super) struct CappedOutput<'a> {
@@ -41,9 +41,9 @@ impl<'a> CappedOutput<'a> {
         Ok(())
     }
 
-    /// Lets `fill` write up to `room` new bytes, which must not exceed [`CappedOutput::remaining`],
-    /// and keeps the count that it returns. Its first argument is the earlier output, for
-    /// back-references.
+    /// Calls `fill` with the earlier output, for back-references, and a buffer of `room` new bytes.
+    /// Keeps as many of the new bytes as `fill` reports to have written. `room` must not exceed
+    /// [`CappedOutput::remaining`].
     pub(super) fn fill<E>(
         &mut self,
         room: usize,

@@ -1,4 +1,5 @@
-//! One Zstandard frame (RFC 8878), the C library through the `zstd` crate.
+//! The zstd codec. A batch body is one Zstandard frame (RFC 8878), produced by the C library
+//! through the `zstd` crate.
 
 use std::io::Cursor;
 use std::ops::RangeInclusive;
@@ -8,9 +9,11 @@ use zstd::zstd_safe::{CCtx, CParameter, compress_bound, get_error_name};
 
 use crate::batch::codec::{CappedOutput, Failure, check_end};
 
-/// Excludes the higher "ultra" levels, which need hundreds of MiB.
+/// The supported zstd levels. The higher "ultra" levels are excluded, because they need hundreds of
+/// MiB.
 pub(super) const LEVELS: RangeInclusive<i32> = -7..=19;
-/// 8 MiB: what RFC 8878 asks every decoder to support, and the window of level 19.
+/// The base-2 logarithm of the largest window that the decoder accepts, 8 MiB. RFC 8878 asks every
+/// decoder to support this size, and level 19 uses it.
 const WINDOW_LOG_MAX: u32 = 23;
 
 pub(super) struct Compressor {

@@ -3,23 +3,24 @@
 //! A sequence is a token, literals, and a match (an offset and a length). The search probes a hash
 //! table of eight-byte prefixes at every third byte, and extends a match in both directions.
 //!
-//! A [`Hint`] retable the search: it is compared with an earlier hint of the same key. Only long
-//! gaps between hints are searched.
+//! A [`Hint`] replaces the search: the input at its position is compared with the input at an
+//! earlier hint with the same key. Only long gaps between hints are searched.
 //!
 //! Positions in the input and output are taken modulo the block size, and both arrays have
 //! [`SPARE_BYTES`] more, so no access needs a bounds check.
 
 use crate::batch::codec::Hint;
 
-/// Bytes after a block that are read but do not affect the output.
+/// The number of bytes after the end of a block that the encoder may read. They do not affect the
+/// output.
 const SPARE_BYTES: usize = 64;
 
-/// For blocks of 64 KiB. Its table of 16 KiB stays in the first-level cache.
+/// The encoder for blocks of 64 KiB. Its hash table of 16 KiB stays in the first-level cache.
 pub(crate) type Narrow =
     Encoder<{ (64 << 10) + SPARE_BYTES }, { (128 << 10) + SPARE_BYTES }, { 1 << 13 }>;
 
-/// For blocks of 256 KiB, in which most bytes can use the format's full window of 64 KiB.
-/// It also finds matches of five bytes.
+/// The encoder for blocks of 256 KiB, in which most bytes can use the format's full window of 64
+/// KiB. It also finds matches of five bytes.
 pub(crate) type Wide =
     Encoder<{ (256 << 10) + SPARE_BYTES }, { (512 << 10) + SPARE_BYTES }, { 1 << 15 }>;
 
@@ -28,30 +29,35 @@ const LITERALS_AT_END: usize = 5;
 /// The format requires the last match to start at least this far before the end.
 const MATCH_BEFORE_END: usize = 12;
 const MATCH_BYTES_MIN: usize = 4;
-/// A longer length continues in the bytes after the token.
+/// The largest literal or match length that fits into a token. A length of this value or more
+/// continues in extra bytes.
 const TOKEN_LENGTH_MAX: usize = 15;
 
 /// The distance between probes. It grows by one byte after every 64 misses.
 const STEP_BYTES: usize = 3;
 /// The distance from the end of a match to the next probe.
 const LEAD_BYTES: usize = 2;
-/// Shorter blocks are all literals.
+/// Blocks shorter than this are not searched for matches, and are written as literals.
 const BLOCK_BYTES_MIN: usize = 128;
-/// A shorter gap before a hint is not searched. It is mostly a number, which rarely repeats.
+/// The minimum gap between the last match and a hint that is searched for matches. A shorter gap is
+/// usually a number, which rarely repeats.
 const GAP_BYTES_MIN: usize = 14;
-/// The search of a gap ends this far before the hint.
+/// The search for matches in the gap before a hint ends this many bytes before the hint.
 const GAP_END_BYTES: usize = 6;
-/// The size of the table of hints.
+/// The number of entries in the table that maps hint keys to positions.
 const KEYS: usize = 1 << 13;
-/// Bytes that are compared at once after a hint.
+/// The number of bytes that are compared at once when a match at a hint is extended.
 const PIECE_BYTES: usize = 32;
 
-/// `IN` and `OUT` are the lengths of the arrays, `SLOTS` that of the hash table.
+/// An LZ4 block encoder. `IN` and `OUT` are the lengths of its input and output arrays, and `SLOTS`
+/// is the number of entries in its hash table.
 pub(crate) struct Encoder<const IN: usize, const OUT: usize, const SLOTS: usize> {
-    /// Holds a copy of a block that is not followed by the spare bytes.
+    /// A copy of the input, used when the caller's slice is shorter than a full block plus
+    /// `SPARE_BYTES`.
     padded: Box<[u8; IN]>,
     table: Box<[u16; SLOTS]>,
-    /// The position of the last hint, by key and also by key plus the distance to the next hint.
+    /// The position of the latest hint for each key. Each hint is stored twice: under its key, and
+    /// under its key plus the distance to the next hint.
     hinted: Box<[u16; KEYS]>,
     output: Box<[u8; OUT]>,
 }
@@ -63,8 +69,8 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Encoder<IN, OUT, SLO
         Self { padded: zeroed(), table: zeroed(), hinted: zeroed(), output: zeroed() }
     }
 
-    /// Encodes the first `length` bytes of `input` as a block. The positions of the `hints` count
-    /// from `origin` bytes before `input`.
+    /// Encodes the first `length` bytes of `input` as an LZ4 block. Subtracting `origin` from a
+    /// hint's position gives its offset in `input`.
     pub(crate) fn encode(
         &mut self,
         input: &[u8],
@@ -107,7 +113,7 @@ struct Block<'a, const IN: usize, const OUT: usize, const SLOTS: usize> {
     length: usize,
     output: Output<'a, OUT>,
     table: HashTable<'a, SLOTS>,
-    /// The end of the last match.
+    /// The input offset at which the last match ends. All input before it is already encoded.
     done: usize,
 }
 
@@ -126,7 +132,7 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Block<'_, IN, OUT, S
                 return;
             }
         }
-        // Constants are often long.
+        // Constant text is often long, so it is compared in large pieces.
         let mut same = 0;
         while at + same < end && piece(input, at + same) == piece(input, before + same) {
             same += PIECE_BYTES;
@@ -134,7 +140,8 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Block<'_, IN, OUT, S
         self.push_match(at, before, same);
     }
 
-    /// Writes the matches that start up to `last`.
+    /// Finds and writes the matches that start between the end of the previous match and the input
+    /// offset `last`.
     #[inline(always)]
     fn search(&mut self, last: usize) {
         let mut from = (self.done + LEAD_BYTES).max(MATCH_BYTES_MIN);
@@ -148,7 +155,8 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Block<'_, IN, OUT, S
         }
     }
 
-    /// Extends a match of `same` known bytes to both sides, and writes it.
+    /// Extends the match between the offsets `at` and `before` in both directions, and writes it
+    /// with the preceding literals. Its first `same` bytes are known to be equal.
     #[inline(always)]
     fn push_match(&mut self, at: usize, before: usize, same: usize) {
         let input = self.input;
@@ -166,11 +174,12 @@ fn zeroed<T: Clone + Default + std::fmt::Debug, const N: usize>() -> Box<[T; N]>
     vec![T::default(); N].try_into().expect("the vector has N elements")
 }
 
-/// Maps the hash of a prefix to its last position, modulo 64 KiB. An empty slot reads as 0.
+/// Maps the hash of a prefix to its last position, modulo 64 KiB. An empty entry reads as 0.
 struct HashTable<'a, const SLOTS: usize>(&'a mut [u16; SLOTS]);
 
 impl<const SLOTS: usize> HashTable<'_, SLOTS> {
-    /// Returns the next position up to `last` whose prefix occurred before, and that occurrence.
+    /// Returns the next position from `from` to `last` whose prefix occurred before, and the
+    /// position of that earlier occurrence.
     #[inline(always)]
     fn find<const IN: usize>(
         &mut self,
@@ -193,7 +202,8 @@ impl<const SLOTS: usize> HashTable<'_, SLOTS> {
         None
     }
 
-    /// Stores the position of the prefix at `at`, and returns the one that it retable.
+    /// Stores `at` as the latest position of the prefix that starts there, and returns the position
+    /// that it replaces.
     #[inline(always)]
     fn insert<const IN: usize>(&mut self, input: &[u8; IN], at: usize) -> usize {
         let hash = seed(input, at).wrapping_mul(0x9e37_79b1_85eb_ca87);
@@ -263,7 +273,8 @@ impl<const OUT: usize> Output<'_, OUT> {
         self.written += N;
     }
 
-    /// Copies `N` bytes and advances by `count`, because a fixed size needs no call of `memcpy`.
+    /// Copies `N` bytes from `input` but advances the output by only `count`, because a copy of
+    /// fixed size needs no `memcpy` call.
     #[inline(always)]
     fn copy<const N: usize, const IN: usize>(&mut self, input: &[u8; IN], at: usize, count: usize) {
         let room = self.room[self.written % (OUT - SPARE_BYTES)..].first_chunk_mut::<N>();
@@ -307,7 +318,8 @@ fn same_before<const IN: usize>(input: &[u8; IN], at: usize, before: usize) -> u
     (load(input, at - 8) ^ load(input, before - 8)).leading_zeros() as usize / 8
 }
 
-/// Returns the first position from `at` that differs from its counterpart, or `end`.
+/// Compares the input from `at` with the input from `before`. Returns the first position from `at`
+/// at which they differ, or `end` if that comes first.
 #[inline(always)]
 fn same_until<const IN: usize>(input: &[u8; IN], at: usize, before: usize, end: usize) -> usize {
     let mut same = 0;

@@ -1,14 +1,16 @@
-//! One LZ4 frame around blocks of our own encoder, or of `lz4_flex`.
+//! The LZ4 codec. A batch body is one LZ4 frame, whose blocks come from our own encoder or from
+//! `lz4_flex`.
 //!
 //! ```text
 //! 04 22 4d 18 | FLG | BD | [u64 content size] | HC |
 //!     { u32 length, block, [u32 checksum] }* | 00000000 | [u32 checksum]
 //! ```
 //!
-//! Little-endian; a length with its high bit set is that of a stored block. Out go independent
-//! 64 or 256 KiB blocks without checksums (the batch's CRC covers them); in comes any frame of
+//! Numbers are little-endian. A length with its high bit set marks an uncompressed block. The
+//! compressor writes independent blocks of 64 or 256 KiB without checksums, since the batch's CRC
+//! covers them. The decompressor accepts any frame of
 //! <https://github.com/lz4/lz4/blob/dev/doc/lz4_Frame_format.md>, except those with a dictionary.
-//! `lz4_flex` has a frame reader too, but that takes a frame without its end mark for a whole one.
+//! The frame reader of `lz4_flex` is not used, because it accepts a frame that lacks its end mark.
 
 use std::ops::RangeInclusive;
 
@@ -27,25 +29,28 @@ use block::{Narrow, Wide};
 const BLOCK_BYTES: usize = Narrow::BLOCK_BYTES;
 
 const MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
-/// Version 1, independent blocks, no checksums; blocks of up to 64 KiB; the header's checksum.
+/// The LZ4 frame descriptor that we write. Its bytes mean: version 1 with independent blocks and no
+/// checksums; blocks of up to 64 KiB; and the descriptor's own checksum.
 const OWN_DESCRIPTOR: [u8; 3] = [0x60, 0x40, 0x82];
 
-/// The same with blocks of up to 256 KiB.
+/// Like `OWN_DESCRIPTOR`, but for blocks of up to 256 KiB.
 const WIDE_DESCRIPTOR: [u8; 3] = [0x60, 0x50, 0xfb];
 const END_MARK: [u8; 4] = [0; 4];
 const STORED: u32 = 1 << 31;
-/// How far back a linked block may refer.
+/// The distance in bytes that a linked LZ4 block may refer back into earlier output.
 const WINDOW_BYTES: usize = 64 << 10;
 
+/// The compression ratio that sizes the output buffer for the first attempt to decompress a block.
 /// Small blocks rarely compress better than this.
 const LIKELY_RATIO_MAX: usize = 8;
 
-/// The fast one, and the one that makes blocks some 5 % smaller.
+/// The LZ4 levels. Level 1 is the faster, and level 2 makes blocks about 5 % smaller.
 pub(super) const LEVELS: RangeInclusive<i32> = 1..=2;
 
 pub(super) enum Compressor {
     Fast(Narrow),
-    /// For merged batches, which are built when the destination is the bottleneck.
+    /// The encoder with a better compression ratio. It is used for merged batches, which are built
+    /// when the destination is the bottleneck.
     Dense(Wide),
     Small {
         table: CompressTable,
@@ -92,17 +97,17 @@ impl Compressor {
         Ok(())
     }
 
-    /// Compresses `input` into one block. `behind` is `input` with the bytes that follow it, which
-    /// the encoder may read ahead.
+    /// Compresses `input` into one block. `with_lookahead` is `input` plus the bytes that follow
+    /// it, which the encoder may read ahead.
     fn encode(
         &mut self,
-        behind: &[u8],
+        with_lookahead: &[u8],
         input: &[u8],
         hints: (&[Hint], usize),
     ) -> Result<&[u8], String> {
         match self {
-            Self::Fast(encoder) => Ok(encoder.encode(behind, input.len(), hints)),
-            Self::Dense(encoder) => Ok(encoder.encode(behind, input.len(), hints)),
+            Self::Fast(encoder) => Ok(encoder.encode(with_lookahead, input.len(), hints)),
+            Self::Dense(encoder) => Ok(encoder.encode(with_lookahead, input.len(), hints)),
             Self::Small { table, block } => {
                 let length = compress_into_with_table(input, block, table);
                 Ok(&block[..length.map_err(|error| error.to_string())?])
@@ -111,7 +116,7 @@ impl Compressor {
     }
 }
 
-/// What a frame's descriptor says.
+/// The fields of an LZ4 frame descriptor.
 struct Descriptor {
     linked: bool,
     block_checksums: bool,
@@ -165,7 +170,8 @@ fn decompress_block(
             decompress_into(block, fresh)
         }
     };
-    // The room is zeroed first, which would dominate the cost of a small block.
+    // The output buffer is zeroed before use, which would dominate the cost of a small block. So a
+    // buffer of the likely size is tried first.
     let likely = block.len().max(64) * LIKELY_RATIO_MAX;
     if likely < room / 2 && output.fill(likely, decode).is_ok() {
         return Ok(());
