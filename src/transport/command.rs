@@ -13,21 +13,22 @@ use mio::unix::pipe::Receiver;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// The capacity of a pipe. A command that prints more blocks, and is killed at the timeout.
+/// The limit on a command's output, which is the capacity of a pipe. A command that prints more
+/// blocks, and is killed at the timeout.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The timeout of 30 s, in polls.
+/// The number of polls after which a command is killed, which amounts to 30 s.
 const POLLS_MAX: u32 = 1_500;
 
 /// Why a command failed. The message never contains its output.
 #[derive(Debug, Error)]
 pub enum CommandError {
-    /// It could not be started or waited for.
+    /// The command could not be started or waited for.
     #[error("the command could not be run: {0}")]
     Io(#[from] io::Error),
     #[error("the command failed: {0}")]
     Failed(ExitStatus),
-    /// It did not exit in time, or printed more than 64 KiB.
+    /// The command did not exit in time, or printed more than 64 KiB.
     #[error("the command was killed after 30 s")]
     TooLong,
 }
@@ -75,7 +76,7 @@ fn wait(polls_max: u32, child: &mut Child) -> Result<ExitStatus, CommandError> {
         match child.try_wait() {
             Ok(Some(status)) => return Ok(status),
             Ok(None) => std::thread::sleep(POLL_INTERVAL),
-            // The host reaps children itself, so the exit status is lost and the output must
+            // The application reaps children itself, so the exit status is lost and the output must
             // suffice.
             Err(error) if error.raw_os_error() == Some(libc::ECHILD) => {
                 return Ok(ExitStatus::from_raw(0));
@@ -84,14 +85,14 @@ fn wait(polls_max: u32, child: &mut Child) -> Result<ExitStatus, CommandError> {
         }
     }
     kill_group(child);
-    // Both fail only if it has ended meanwhile.
+    // Both calls fail only if the child has exited meanwhile.
     let _ended = child.kill();
     let _reaped = child.wait();
     Err(CommandError::TooLong)
 }
 
-/// Kills the shell's process group, or each attempt would leave a hanging pipeline behind. The
-/// child is not reaped yet, so its PID still identifies that group.
+/// Kills the shell's whole process group. Otherwise each timeout could leave a hanging shell
+/// pipeline behind. The child is not reaped yet, so its PID still identifies that group.
 fn kill_group(child: &Child) {
     let script = format!("kill -s KILL -- -{}", child.id());
     let mut command = Command::new("sh");

@@ -13,7 +13,8 @@ const SHOWN_MAX: usize = 64;
 pub(crate) enum HostError {
     #[error("a host is empty; expected host:port,host:port")]
     Empty,
-    /// The text is not quoted, because the escape may be the `@` after a password.
+    /// The host contains a percent escape. The message does not quote the host, because the escape
+    /// may be the `@` after a password.
     #[error("percent escapes are not allowed in a host name")]
     Escape,
     #[error("`{0}` has no closing bracket")]
@@ -72,7 +73,8 @@ pub(crate) fn authority(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// Whether it has 1 to 253 bytes (the DNS limit) of letters, digits, `-`, `_` and `.`.
+/// Returns whether `host` consists of 1 to 253 bytes (the DNS limit) of letters, digits, `-`, `_`
+/// and `.`.
 fn is_host_name(host: &str) -> bool {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     (1..=253).contains(&host.len()) && host.bytes().all(legal)

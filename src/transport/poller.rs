@@ -1,7 +1,7 @@
 //! Socket readiness and wake-ups: a thin layer over mio that keeps its types out of the stages.
 //!
-//! The host may close our descriptors at any time. The poller then opens new ones, and reports the
-//! sockets that were closed as ready, so that their owner gets an error and reconnects.
+//! The application may close our descriptors at any time. The poller then opens new ones, and
+//! reports the sockets that were closed as ready, so that their owner gets an error and reconnects.
 
 use std::io::{self, Read};
 use std::mem::ManuallyDrop;
@@ -66,8 +66,8 @@ impl Queue {
         Ok((Self { poll: ManuallyDrop::new(poll), woken }, waker))
     }
 
-    /// Whether the application has closed our descriptors. All epoll instances share one inode, so
-    /// ours is recognized by containing `woken`.
+    /// Returns whether the application has closed our descriptors. All epoll instances share one
+    /// inode, so ours is recognized by having `woken` registered.
     fn is_lost(&self) -> bool {
         let Ok(woken) = self.woken.get() else { return true };
         let registry = self.poll.registry();
@@ -78,7 +78,8 @@ impl Queue {
         })
     }
 
-    /// Closes the descriptors that are still ours.
+    /// Closes the queue's descriptors, except any that the application has already closed and may
+    /// have reused.
     fn close(self) {
         if !self.is_lost() {
             drop(ManuallyDrop::into_inner(self.poll));
@@ -94,7 +95,8 @@ impl Queue {
 
 /// Waits for sockets and wake-ups. It belongs to one thread; its wakers may be shared.
 pub(crate) struct Poller {
-    /// `None` from the loss of a queue until another could be opened.
+    /// The kernel's event queue. `None` after the application has closed its descriptors, until a
+    /// new queue could be opened.
     queue: Option<Queue>,
     events: Events,
     waker: Waker,
@@ -107,7 +109,8 @@ pub(crate) struct Poller {
 impl Poller {
     /// Creates a poller, which uses three close-on-exec descriptors.
     pub(crate) fn new() -> io::Result<Self> {
-        // mio logs, and this may run on an application thread, so mark it as ours. So does `drop`.
+        // mio writes log records, and this may run on an application thread, so the thread is
+        // marked as logdrive's own meanwhile. `drop` does the same.
         let (queue, waker) = own_thread::as_ours(Queue::open)?;
         Ok(Self {
             queue: Some(queue),
@@ -123,7 +126,7 @@ impl Poller {
         self.waker.clone()
     }
 
-    /// Returns whether the host has closed the poller's descriptors since the last call.
+    /// Returns whether the application has closed the poller's descriptors since the last call.
     pub(crate) fn take_reopened(&mut self) -> bool {
         std::mem::take(&mut self.is_reopened)
     }
@@ -146,8 +149,8 @@ impl Poller {
     /// Waits for a socket event, a wake-up or `timeout`, then calls `handle` for each ready socket.
     /// It may return early.
     ///
-    /// If the host closes our descriptors while a forked child has copies, only `timeout` ends the
-    /// wait.
+    /// If the application closes our descriptors while a forked child has copies, only `timeout`
+    /// ends the wait.
     pub(crate) fn wait(
         &mut self,
         timeout: Option<Duration>,
@@ -184,7 +187,8 @@ impl Poller {
         queue.iter_mut().try_for_each(|queue| queue.poll.poll(events, Some(Duration::ZERO)))
     }
 
-    /// Returns the queue for immediate use, after replacing it if it was closed.
+    /// Returns the event queue for immediate use, after replacing it if the application has closed
+    /// its descriptors.
     fn queue(&mut self) -> io::Result<&Queue> {
         let queue = match self.queue.take() {
             Some(queue) if !queue.is_lost() && !self.waker.0.lock().is_lost() => queue,

@@ -21,7 +21,8 @@ pub(crate) struct Tunnel {
 }
 
 impl Tunnel {
-    /// `credentials` is `user:password`.
+    /// Prepares a CONNECT request for `host` and `port`. `credentials` is the proxy's
+    /// `user:password`.
     pub(crate) fn new(host: &str, port: u16, credentials: Option<&[u8]>) -> io::Result<Self> {
         // A broker's name comes from the cluster's metadata, unchecked.
         if !host.bytes().all(|byte| byte.is_ascii_graphic()) {
@@ -36,7 +37,8 @@ impl Tunnel {
         Ok(Self { authority, request: Zeroizing::new(request), written: 0, response: Vec::new() })
     }
 
-    /// Advances without blocking. Returns true once the tunnel is open.
+    /// Sends the CONNECT request and reads the response, as far as possible without blocking.
+    /// Returns true once the tunnel is open.
     pub(super) fn open(&mut self, mut stream: &TcpStream) -> io::Result<bool> {
         while self.written < self.request.len() {
             let rest = [IoSlice::new(&self.request.as_bytes()[self.written..])];
@@ -55,7 +57,8 @@ impl Tunnel {
         }
     }
 
-    /// Returns true if `byte` completes a successful response.
+    /// Adds `byte` to the proxy's response. Returns true if it completes a successful response, and
+    /// fails if the response is invalid or a refusal.
     fn push(&mut self, byte: u8) -> io::Result<bool> {
         if self.response.len() == RESPONSE_BYTES_MAX {
             return Err(self.failure("its response is too long"));

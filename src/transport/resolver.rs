@@ -22,7 +22,7 @@ pub(crate) struct Resolved {
     /// The host that was looked up, which may no longer be the endpoint's host.
     pub host: String,
     pub port: u16,
-    /// All its IPv4 and IPv6 addresses.
+    /// All IPv4 and IPv6 addresses of the host, or the error of the lookup.
     pub addresses: io::Result<Vec<SocketAddr>>,
 }
 
@@ -41,12 +41,13 @@ pub(crate) struct Resolver {
 }
 
 impl Resolver {
-    /// `waker` is woken after each lookup.
+    /// Creates a resolver that wakes `waker` after each lookup.
     pub(crate) fn new(waker: Waker) -> Self {
         Self { shared: Arc::default(), waker, proxy: None }
     }
 
-    /// Resolves every host to the addresses of `proxy`, which looks up the host itself.
+    /// Makes the resolver return the addresses of `proxy` for every host. The proxy then looks up
+    /// the host itself.
     pub(crate) fn with_proxy(self, proxy: Option<(String, u16)>) -> Self {
         Self { proxy, ..self }
     }

@@ -25,7 +25,7 @@ use crate::sys::os;
 use crate::transport::proxy::Tunnel;
 use crate::transport::tls;
 
-/// Probes an idle connection after this long, then every [`KEEPALIVE_INTERVAL`].
+/// The idle time after which TCP keepalive probes begin. They repeat every [`KEEPALIVE_INTERVAL`].
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(10);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 const KEEPALIVE_PROBES: u32 = 3;
@@ -46,7 +46,7 @@ pub(crate) struct SocketOptions {
 pub(crate) struct Socket {
     stream: Arc<Descriptor<TcpStream>>,
     tls: Option<Box<tls::Session>>,
-    /// Present until the proxy has connected.
+    /// The pending CONNECT request to an HTTP proxy. It is cleared once the tunnel is open.
     #[cfg(feature = "http")]
     tunnel: Option<Box<Tunnel>>,
     /// Whether [`Socket::finish`] has closed the write side.
@@ -129,8 +129,9 @@ impl Socket {
         }
     }
 
-    /// Returns the number of bytes written, or `Ok(None)` if the write would block. The next call
-    /// must then start with the same bytes, because TLS may have encrypted them already.
+    /// Writes `pieces` without blocking. Returns the number of bytes written, or `Ok(None)` if the
+    /// write would block. The next call must then start with the same bytes, because TLS may have
+    /// encrypted them already.
     pub(crate) fn send(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<Option<usize>> {
         let stream = self.stream.get()?;
         match &mut self.tls {
@@ -139,8 +140,9 @@ impl Socket {
         }
     }
 
-    /// Returns the number of bytes read, 0 at the end of the stream, or `Ok(None)` if the read
-    /// would block. With TLS, an end without `close_notify` is an error.
+    /// Reads into `buffer` without blocking. Returns the number of bytes read, 0 at the end of the
+    /// stream, or `Ok(None)` if the read would block. With TLS, an end without `close_notify` is an
+    /// error.
     pub(crate) fn receive(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         let mut stream = self.stream.get()?;
         let Some(tls) = &mut self.tls else { return retry(|| stream.read(buffer)) };
@@ -193,8 +195,8 @@ impl Socket {
         Ok(true)
     }
 
-    /// Whether the connection has closed cleanly: the peer's kernel has acknowledged our FIN, and
-    /// with it every byte, and the peer has sent its own FIN afterwards.
+    /// Returns whether the connection has closed cleanly: the peer's kernel has acknowledged our
+    /// FIN, and with it every byte, and the peer has sent its own FIN afterwards.
     pub(crate) fn is_clean_close(&self) -> bool {
         let Ok(stream) = self.stream.get() else { return false };
         // Linux reports no peer address once both sides have closed. If the peer closed first, our
@@ -220,13 +222,13 @@ pub(crate) fn register(
     registry.register(&mut SourceFd(&stream.get()?.as_raw_fd()), token, interest)
 }
 
-/// One `sendmsg`, which raises no signal.
+/// Writes `pieces` with one `sendmsg` call, which never raises SIGPIPE.
 pub(super) fn send(stream: &TcpStream, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
     SockRef::from(stream).send_vectored_with_flags(pieces, libc::MSG_NOSIGNAL)
 }
 
-/// Sets the options that the kernel accepts; WSL 1, for example, lacks `TCP_USER_TIMEOUT`. The
-/// protocols' own deadlines still detect a dead peer.
+/// Sets `TCP_NODELAY`, keepalive and `TCP_USER_TIMEOUT`, and ignores failures. WSL 1, for example,
+/// lacks `TCP_USER_TIMEOUT`. The protocols' own deadlines still detect a dead peer.
 fn tune(socket: &socket2::Socket, user_timeout: Duration) {
     let keepalive = TcpKeepalive::new()
         .with_time(KEEPALIVE_IDLE)
@@ -249,7 +251,7 @@ pub(super) fn retry(mut call: impl FnMut() -> io::Result<usize>) -> io::Result<O
     }
 }
 
-/// Adds the usual fix to the error of a connection attempt.
+/// Adds advice on what to check to the error of a failed connection attempt.
 fn with_fix(error: io::Error) -> io::Error {
     let fix = match error.kind() {
         io::ErrorKind::ConnectionRefused => "that the server is running",

@@ -19,7 +19,8 @@ pub(crate) struct FileSource {
 }
 
 impl FileSource {
-    /// The file need not exist yet. `port` is the default port.
+    /// Creates a source for the file at `path`, which need not exist yet. `port` is used for
+    /// entries without a port.
     pub(crate) fn new(path: PathBuf, port: u16) -> Self {
         Self { path, port, skipped: None }
     }

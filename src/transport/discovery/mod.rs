@@ -29,15 +29,15 @@ pub(crate) use srv::SrvSource;
 #[cfg(feature = "zookeeper")]
 pub(crate) use zookeeper::ZooKeeperSource;
 
-/// The load balancer's limit on endpoints.
+/// The maximum number of hosts in a server list, which is the load balancer's limit on endpoints.
 pub(crate) const HOSTS_MAX: usize = 1024;
 
-/// Names or addresses with their ports.
+/// A server list: host names or addresses, each with its port.
 pub(crate) type Hosts = Vec<(String, u16)>;
 
 /// A provider of the current server list.
 pub(crate) trait Source: Send {
-    /// Fetches the list. May block, subject to the source's own timeouts.
+    /// Fetches the current server list. May block, subject to the source's own timeouts.
     fn hosts(&mut self) -> Result<Hosts, DiscoveryError>;
 
     /// Takes the error of the first malformed entry that the last fetch has skipped.
@@ -54,7 +54,7 @@ pub(crate) enum DiscoveryError {
     /// An entry is not a valid host.
     #[error("{place}: {error}")]
     Malformed {
-        /// The line or ZooKeeper node.
+        /// The file line or ZooKeeper node that holds the entry.
         place: String,
         error: HostError,
     },
@@ -107,7 +107,7 @@ impl Discovery {
         Ok(Self { shared })
     }
 
-    /// The list, if it changed since the last call.
+    /// Returns the server list if it has changed since the last call.
     pub(crate) fn take(&self) -> Option<Hosts> {
         self.shared.state.lock().found.take()
     }
@@ -160,7 +160,8 @@ fn poll_source(
     }
 }
 
-/// Sorts and deduplicates a list, and checks its length.
+/// Sorts and deduplicates `hosts`, and fails if the list is empty or too long. `place` names the
+/// list's source in errors.
 fn checked(place: &str, mut hosts: Hosts) -> Result<Hosts, DiscoveryError> {
     hosts.order();
     hosts.dedup();

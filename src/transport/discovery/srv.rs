@@ -39,7 +39,8 @@ pub(crate) struct SrvSource {
 }
 
 impl SrvSource {
-    /// `names` are service names such as `_logdrive._tcp.example.com`.
+    /// Creates a source that queries the SRV records of `names`, such as
+    /// `_logdrive._tcp.example.com`.
     pub(crate) fn new(names: Vec<String>) -> Self {
         Self { names, resolv_conf: PathBuf::from(RESOLV_CONF), port: DNS_PORT }
     }
@@ -54,7 +55,8 @@ impl SrvSource {
         Config::parse(&text).map_err(|error| refused(error.to_string()))
     }
 
-    /// Tries each expansion of `name` with each name server in turn, until one has records.
+    /// Queries the SRV records of `name`. Tries each candidate from the DNS search list with each
+    /// name server, until one query returns records.
     fn query(&self, config: &Config, name: &str) -> Result<Vec<Srv>, DiscoveryError> {
         let servers = config.get_nameservers_or_local();
         let mut reason = None;

@@ -31,8 +31,8 @@ pub(crate) struct ZooKeeperSource {
 }
 
 impl ZooKeeperSource {
-    /// Prepares to list the children of `path` on the ZooKeeper `servers`. `port` is their default
-    /// port.
+    /// Prepares to list the children of `path` on the ZooKeeper `servers`. `port` is used for
+    /// listed hosts without a port.
     pub(crate) fn new(servers: &[(String, u16)], path: String, port: u16) -> io::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)

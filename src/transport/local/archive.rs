@@ -24,10 +24,12 @@ use crate::sys::thread::Thread;
 use crate::transport::local::{LOCK_MODE_MAX, companion, copy_access, failed};
 
 const GZIP: &str = ".gz";
-/// Compression must keep up with the writer.
+/// The gzip level for rotated files. It is the fastest, because compression must keep up with the
+/// writer.
 const LEVEL: Compression = Compression::fast();
 const COPY_BYTES: usize = 64 << 10;
-/// How long closing waits for compression. The next writer starts an unfinished file again.
+/// How long closing waits for compression to finish. The next writer compresses an unfinished file
+/// again from the start.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The `rotate.*` options.
@@ -39,7 +41,7 @@ pub(crate) struct Rotation {
     pub(crate) compresses: bool,
 }
 
-/// What the writer shares with its compression thread.
+/// The state that the log's writer shares with its compression thread.
 #[derive(Default)]
 struct State {
     /// Whether the directory has changed since the thread last listed it.
@@ -61,14 +63,16 @@ impl Archive {
         Self { rotation, is_started: false, state: Arc::default(), thread: None }
     }
 
-    /// On the first call, continues what earlier processes have left unfinished.
+    /// On the first call, resumes the deletion and compression of rotated files that earlier
+    /// processes have left unfinished.
     pub(super) fn start(&mut self, path: &Path) {
         if !std::mem::replace(&mut self.is_started, true) {
             self.maintain(path);
         }
     }
 
-    /// Renames the log file. The caller holds its journal's lock.
+    /// Rotates the log file by renaming it to `NAME.TIME`. The caller must hold the lock of the
+    /// file's journal.
     pub(super) fn rotate(&mut self, path: &Path, now_ms: u64) -> io::Result<()> {
         // Names ascend even if the clock does not.
         let renamed = list(path).and_then(|times| {
@@ -84,7 +88,8 @@ impl Archive {
         self.state.lock().error.take()
     }
 
-    /// Deletes and compresses. A failure is reported, and does not stop the log.
+    /// Deletes rotated files beyond `rotate.keep`, and starts compression in the background if it
+    /// is enabled. A failure is reported, and does not stop logging.
     fn maintain(&mut self, path: &Path) {
         if let Some(Err(error)) = self.rotation.keep.map(|keep| prune(path, keep as usize)) {
             record_error(&self.state, &failed("delete old files of", path, &error));
@@ -157,7 +162,8 @@ fn run(path: &Path, state: &Mutex<State>) {
     }
 }
 
-/// Leaves out the newest file, whose end a follower may not have read yet.
+/// Compresses all rotated files except the newest, whose end a program that tails the log may not
+/// have read yet.
 fn compress_all(path: &Path, state: &Mutex<State>) -> io::Result<()> {
     let lock_path = companion(path, "logdrive-gzip");
     let lock = FileLock::acquire(&lock_path)?;

@@ -1,7 +1,8 @@
-//! Appends lines to a log file exactly once, in turns with other processes.
+//! Appends lines to a log file exactly once. A lock serializes the writes of all processes.
 //!
-//! The file is opened by name for each write, so rotation by anyone takes effect at once. It is
-//! never truncated, which would make its followers start over: a torn line is completed instead.
+//! The file is opened by name for each write, so a rotation by any program takes effect at once. It
+//! is never truncated, which would make programs that tail it start over. A partly written line is
+//! completed instead.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -20,7 +21,8 @@ use crate::transport::local::{
     RecordId, companion, copy_access, count_lines, failed, first_lines, lines_within, links,
 };
 
-/// With less free space, blocks are reserved before a write, so that a full disk tears no line.
+/// If the file system has less free space than this, blocks are reserved before each write, so that
+/// a full disk does not leave a partial line.
 const SCARCE_BYTES: u64 = 64 << 20;
 
 pub(super) struct LogFile {
@@ -28,7 +30,8 @@ pub(super) struct LogFile {
     syncs: bool,
     archive: Archive,
     clock: Clock,
-    /// The end of a receipt that is no longer needed.
+    /// The end of the record range of a journal receipt that is no longer needed, so that its entry
+    /// can be reused.
     obsolete: Option<RecordId>,
 }
 
@@ -46,8 +49,9 @@ impl LogFile {
         self.archive.take_error()
     }
 
-    /// Skips the lines that have a receipt, or else appends those that fit before the next
-    /// rotation. Returns their length.
+    /// Skips the leading `lines` that the journal shows to be in the file already. If there are
+    /// none, appends the lines that fit before the next rotation. Returns the number of bytes
+    /// skipped or appended, or 0 if the call is cancelled.
     pub(super) fn write(
         &mut self,
         path: &Path,
@@ -114,7 +118,8 @@ impl LogFile {
         self.begin(path, journal, intent, Opened::create(path)?, rest)
     }
 
-    /// Appends `lines` at the start of a line, once the journal says where.
+    /// Saves the write's file and offset in the journal, and then appends `lines`. If the file does
+    /// not end with a newline, one is added first.
     fn begin(
         &self,
         path: &Path,
@@ -154,7 +159,7 @@ impl LogFile {
     }
 }
 
-/// The log file during one write.
+/// The open log file and its metadata, for the duration of one write.
 struct Opened {
     file: Descriptor<File>,
     id: FileId,
@@ -183,7 +188,7 @@ impl Opened {
         found.map_or_else(|| Self::create(path), |found| Self::open(&found, false))
     }
 
-    /// How many bytes at `offset` equal the start of `expected`.
+    /// Returns the length of the common prefix of `expected` and the file's contents at `offset`.
     fn common_prefix(&self, offset: u64, expected: &[u8]) -> io::Result<usize> {
         let length = self.size.saturating_sub(offset).min(expected.len() as u64);
         let mut found = vec![0; length as usize];
@@ -191,7 +196,8 @@ impl Opened {
         Ok(found.iter().zip(expected).take_while(|(found, expected)| found == expected).count())
     }
 
-    /// Fails if the disk is known to have no room for `bytes` more.
+    /// Reserves disk space for `bytes` more bytes if free space is scarce. Fails only if the disk
+    /// is known to have no room for them.
     fn reserve(&self, path: &Path, bytes: usize) -> io::Result<()> {
         if FileSystem::of(directory(path)).is_ok_and(|it| it.free_bytes >= SCARCE_BYTES) {
             return Ok(());
@@ -223,12 +229,14 @@ fn directory(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
-/// The name that `path` leads to, which need not exist. All writers of a file share its journal.
+/// Returns the path that `path` leads to through symbolic links, which need not exist. Resolving
+/// the links makes all writers of a file share its journal.
 fn follow_links(path: &Path) -> PathBuf {
     links(path).last().unwrap_or_else(|| path.to_owned())
 }
 
-/// Opens the files that exist, and tries to create a file in the nearest existing directory.
+/// Checks that the log at `path` can be written. Opens the log and its journal if they exist, and
+/// tries to create a file in the nearest existing directory.
 #[cfg(feature = "cli")]
 pub(super) fn probe(path: &Path) -> io::Result<()> {
     let path = follow_links(path);

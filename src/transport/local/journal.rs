@@ -18,21 +18,23 @@ use crate::sys::file_lock::FileLock;
 use crate::transport::local::{LOCK_MODE_MAX, RecordId, copy_access};
 
 pub(super) const SUFFIX: &str = "logdrive";
-/// The last byte is the version.
+/// The first bytes of a journal. The last of them is the format version.
 const MAGIC: [u8; 4] = *b"LDJ1";
 const HEADER_BYTES: usize = 128;
-/// Divides the page size, so a kill cannot tear a receipt.
+/// The size of a receipt in the journal. It divides the page size, so killing the process cannot
+/// leave a partly written receipt.
 const RECEIPT_BYTES: usize = 64;
-/// When the table is full, the least recently updated receipt is replaced.
+/// The number of receipts in the journal. When the table is full, the least recently updated
+/// receipt is replaced.
 const RECEIPTS_MAX: usize = 1024;
 const LINES_OFFSET: usize = HEADER_BYTES + RECEIPTS_MAX * RECEIPT_BYTES;
 
-/// Records that are in the log file.
+/// A journal entry which says that a range of one instance's records is in the log file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Receipt {
     pub(super) instance: InstanceId,
     pub(super) records: Range<u64>,
-    /// When it was last extended, in milliseconds since 1970.
+    /// The time at which the receipt was last extended, in milliseconds since the Unix epoch.
     pub(super) time_ms: u64,
 }
 
@@ -48,11 +50,13 @@ impl Receipt {
     }
 }
 
-/// The latest write to the log file.
+/// The journal's description of the latest write to the log file. It is saved before the write, so
+/// that the write can be completed after a crash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Intent {
     pub(super) is_pending: bool,
-    /// The stored lines from byte `skipped` on belong at `offset` in this file.
+    /// The log file that is written. The lines stored in the journal, from byte `skipped` on,
+    /// belong at `offset` in that file.
     pub(super) file: FileId,
     pub(super) offset: u64,
     pub(super) skipped: u64,
@@ -93,7 +97,7 @@ impl Intent {
 /// A locked journal.
 pub(super) struct Journal {
     lock: FileLock,
-    /// The header and the receipts.
+    /// An in-memory copy of the journal's header and receipt table.
     head: Vec<u8>,
 }
 
@@ -110,7 +114,8 @@ impl Journal {
         Ok(Self { lock, head })
     }
 
-    /// Makes the journal at `path` as accessible as the `log`, whose lines it holds.
+    /// Gives the journal at `path` the owner and permissions of `log`, since it holds a copy of the
+    /// log's lines.
     pub(super) fn copy_access(&self, path: &Path, log: &Metadata) -> io::Result<()> {
         copy_access(self.lock.file()?, path, log, LOCK_MODE_MAX);
         Ok(())
@@ -131,8 +136,9 @@ impl Journal {
         Ok((u64::from(crc32c(&lines)) == intent.crc).then_some(lines))
     }
 
-    /// Returns the index and the receipt that covers `first` or ends at it. Otherwise returns an
-    /// empty receipt, to replace the one that ends at `obsolete` or else the oldest.
+    /// Returns the receipt that covers the record `first` or ends just before it, with its index in
+    /// the table. If there is none, returns an empty receipt and the index to overwrite: that of
+    /// the receipt that ends at `obsolete`, or else of the oldest.
     pub(super) fn receipt(&self, first: RecordId, obsolete: Option<RecordId>) -> (usize, Receipt) {
         let table = self.head[HEADER_BYTES..].chunks(RECEIPT_BYTES);
         let (receipts, (instance, number)) = (table.map(Receipt::decode).enumerate(), first);
@@ -159,7 +165,7 @@ impl Journal {
         self.store(0, &intent.encode())
     }
 
-    /// Issues the receipt for a write that is complete.
+    /// Stores the receipt for a completed write, and marks the write as no longer pending.
     pub(super) fn commit(&mut self, intent: Intent) -> io::Result<()> {
         self.store(HEADER_BYTES + intent.index as usize * RECEIPT_BYTES, &intent.receipt.encode())?;
         self.save(&Intent { is_pending: false, ..intent })

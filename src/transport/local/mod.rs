@@ -25,7 +25,8 @@ use crate::sys::file_id::FileId;
 use crate::sys::standard_stream::PinnedStream;
 
 const SYMBOLIC_LINKS_MAX: usize = 16;
-/// The permissions that a journal or lock file may have. Any reader could hold up its writers.
+/// The permissions that a journal or lock file may have at most. Other users get none, because
+/// anyone who can read the file could lock it and block the log's writers.
 const LOCK_MODE_MAX: u32 = 0o660;
 
 /// Where a local output writes.
@@ -61,18 +62,20 @@ pub(crate) struct Sink {
 }
 
 impl Sink {
-    /// Opens nothing. With `syncs`, lines in a file count as written once they are on the disk.
+    /// Creates a sink without opening anything. If `syncs` is set, lines in a file count as written
+    /// only once they are synced to disk.
     pub(crate) fn new(place: LocalTarget, rotation: Rotation, syncs: bool) -> Self {
         Self { place, pinned: None, file: LogFile::new(rotation, syncs), stream: Stream::default() }
     }
 
-    /// Gives a standard stream's sink its handle.
+    /// Sets the handle through which the sink writes to standard output or standard error.
     pub(crate) fn through(self, pinned: Option<Arc<PinnedStream>>) -> Self {
         Self { pinned, ..self }
     }
 
-    /// Writes some of `lines`, which hold consecutive records from `first` on. Returns the length
-    /// of the whole lines that are done, which is 0 if the reader is slow or the call is cancelled.
+    /// Writes a prefix of `lines`, which hold consecutive records from `first` on. Returns the
+    /// length in bytes of the whole lines that are now written, which is 0 if the reader is slow or
+    /// the call is cancelled.
     pub(crate) fn write(
         &mut self,
         first: RecordId,
@@ -89,8 +92,9 @@ impl Sink {
         }
     }
 
-    /// Allows the receipt that ends at `end` to be reused. The spool must have stored those
-    /// records' outcome before the next write.
+    /// Tells the sink that a batch is written up to the record `end`, so that its receipt in the
+    /// file's journal may be reused. The spool must have stored those records' outcome before the
+    /// next write.
     pub(crate) fn finish_batch(&mut self, end: RecordId) {
         self.file.finish_batch(end);
     }
@@ -102,7 +106,7 @@ impl Sink {
 }
 
 impl LocalTarget {
-    /// The descriptor of a standard stream.
+    /// Returns the file descriptor number of a standard stream, or `None` for a file.
     pub(crate) fn number(&self) -> Option<RawFd> {
         match self {
             Self::File(_) => None,
@@ -112,7 +116,7 @@ impl LocalTarget {
     }
 
     /// Replaces a path that leads to a standard stream by that stream. Opening the path would give
-    /// a second offset in a regular file, at which the host's output overwrites ours.
+    /// a second offset in a regular file, at which the application's output overwrites ours.
     pub(crate) fn resolved(self) -> Self {
         let Self::File(path) = &self else { return self };
         let stream = links(path).find_map(|hop| {
@@ -132,7 +136,7 @@ impl LocalTarget {
         stream.unwrap_or(self)
     }
 
-    /// Checks that it could be written, and leaves nothing behind.
+    /// Checks that the target can be written, without leaving any file behind.
     #[cfg(feature = "cli")]
     pub(crate) fn probe(&self) -> io::Result<()> {
         match self {
@@ -147,7 +151,8 @@ impl LocalTarget {
     }
 }
 
-/// `path`, and then each name that its symbolic links lead to. The last need not exist.
+/// Yields `path` and then each path that its chain of symbolic links leads to. The last one need
+/// not exist.
 fn links(path: &Path) -> impl Iterator<Item = PathBuf> {
     let follow = |path: &PathBuf| Some(path.parent()?.join(fs::read_link(path).ok()?));
     std::iter::successors(Some(path.to_owned()), follow).take(SYMBOLIC_LINKS_MAX + 1)
@@ -171,17 +176,17 @@ fn copy_access(file: &fs::File, path: &Path, model: &fs::Metadata, mode_max: u32
     let _not_permitted = fchown(file, Some(model.uid()), None);
 }
 
-/// Whether `path` is a device or FIFO, which can be neither read back nor rotated.
+/// Returns whether `path` is a device or FIFO, which can be neither read back nor rotated.
 fn is_special(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|it| !it.is_file() && !it.is_dir())
 }
 
-/// The length of the whole lines that fit into `bytes_max`.
+/// Returns the length in bytes of the leading whole lines that fit into `bytes_max`.
 fn lines_within(lines: &[u8], bytes_max: usize) -> usize {
     lines[..lines.len().min(bytes_max)].iter().rposition(is_newline).map_or(0, |at| at + 1)
 }
 
-/// The length of the first `count` lines, or of all if there are fewer.
+/// Returns the length in bytes of the first `count` lines, or of all lines if there are fewer.
 fn first_lines(lines: &[u8], count: usize) -> usize {
     lines.split_inclusive(is_newline).take(count).map(<[u8]>::len).sum()
 }
@@ -196,12 +201,13 @@ fn is_newline(byte: &u8) -> bool {
     *byte == b'\n'
 }
 
-/// The hidden file `.NAME.SUFFIX` beside `path`, which patterns for log files do not match.
+/// Returns the path of the hidden file `.NAME.SUFFIX` next to `path`. Glob patterns for log files
+/// do not match it.
 fn companion(path: &Path, suffix: &str) -> PathBuf {
     path.with_file_name(format!(".{}.{suffix}", path.file_name().unwrap_or_default().display()))
 }
 
-/// Adds the operation and its object to an error.
+/// Returns `error` with the failed `operation` and its `path` added to the message.
 fn failed(operation: &str, path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("cannot {operation} {}: {error}", path.display()))
 }

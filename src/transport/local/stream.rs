@@ -16,13 +16,15 @@ const POLL_MS: libc::c_int = 50;
 
 #[derive(Default)]
 pub(super) struct Stream {
-    /// A FIFO stays open, or its reader would see the end of the file.
+    /// The FIFO or device, which stays open between writes. Otherwise a FIFO's reader would see the
+    /// end of the file.
     kept: Option<Descriptor<File>>,
     /// Whether a failure has left a line unterminated.
     is_torn: bool,
 }
 
-/// Returns the stream, after checking that its descriptor still leads to it.
+/// A function that returns the stream to write to, after checking that its descriptor still refers
+/// to that stream.
 type Access<'a> = &'a dyn Fn() -> io::Result<&'a File>;
 
 impl Stream {
@@ -51,8 +53,8 @@ impl Stream {
         Ok(length)
     }
 
-    /// Writes whole lines of at most `PIPE_BUF` bytes, which a pipe takes atomically, or else one
-    /// longer line. Returns their length, or 0 if it was cancelled.
+    /// Writes as many whole lines as fit into `PIPE_BUF` bytes, which a pipe takes atomically, or
+    /// else one longer line. Returns the number of bytes written, or 0 if the call was cancelled.
     fn write(
         &mut self,
         stream: Access<'_>,
@@ -65,8 +67,8 @@ impl Stream {
         Ok(if is_written { length } else { 0 })
     }
 
-    /// Returns false if it was cancelled. It waits in `poll` rather than in `write`, so that
-    /// nothing is written after the client has closed.
+    /// Writes all of `rest`, and returns false if the call was cancelled. It waits in `poll` rather
+    /// than in `write`, so that nothing is written after the client has closed.
     fn write_all(
         &mut self,
         stream: Access<'_>,
@@ -79,7 +81,8 @@ impl Stream {
             if is_cancelled.load(Ordering::Relaxed) {
                 return Ok(false);
             }
-            // Checked again, because the host may have redirected it during the wait.
+            // The descriptor is checked again, because the application may have redirected it
+            // during the wait.
             let mut stream = stream()?;
             match is_writable.then(|| stream.write(rest)) {
                 None => {}

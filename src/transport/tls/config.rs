@@ -103,7 +103,7 @@ impl Acceptor {
         Ok(Self(Arc::new(config)))
     }
 
-    /// The rustls configuration, for servers that do their own I/O.
+    /// Returns the rustls configuration, for servers that do their own I/O.
     #[cfg(feature = "cli")]
     pub(crate) fn into_config(self) -> ServerConfig {
         Arc::unwrap_or_clone(self.0)
@@ -117,16 +117,17 @@ impl Acceptor {
     }
 }
 
-/// Accepts certificates that a CA in the bundle has signed, as rustls does, and also a certificate
-/// that is itself in the bundle.
+/// A server certificate verifier. It accepts certificates that a CA in the bundle has signed, as
+/// rustls does, and also a certificate that is itself in the bundle.
 ///
-/// The holder of such a certificate's key could sign another for any name, so two checks add
-/// nothing for it: it may be marked as a CA, and it may list no host names. If it lists any, one
-/// must match the server.
+/// Whoever holds the key of a certificate in the bundle could sign another for any name. Two checks
+/// are therefore waived for such a certificate: it may be marked as a CA, and it may list no host
+/// names. If it lists any, one must match the server.
 #[derive(Debug)]
 struct Bundle {
     authorities: Arc<WebPkiServerVerifier>,
-    /// The certificates in `tls.ca_file`. The system's roots are never server certificates.
+    /// The certificates in `tls.ca_file` that a server may present as its own. The system's roots
+    /// are never accepted as server certificates.
     pinned: Vec<CertificateDer<'static>>,
 }
 

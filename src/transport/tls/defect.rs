@@ -5,9 +5,9 @@ use rustls::{CertificateError, Error};
 /// Why rustls rejects a certificate that OpenSSL and Java accept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Defect {
-    /// It has no subjectAltName. A common name does not count (RFC 9525).
+    /// The certificate has no subjectAltName. A common name does not count (RFC 9525).
     NoSubjectAltName,
-    /// It is a CA certificate, but is used as a server's.
+    /// The certificate is a CA certificate, but is used as a server's.
     Authority,
 }
 

@@ -7,7 +7,8 @@ use crate::transport::tls::defect;
 /// How many of a certificate's names a message lists.
 const NAMES_MAX: usize = 8;
 
-/// `is_client` says which side saw the error, and so whose options can fix it.
+/// Describes the cause of `error` and how to fix it. `is_client` says which side saw the error, and
+/// so whose options can fix it.
 pub(super) fn explain(error: &Error, is_client: bool) -> String {
     let text = match error {
         _ if let Some(defect) = defect::of(error) => defect.text(),

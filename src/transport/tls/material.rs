@@ -33,7 +33,7 @@ pub struct Material {
 pub struct Identity {
     /// The chain, starting with our own certificate.
     pub certificates: Vec<u8>,
-    /// The key; wiped when dropped.
+    /// The private key, which is wiped from memory when dropped.
     pub key: Zeroizing<Vec<u8>>,
 }
 

@@ -63,7 +63,7 @@ pub enum TlsError {
     /// A certificate or key is invalid.
     #[error("the {what} cannot be used: {reason}")]
     Unusable {
-        /// The role of the file.
+        /// The item that is invalid, such as the CA bundle, the certificate or the key.
         what: &'static str,
         reason: String,
     },

@@ -15,7 +15,7 @@ use rustls::sign::SigningKey;
 use rustls::{Error, SignatureScheme};
 use webpki::ring as algorithms;
 
-/// Lists the algorithms in order of preference.
+/// Returns the rustls crypto provider, with its algorithms in order of preference.
 pub(super) fn provider() -> CryptoProvider {
     CryptoProvider {
         cipher_suites: vec![

@@ -15,7 +15,8 @@ use crate::transport::tls::explain::explain;
 /// The TLS state of one connection.
 pub(crate) struct Session {
     tls: rustls::Connection,
-    /// The length of the plaintext whose ciphertext is not completely written.
+    /// The number of plaintext bytes that are encrypted but whose ciphertext is not yet completely
+    /// written to the socket.
     encrypted: usize,
 }
 
@@ -25,7 +26,7 @@ impl fmt::Debug for Session {
     }
 }
 
-/// Connects rustls to the socket, without raising SIGPIPE.
+/// An adapter through which rustls reads and writes the socket, without raising SIGPIPE.
 struct Wire<'a>(&'a TcpStream);
 
 impl Read for Wire<'_> {
