@@ -5,8 +5,8 @@
 //! [`Consumer::adopt`] reads the arena of a dead process. Nothing there is trusted: a broken chain
 //! is skipped to the ring's tail and counted as damage.
 //!
-//! An arena whose file was truncated or removed is replaced. A removed one is still intact, and
-//! calls in progress may publish there, so it is drained before its successor.
+//! An arena whose file was truncated or removed is replaced. After a removal the mapping is still
+//! intact, and log calls in progress may publish there, so it is drained before its replacement.
 
 use std::mem;
 use std::sync::Arc;
@@ -21,9 +21,10 @@ pub use crate::ring::slice::Limits;
 use crate::ring::slice::{Damaged, Slice};
 
 const PAYLOAD: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
-/// Bytes taken from one ring before the next one has its turn.
+/// The number of bytes that are drained from one ring before the consumer moves on to the next.
 const TURN_BYTES: usize = 256 * 1024;
-/// A replaced arena's memory is returned after this many empty polls, which outlast any log call.
+/// A replaced arena's memory is returned to the system after this many consecutive empty polls,
+/// which take longer than any log call.
 const IDLE_POLLS: u32 = 1_000;
 
 /// How far one ring was read.
@@ -32,14 +33,14 @@ struct ReadState {
     position: u64,
     /// The index and ordinal of the chunk last read, or `None` before the first read.
     chunk: Option<(u32, u64)>,
-    /// The value of `position` when the last slice was sealed.
+    /// The value of `position` at the last `Consumer::seal`, which adds it to a slice.
     sealed: u64,
 }
 
 /// A count of one ring's published but undrained records.
 ///
 /// These records are accepted, so the statistics must include them while a full spool keeps them in
-/// the ring (I2). Counting resumes where it stopped, so each frame is visited once.
+/// the ring (I2). Counting resumes where it stopped, so each ring frame is visited once.
 #[derive(Clone, Copy, Debug, Default)]
 struct BacklogCount {
     /// The read position from which `records` were counted.
@@ -68,20 +69,22 @@ struct Reader {
     dumps: Dumps,
 }
 
-/// Reads all rings of an arena, for the destination that was selected last.
+/// Reads all rings of an arena, on behalf of the destination that `select` chose last.
 pub struct Consumer {
     arena: Arc<Arena>,
     destination: usize,
-    /// The state of `destination`.
+    /// The read state of the selected destination.
     reader: Reader,
     /// The state of the other destinations, by index.
     others: Vec<Reader>,
-    /// False in recovery, which does not rotate the first ring. Each slice then depends only on the
-    /// positions, so an interrupted recovery gives each record the same number again.
+    /// False during recovery, which always starts draining at the first ring. Each slice then
+    /// depends only on the read positions, so a restarted recovery gives each record the same
+    /// number again.
     is_live: bool,
     /// Replaced arenas that calls in progress may still write to.
     replaced: Vec<ReplacedArena>,
-    /// The highest position that a spool may have stored for the recorders of those.
+    /// The highest position that a spool may have stored for the flight recorder of any replaced
+    /// arena.
     recorder_start: u64,
 }
 
@@ -101,9 +104,11 @@ impl Consumer {
         }
     }
 
-    /// The consumer of an orphan's arena, whose spool has the positions `committed`.
+    /// Creates a consumer that recovers a dead process's arena. `committed` holds the ring
+    /// positions that are stored in its spool.
     ///
-    /// Records below them are committed, even if the ring has not released them (I3).
+    /// Records below these positions are already in the spool and are skipped, even if the ring has
+    /// not released them (I3).
     pub fn adopt(arena: Arc<Arena>, committed: &[SourcePosition]) -> Self {
         Self::adopt_for(arena, 0, committed)
     }
@@ -133,7 +138,7 @@ impl Consumer {
         consumer
     }
 
-    /// Makes the following calls act for this destination.
+    /// Selects the destination for which subsequent calls read and release records.
     pub(crate) fn select(&mut self, destination: usize) {
         mem::swap(&mut self.reader, &mut self.others[self.destination]);
         mem::swap(&mut self.reader, &mut self.others[destination]);
@@ -145,7 +150,8 @@ impl Consumer {
         std::iter::once(&mut self.reader).chain(&mut self.others)
     }
 
-    /// The destination's filter, if it may get only some of the records.
+    /// Returns the selected destination's filter, or `None` if the arena has only one destination,
+    /// which gets every record.
     fn filter(&self) -> Option<&DestinationInfo> {
         self.arena.destination_infos().get(self.destination).filter(|_| self.arena.is_shared())
     }
@@ -160,7 +166,8 @@ impl Consumer {
         // Replaced arenas are drained first, and this one only up to its current tails, so that
         // each thread's records stay in order.
         let tails = (!self.replaced.is_empty()).then(|| self.tails());
-        // Dumps come before the rings, so that a backlog does not keep their buffers from threads.
+        // Flight recorder buffers are drained before the rings, so that a backlog does not delay
+        // their reuse by threads.
         self.replaced.iter_mut().any(|replaced| replaced.drain(slice, limits))
             || self.reader.dumps.drain(self.arena.recorder(), self.destination, slice, limits)
             || self.drain_below(slice, limits, tails.as_deref())
@@ -170,7 +177,8 @@ impl Consumer {
     fn drain_below(&mut self, slice: &mut Slice, limits: Limits, tails: Option<&[u64]>) -> bool {
         self.grow();
         let rings = self.reader.reads.len() as u32;
-        // Bounds the work where the filter keeps the slice from filling.
+        // Skipped bytes count against the limit, which bounds the work if the filter keeps the
+        // slice from filling.
         let mut skipped_bytes = 0;
         loop {
             let mut more = false;
@@ -234,14 +242,15 @@ impl Consumer {
         }
     }
 
-    /// Releases everything that was read, without a commit.
+    /// Releases the ring space of all records read so far, without waiting for a spool commit.
     pub(crate) fn release_read(&mut self) {
         let mut read = Slice::default();
         self.seal(&mut read);
         self.release(read.positions());
     }
 
-    /// Records that `positions` are committed, and frees what no destination needs any more.
+    /// Notes that the selected destination has committed `positions` to its spool, and frees the
+    /// chunks that no destination needs any more.
     pub fn release(&mut self, positions: &[SourcePosition]) {
         self.arena.recorder().release(self.destination, positions);
         for (ring, mut position) in SourcePosition::of_source(positions, SourceId::RINGS) {
@@ -267,7 +276,7 @@ impl Consumer {
 
     /// Frees the rings of exited threads whose records are all released.
     ///
-    /// Call it even if nothing was committed. A thread can exit after the last commit, and other
+    /// Call this even if nothing was committed. A thread can exit after the last commit, and other
     /// threads may be unable to log until its ring is freed.
     pub fn reclaim_closed(&mut self) {
         self.arena.recorder().reclaim();
@@ -279,8 +288,8 @@ impl Consumer {
             }
             let tail = self.arena.ring_word(ring, layout::RING_TAIL_AT).load_acquire();
             let released = self.arena.ring_word(ring, layout::RING_RELEASED_AT).load_own();
-            // In a lost arena both words may read as zero, and the ring would restart below the
-            // positions in the spool.
+            // If the file was truncated, both words may read as zero, and the ring would restart
+            // below the positions in the spool.
             if tail == released && !self.arena.is_lost() {
                 self.free_ring(ring, tail);
             }
@@ -294,7 +303,7 @@ impl Consumer {
         self.replaced.iter_mut().for_each(ReplacedArena::mark);
     }
 
-    /// Whether everything that was published at the last mark was drained, or is lost.
+    /// Returns whether all records published before the last `mark` call have been drained or lost.
     pub fn has_reached_mark(&self) -> bool {
         let mut marked = self.reader.reads.iter().zip(&self.reader.mark);
         (self.arena.is_lost() || marked.all(|(read, tail)| read.position >= *tail))
@@ -308,8 +317,8 @@ impl Consumer {
         self.has_reached_mark()
     }
 
-    /// Counts the published records that are not drained. In a corrupt ring, it stops at the
-    /// damage.
+    /// Counts the records that are published but not yet drained. In a corrupt ring, counting stops
+    /// at the damage.
     pub fn waiting_records(&mut self) -> u64 {
         self.grow();
         self.reader.ahead.resize(self.reader.reads.len(), BacklogCount::default());
@@ -375,7 +384,8 @@ impl Consumer {
         self.readers().for_each(|reader| reader.reads.resize(rings, ReadState::default()));
     }
 
-    /// Copies frames of one ring from its read position up to `tail` or the limits.
+    /// Copies one ring's frames to `slice`, from the read position until `tail` or `limits` is
+    /// reached.
     fn drain_ring(
         &mut self,
         ring: RingId,
@@ -403,7 +413,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// Joins the parts of a record that spans chunks into one whole frame.
+    /// Joins the parts of a record that spans chunks, and appends them to `slice` as one ring
+    /// frame.
     fn drain_fragments(
         &mut self,
         ring: RingId,
@@ -463,7 +474,8 @@ impl Consumer {
         }
     }
 
-    /// The chunk that holds `position`, found by following the chain from the last one read.
+    /// Returns the index of the chunk that holds `position`, by following the ring's links from the
+    /// chunk that was read last.
     fn chunk_of(&mut self, ring: RingId, position: u64) -> Result<u32, Damaged> {
         let known = self.reader.reads[ring.0 as usize].chunk;
         let found = self.find_chunk(ring, known, position)?;
@@ -471,8 +483,8 @@ impl Consumer {
         Ok(found.0)
     }
 
-    /// Like [`Consumer::chunk_of`], starting from the earlier chunk `known`. Also returns the
-    /// ordinal.
+    /// Like [`Consumer::chunk_of`], but starts from the earlier chunk `known`. Returns the chunk's
+    /// index in the arena and its ordinal (sequence number) in the ring.
     fn find_chunk(
         &self,
         ring: RingId,
@@ -497,7 +509,7 @@ impl Consumer {
         Err(Damaged)
     }
 
-    /// Returns the ring's oldest chunk that has not been freed.
+    /// Returns the index and ordinal of the ring's oldest chunk that has not been freed.
     fn first_chunk(&self, ring: RingId) -> Result<(u32, u64), Damaged> {
         let head = self.arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT).load_own();
         let first = self.arena.ring_word(ring, layout::RING_FIRST_CHUNK_AT);
@@ -580,7 +592,8 @@ impl Consumer {
 
     /// Frees all chunks of a closed, empty ring, and then its entry.
     ///
-    /// The position is rounded up to a chunk boundary for the entry's next user.
+    /// The ring's position is rounded up to a chunk boundary for the next thread that claims the
+    /// entry.
     fn free_ring(&mut self, ring: RingId, tail: u64) {
         let word = |at| self.arena.ring_word(ring, at);
         let mut first = self.first_chunk(ring);

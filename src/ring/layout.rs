@@ -13,11 +13,13 @@ use crate::primitives::names::TOPIC_BYTES_MAX;
 use crate::record::site::TABLE_BYTES_MAX;
 use crate::sys::file_id::FileId;
 
-/// First eight bytes of an arena. A version that does not know them sets the arena aside unchanged.
+/// The first eight bytes of an arena. A release that does not recognize them sets the arena aside
+/// unchanged.
 pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"LDRING04");
-/// The previous format, whose records have no context sections.
+/// The magic number of the previous format, whose records have no context sections.
 pub(crate) const PREVIOUS_MAGIC: u64 = u64::from_le_bytes(*b"LDRING03");
-/// Earlier formats, which have neither descriptors nor typed attributes and are read the same way.
+/// The magic numbers of earlier formats, which have neither call-site descriptors nor typed
+/// attributes. Both are read the same way.
 pub(crate) const OLDER_MAGICS: [u64; 2] =
     [u64::from_le_bytes(*b"LDRING01"), u64::from_le_bytes(*b"LDRING02")];
 /// Version of this layout.
@@ -29,53 +31,66 @@ pub(crate) const HEADER_BYTES: usize = 4096;
 pub(crate) const MAGIC_AT: usize = 0;
 /// Offset of the description (version, instance, sizes), see [`Description`].
 pub(crate) const DESCRIPTION_AT: usize = 64;
-/// Bytes of the description, its checksum first.
+/// The size of the encoded `Description`, including its leading checksum.
 pub(crate) const DESCRIPTION_BYTES: usize = 48;
-/// Two calibration slots of [`CALIBRATION_WORDS`] words each; written by the consumer.
+/// Offset of two clock calibrations of [`CALIBRATION_WORDS`] words each. The consumer overwrites
+/// the older one, so that a crash leaves the other intact.
 pub(crate) const CALIBRATION_AT: usize = 128;
-/// Words of a calibration slot: generation (0 = being written), ticks, wall nanoseconds,
-/// nanoseconds per tick.
+/// The number of words in a clock calibration: generation (0 while being written), ticks, Unix
+/// nanoseconds, and nanoseconds per tick.
 pub(crate) const CALIBRATION_WORDS: usize = 4;
-/// Counters of refusals by threads without a ring, by reason. Any thread adds to them atomically.
+/// Offset of the counters of records refused to threads without a ring, one per reason. Any thread
+/// adds to them atomically.
 pub(crate) const REFUSED_WITHOUT_RING_AT: usize = 256;
-/// How many of the refused records need no further report, by reason. Zeros in earlier versions.
+/// Offset of the counts of refused records that need no further loss report, one per reason. They
+/// are zero in arenas of earlier versions.
 pub(crate) const REPORTED_REFUSALS_AT: usize = 320;
-/// The number of streams. It is stored with release ordering after the new stream's name.
+/// Offset of the number of streams, which is stored with release ordering after a new stream's
+/// name.
 pub(crate) const STREAM_COUNT_AT: usize = 384;
-/// The next record number to be assigned, or 0 before the first commit. The consumer writes it.
+/// Offset of the next record number to be assigned, which is 0 before the first commit. The
+/// consumer writes it.
 pub(crate) const NUMBERED_AT: usize = 448;
-/// 1 once recovery has committed the record that reports the owner's crash.
+/// Offset of a flag that is 1 once recovery has committed the record that reports the crash of the
+/// arena's process.
 pub(crate) const CRASH_REPORTED_AT: usize = 456;
-/// All records below this number are resolved. The sender writes it, on its own cache line.
+/// Offset of the record number below which all records are delivered or reported as lost. The
+/// sender writes it, so it is on a separate cache line.
 pub(crate) const ENDED_AT: usize = 512;
-/// The start and end of the record range that the sender could not read from disk, or two zeros.
+/// Offset of two words: the start and end of the range of records that the sender could not read
+/// from disk. Both are zero if there is no such range.
 pub(crate) const DOUBTFUL_AT: usize = 520;
-/// Bytes at the start of the ring directory that are allocated, or 0 if all are. Reading a hole
-/// through a mapping allocates it, so recovery on a full tmpfs must not read further.
+/// Offset of the number of allocated bytes at the start of the ring directory, which is 0 if all
+/// are allocated. Reading a hole through a mapping allocates it, so recovery on a full tmpfs must
+/// not read further.
 pub(crate) const RINGS_ALLOCATED_AT: usize = 1984;
 /// Like [`RINGS_ALLOCATED_AT`], for the descriptor table.
 pub(crate) const SITES_ALLOCATED_AT: usize = 1992;
-/// The owner's `redact` option, padded with zeros, so that recovery can apply it. All zeros if it
-/// is unset. Written before the first record.
+/// Offset of the client's `redact` option, which is stored before the first record so that recovery
+/// can apply it. The text is padded with zeros, and all zeros if the option is unset.
 pub(crate) const REDACT_AT: usize = 2048;
 const _: () = assert!(REDACT_AT + crate::record::redact::LIST_BYTES_MAX <= HEADER_BYTES);
 
-/// A destination's section starts with a page like the header, of which it uses
+/// Offset of the instance ID in a destination's section.
+///
+/// A section starts with a page that is laid out like the arena's header, and uses the offsets
 /// [`REPORTED_REFUSALS_AT`], [`NUMBERED_AT`] to [`DOUBTFUL_AT`], and [`REDACT_AT`].
-/// This is the offset of its instance ID.
 pub(crate) const SECTION_INSTANCE_AT: usize = 0;
-/// One byte: the destination's level plus 1, or 0 if it follows the client's.
+/// Offset in a section of one byte: the destination's level plus 1, or 0 if the destination follows
+/// the client's level.
 pub(crate) const SECTION_LEVEL_AT: usize = 16;
-/// The name of its slots, padded with zeros.
+/// Offset in a section of the name under which the destination's slot directories are stored,
+/// padded with zeros.
 pub(crate) const SECTION_NAME_AT: usize = 1024;
-/// The topic of its first stream, padded with zeros.
+/// Offset in a section of the topic of the destination's first stream, padded with zeros.
 pub(crate) const SECTION_TOPIC_AT: usize = 1280;
-/// The size of the name field and of the topic field.
+/// The size of the name field and of the topic field in a destination's section.
 pub(crate) const SECTION_TEXT_BYTES: usize = 256;
-/// One word per ring: the position below which the destination has committed it.
+/// Offset in a section of one word per ring: the position below which the destination has committed
+/// that ring's records.
 pub(crate) const SECTION_COMMITTED_AT: usize = HEADER_BYTES;
 
-/// Bytes of a stream's entry: u64 length, name.
+/// The size of an entry in the stream directory, which holds a u64 length and the topic name.
 pub(crate) const STREAM_BYTES: usize = 256;
 /// Longest name of a stream.
 pub(crate) const STREAM_NAME_BYTES_MAX: usize = TOPIC_BYTES_MAX;
@@ -84,23 +99,26 @@ const _: () =
 
 /// Bytes of a ring's entry in the directory.
 pub(crate) const RING_BYTES: usize = 256;
-/// The position up to which records are published. The producer's words start here, on their own
-/// cache lines.
+/// Offset in a ring's entry of the position up to which records are published. The producer's words
+/// start here, on their own cache lines.
 pub(crate) const RING_TAIL_AT: usize = 0;
-/// Index + 1 of the first chunk since the ring was claimed. The producer writes it.
+/// Offset in a ring's entry of the index + 1 of the first chunk taken since the ring was claimed.
+/// The producer writes it.
 pub(crate) const RING_FIRST_CHUNK_AT: usize = 8;
-/// Counters of refusals, by reason. The producer writes them.
+/// Offset in a ring's entry of the refusal counters, one per reason. The producer writes them.
 pub(crate) const RING_REFUSED_AT: usize = 16;
 /// The number of refusal counters that the format has room for.
 pub(crate) const REFUSAL_REASONS_MAX: usize = 8;
 const _: () = assert!(RING_REFUSED_AT + REFUSAL_REASONS_MAX * 8 <= RING_RELEASED_AT);
-/// The position below which records are committed. The consumer's words start here, two cache lines
-/// after the producer's, because adjacent lines are prefetched in pairs.
+/// Offset in a ring's entry of the position below which records are committed to the spool. The
+/// consumer's words start here, two cache lines after the producer's, because adjacent lines are
+/// prefetched in pairs.
 pub(crate) const RING_RELEASED_AT: usize = 128;
-/// Index + 1 of the chunk that holds `released`. The consumer writes it.
+/// Offset in a ring's entry of the index + 1 of the ring's oldest chunk that has not been freed.
+/// The consumer writes it.
 pub(crate) const RING_HEAD_CHUNK_AT: usize = 136;
-/// The entry's [`state`]. A thread moves it from free to live to closed, and the consumer back to
-/// free.
+/// Offset in a ring's entry of its [`state`]. A thread changes the state from free to live to
+/// closed, and the consumer changes it back to free.
 pub(crate) const RING_STATE_AT: usize = 192;
 
 /// States of a ring's entry.
@@ -113,27 +131,31 @@ pub(crate) mod state {
     pub(crate) const CLOSED: u64 = 2;
 }
 
-/// The flight recorder. A buffer is an entry like a ring's, then blocks of [`CHUNK_PAYLOAD_BYTES`],
-/// padded to the size of as many chunks.
+/// The layout of the flight recorder. Each buffer starts with an entry like a ring's, followed by
+/// blocks of [`CHUNK_PAYLOAD_BYTES`]. It is padded to the size of one chunk per block.
 pub(crate) mod recorder {
-    /// In the header: the number of buffers, or 0 without a recorder.
+    /// Header offset of the number of buffers, which is 0 without a flight recorder.
     pub(crate) const BUFFERS_AT: usize = 640;
-    /// In the header: the blocks of each buffer.
+    /// Header offset of the number of blocks per buffer.
     pub(crate) const BLOCKS_AT: usize = 648;
-    /// In the header: the number of buffers that have memory.
+    /// Header offset of the number of buffers whose memory is allocated.
     pub(crate) const USED_AT: usize = 656;
-    /// In the header: the lowest position of any buffer, which is not 0 in a replacement.
+    /// Header offset of the position at which buffers start. It is 0 unless the arena has replaced
+    /// another.
     pub(crate) const START_AT: usize = 664;
-    /// In the header: the owner's process ID, from its first record until it ends normally.
+    /// Header offset of the ID of the logging process. The ID is set from the first record until
+    /// the process ends normally, so recovery can detect a crash.
     pub(crate) const PID_AT: usize = 672;
-    /// In the header: when a batcher last ran, in ticks.
+    /// Header offset of the time at which a batcher last ran, in clock ticks.
     pub(crate) const ALIVE_AT: usize = 680;
 
-    /// In an entry: the position below which frames may be overwritten.
+    /// Offset in a buffer's entry of the position below which records may be overwritten.
     pub(crate) const FLOOR_AT: usize = 8;
-    /// In an entry: for each destination, the position below which it has committed the frames.
+    /// Offset in a buffer's entry of one word per destination: the position below which that
+    /// destination has committed the buffer's records.
     pub(crate) const COMMITTED_AT: usize = 128;
-    /// The state of a buffer that its thread has left for shipping, besides free and live.
+    /// The state of a buffer that its thread has given up so that its records are delivered. The
+    /// other states are `FREE` and `LIVE`, as for a ring.
     pub(crate) const HANDED_OVER: u64 = 2;
 
     /// The fewest blocks per buffer. With fewer, the padding would be too small for the entry.
@@ -150,30 +172,30 @@ const SITE_BYTES_PER_CHUNK: usize = 512;
 pub(crate) const CHUNK_HEADER_BYTES: usize = 64;
 /// Offset of the owning ring's index in a chunk.
 pub(crate) const CHUNK_RING_AT: usize = 0;
-/// Offset of the ordinal within the ring.
+/// Offset in a chunk of its ordinal, which is its sequence number within the ring.
 pub(crate) const CHUNK_ORDINAL_AT: usize = 8;
 /// Offset of the next chunk's index + 1.
 pub(crate) const CHUNK_NEXT_AT: usize = 16;
-/// Bytes of frames in a chunk.
+/// The number of bytes in a chunk that are available for ring frames.
 pub(crate) const CHUNK_PAYLOAD_BYTES: usize = CHUNK_BYTES - CHUNK_HEADER_BYTES;
 
-/// A frame is a u64 head (kind in the high half, payload length in the low half), the payload, and
-/// padding to a multiple of 8 bytes.
+/// The size of a ring frame's head. A ring frame is a u64 head (kind in the high half, payload
+/// length in the low half), the payload, and padding to a multiple of 8 bytes.
 pub(crate) const FRAME_HEAD_BYTES: usize = 8;
-/// Frames start at multiples of this.
+/// Ring frames start at multiples of this many bytes.
 pub(crate) const FRAME_ALIGN: usize = 8;
 
-/// Kinds of frames.
+/// The kinds of ring frames.
 pub(crate) mod kind {
     /// One whole record.
     pub(crate) const WHOLE: u32 = 1;
     /// First part of a record that spans chunks.
     pub(crate) const FIRST: u32 = 2;
-    /// Middle part.
+    /// A part of a record between its first and last parts.
     pub(crate) const MIDDLE: u32 = 3;
-    /// Last part.
+    /// The last part of a record that spans chunks.
     pub(crate) const LAST: u32 = 4;
-    /// Fills the rest of a chunk.
+    /// Padding that fills the rest of a chunk.
     pub(crate) const PAD: u32 = 5;
 }
 
@@ -183,13 +205,13 @@ pub(crate) const fn aligned(bytes: usize) -> usize {
     (bytes + FRAME_ALIGN - 1) & !(FRAME_ALIGN - 1)
 }
 
-/// A frame's head.
+/// Encodes the head of a ring frame.
 #[inline(always)]
 pub(crate) const fn frame_head(kind: u32, payload_bytes: usize) -> u64 {
     (kind as u64) << 32 | payload_bytes as u64
 }
 
-/// The parts of a frame's head: kind and payload bytes.
+/// Decodes the head of a ring frame into its kind and payload length.
 #[inline(always)]
 pub(crate) const fn frame_parts(head: u64) -> (u32, usize) {
     ((head >> 32) as u32, (head & 0xffff_ffff) as usize)
@@ -200,14 +222,14 @@ pub(crate) const fn frame_parts(head: u64) -> (u32, usize) {
 pub(crate) struct Description {
     /// The instance that created the arena.
     pub instance: InstanceId,
-    /// Entries of the ring directory.
+    /// The number of entries in the ring directory.
     pub ring_count: u32,
     /// The number of chunks.
     pub chunk_count: u32,
     /// The identity of the original file, which reveals whether a file is a copy.
     pub file: FileId,
-    /// The number of destinations, or 0 if there is only one. Stored in the upper half of the
-    /// version, so that a release without sections sets the arena aside.
+    /// The number of destinations, or 0 if there is only one. It is stored in the upper half of the
+    /// version field, so that a release that supports only one destination sets the arena aside.
     pub sections: u16,
 }
 

@@ -9,21 +9,22 @@ use crate::primitives::sync::{AtomicU32, AtomicU64, Ordering};
 use crate::ring::layout;
 use crate::sys::prefetch;
 
-/// Bits that hold a number of chunks.
+/// The width in bits of the chunk index and of the stack length in a `Top`.
 const COUNT_BITS: u32 = 19;
 const COUNT_MASK: u64 = (1 << COUNT_BITS) - 1;
 const _: () = assert!(layout::CHUNKS_MAX as u64 <= COUNT_MASK);
 
-/// Each free chunk is in exactly one of the stacks. The fields share a cache line.
+/// The free chunks of an arena. Each is in exactly one of two stacks: `warm` if its memory is
+/// allocated, and otherwise `cold`. The fields share a cache line.
 #[repr(C, align(64))]
 pub(crate) struct ChunkPool {
     /// The [`Top`] of the stack of allocated chunks.
     warm: AtomicU64,
     /// The [`Top`] of the stack of chunks that may not be allocated.
     cold: AtomicU64,
-    /// Non-zero while no memory can be allocated. Cold chunks then do not count.
+    /// Non-zero while no memory can be allocated. Unallocated chunks then do not count as free.
     exhausted: AtomicU32,
-    /// Index + 1 of the chunk below each free chunk.
+    /// The links of both stacks: for each free chunk, the index + 1 of the chunk below it, or 0.
     below: Box<[AtomicU32]>,
 }
 
@@ -50,7 +51,8 @@ impl Top {
 }
 
 impl ChunkPool {
-    /// A pool of the cold chunks `0..count`, the first on top; at most [`layout::CHUNKS_MAX`].
+    /// Creates a pool of the unallocated chunks `0..count`, with chunk 0 on top. `count` must not
+    /// exceed [`layout::CHUNKS_MAX`].
     pub(crate) fn new(count: u32) -> Self {
         let below = |chunk| if chunk + 1 < count { chunk + 2 } else { 0 };
         Self {
@@ -92,14 +94,14 @@ impl ChunkPool {
         self.exhausted.load(Ordering::Relaxed) != 0
     }
 
-    /// Stops or resumes the use of cold chunks.
+    /// Stops or resumes handing out chunks whose memory is not yet allocated.
     pub(crate) fn set_exhausted(&self, is_exhausted: bool) {
         // Relaxed: see `is_exhausted`.
         self.exhausted.store(is_exhausted.into(), Ordering::Relaxed);
     }
 
-    /// Takes a chunk unless that would leave fewer than `floor` free. A cold one is first passed to
-    /// `allocate`, which returns whether it has memory now.
+    /// Takes a chunk unless that would leave fewer than `floor` free. An unallocated chunk is first
+    /// passed to `allocate`, which returns whether it succeeded.
     #[inline]
     pub(crate) fn take(&self, floor: u32, allocate: impl FnOnce(u32) -> bool) -> Option<u32> {
         self.take_warm(floor)
@@ -108,13 +110,13 @@ impl ChunkPool {
             .or_else(|| self.take_warm(floor))
     }
 
-    /// Takes a warm chunk unless that would leave fewer than `floor` free.
+    /// Takes an already allocated chunk, unless that would leave fewer than `floor` chunks free.
     #[inline(always)]
     pub(crate) fn take_warm(&self, floor: u32) -> Option<u32> {
         self.pop(&self.warm, floor.saturating_sub(self.usable_cold()))
     }
 
-    /// Returns the warm chunk that would be taken next, and prefetches what taking it reads.
+    /// Returns the allocated chunk that would be taken next, and prefetches its link in the stack.
     #[inline(always)]
     pub(crate) fn peek(&self) -> Option<u32> {
         // Relaxed: a hint.
@@ -123,8 +125,8 @@ impl ChunkPool {
         Some(chunk)
     }
 
-    /// Takes a cold chunk. If `allocate` fails, the pool is marked as exhausted until that is
-    /// reset.
+    /// Takes an unallocated chunk and passes it to `allocate`. If that fails, the pool hands out no
+    /// more unallocated chunks until `set_exhausted(false)` is called.
     #[cold]
     pub(crate) fn take_cold(&self, floor: u32, allocate: impl FnOnce(u32) -> bool) -> Option<u32> {
         if self.is_exhausted() {
@@ -144,7 +146,8 @@ impl ChunkPool {
         self.push(&self.warm, chunk);
     }
 
-    /// Makes one warm chunk cold. No ring can take it while `deallocate` runs.
+    /// Passes one allocated free chunk to `deallocate`, and moves it to the unallocated chunks. No
+    /// ring can take the chunk while `deallocate` runs.
     pub(crate) fn cool(&self, deallocate: impl FnOnce(u32)) {
         if let Some(chunk) = self.pop(&self.warm, 0) {
             deallocate(chunk);

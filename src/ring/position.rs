@@ -1,6 +1,6 @@
 //! The memory ordering of ring positions: a release store publishes, and an acquire load observes.
 //!
-//! It is a trait so that loom can check the protocol on heap memory.
+//! The operations are in a trait so that loom can check the protocol on heap memory.
 
 use std::sync::atomic;
 
@@ -11,7 +11,8 @@ use crate::primitives::sync;
 pub(crate) trait SingleWriterAtomic {
     /// Loads with acquire ordering.
     fn load_acquire(&self) -> u64;
-    /// Loads without ordering: for the word's only writer, which reads its own stores.
+    /// Loads with relaxed ordering, which is enough for the word's only writer to read its own
+    /// stores.
     fn load_own(&self) -> u64;
     /// Stores with release ordering.
     fn store_release(&self, value: u64);

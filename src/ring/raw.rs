@@ -71,7 +71,8 @@ impl Memory {
         unsafe { AtomicU64::from_ptr(self.base.add(at).cast()) }
     }
 
-    /// The words in `bytes` bytes from `at`, checked once instead of in every call.
+    /// Returns the `bytes` bytes at offset `at` as atomic words. The range is checked against the
+    /// mapping once here, instead of in every log call.
     pub(super) fn words(&self, at: usize, bytes: usize) -> Words {
         assert!(at.is_multiple_of(8), "words are misaligned");
         Words(ptr::slice_from_raw_parts(self.cursor(at, bytes).next.cast(), bytes / 8))
@@ -111,7 +112,8 @@ impl Memory {
     }
 }
 
-/// A range of atomic words. As with a [`Cursor`], the producer that holds it also holds the arena.
+/// A range of atomic words in the arena. As with a [`Cursor`], the producer that holds the range
+/// also holds the arena, which keeps the memory mapped.
 pub(super) struct Words(*const [AtomicU64]);
 
 // SAFETY: it gives access only to atomics, in memory that is mapped for all threads.
@@ -125,7 +127,8 @@ impl Words {
     }
 }
 
-/// Write access to the unpublished rest of one chunk. Not `Copy`: it stays with its ring.
+/// Write access to the unpublished rest of one chunk. The type is not `Copy`, because that access
+/// is exclusive to the chunk's ring.
 ///
 /// The ring's producer holds the arena, and so the mapping, as long as it holds a cursor.
 pub(super) struct Cursor {
@@ -143,7 +146,7 @@ impl Cursor {
         Self { next: ptr::dangling_mut(), end: ptr::dangling_mut() }
     }
 
-    /// Bytes until the chunk's end.
+    /// Returns the number of bytes left in the chunk.
     #[inline(always)]
     pub(super) fn remaining(&self) -> usize {
         self.end.addr() - self.next.addr()
@@ -158,7 +161,7 @@ impl Cursor {
         Cursor { next, end: self.next }
     }
 
-    /// The rest of the chunk, to be written before [`Cursor::skip`].
+    /// Returns the unwritten rest of the chunk. After writing to it, advance with [`Cursor::skip`].
     #[inline(always)]
     pub(super) fn spare(&mut self) -> &mut [u8] {
         // SAFETY: the range is mapped, or empty and not null. It belongs to this ring and is not
@@ -194,7 +197,7 @@ impl Cursor {
         self.next
     }
 
-    /// A mark to return to with [`Cursor::rewind`].
+    /// Returns the current write position, for a later [`Cursor::rewind`].
     #[inline(always)]
     pub(super) fn mark(&self) -> Mark {
         Mark(self.next)

@@ -16,7 +16,7 @@ use crate::ring::arena::DestinationInfo;
 use crate::ring::layout;
 use crate::ring::layout::kind;
 
-/// The attribute that says why a record of the flight recorder was shipped.
+/// The name of the attribute that says why a record of the flight recorder was delivered.
 const RECORDER_NAME: &str = "flight_recorder";
 
 /// A ring's frames or chunk links are corrupt.
@@ -25,16 +25,16 @@ pub(super) struct Damaged;
 /// The limits at which a slice is full.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The total size of the frames. The last record may exceed it.
+    /// The total size of the ring frames in bytes. The last record may exceed this limit.
     pub bytes: usize,
     /// The number of records.
     pub records: u32,
 }
 
 pub(super) struct Walked {
-    /// Bytes of the ring that were taken.
+    /// The number of ring bytes that were consumed, including padding.
     pub consumed: usize,
-    /// The next frame is the first part of a record that spans chunks.
+    /// Whether the next ring frame is the first part of a record that spans chunks.
     pub starts_fragments: bool,
 }
 
@@ -42,8 +42,8 @@ pub(super) struct Walked {
 #[derive(Debug, Default)]
 pub struct Slice {
     pub(super) bytes: Vec<u8>,
-    /// The start offset and ring of each run of frames. The ring is `None` for records from
-    /// elsewhere.
+    /// The start offset and ring of each run, which is a sequence of consecutive frames from one
+    /// ring. The ring is `None` for records that did not come from a ring.
     runs: Vec<(usize, Option<RingId>)>,
     pub(super) records: u32,
     pub(super) oldest_ticks: Option<u64>,
@@ -84,8 +84,8 @@ impl Slice {
         }
     }
 
-    /// Of the records that were appended since `known`, keeps those that `destination_info`
-    /// selects, and clears their [`StreamId::BELOW_LEVEL`].
+    /// Filters the records appended since the slice had the size and record count `known`. Keeps
+    /// those that `destination_info` selects, and clears their [`StreamId::BELOW_LEVEL`] flag.
     pub(super) fn select(&mut self, known: (usize, u32), destination_info: &DestinationInfo) {
         let (mut at, mut end, mut records) = (known.0, known.0, known.1);
         while let Some(head) = self.bytes[at..].first_chunk() {
@@ -150,8 +150,9 @@ impl Slice {
         }
     }
 
-    /// Appends the records in `frames`, which are from a buffer of the flight recorder, and marks
-    /// them with `cause`. Stops at `limits`, and returns the bytes of `frames` that it has taken.
+    /// Appends the records in `frames`, which are from a buffer of the flight recorder, and adds
+    /// `cause` to each as an attribute. Stops at `limits`, and returns how many bytes of `frames`
+    /// were consumed.
     pub(super) fn push_recorded(
         &mut self,
         buffer: usize,
@@ -186,7 +187,8 @@ impl Slice {
         Ok(frames.len() - rest.len())
     }
 
-    /// Counts the record of the whole frame at `at`, and remembers the first one's time.
+    /// Counts the record in the ring frame at offset `at`, and saves its timestamp if it is the
+    /// slice's first.
     pub(super) fn count_record(&mut self, at: usize) {
         self.records += 1;
         if self.oldest_ticks.is_none() {
@@ -229,17 +231,17 @@ impl Slice {
         self.positions.push(position);
     }
 
-    /// Bytes of the frames.
+    /// Returns the total size of the slice's ring frames in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// How many records there are.
+    /// Returns the number of records in the slice.
     pub fn records(&self) -> u32 {
         self.records
     }
 
-    /// Whether no record was taken.
+    /// Returns whether the slice has no records.
     pub fn is_empty(&self) -> bool {
         self.records == 0
     }
@@ -249,7 +251,8 @@ impl Slice {
         self.oldest_ticks
     }
 
-    /// Returns the source positions of a sealed slice, which are released after its commit.
+    /// Returns the source positions that the slice's records cover. Their space is released after
+    /// the slice is committed to the spool.
     pub fn positions(&self) -> &[SourcePosition] {
         &self.positions
     }
@@ -270,7 +273,7 @@ impl Slice {
         })
     }
 
-    /// Whether it has a record of severity ERROR or above. Reads every record's head.
+    /// Returns whether the slice has a record of severity ERROR or above. This scans the records.
     pub(crate) fn has_errors(&self) -> bool {
         let mut severities = records_in(&self.bytes).filter_map(<[u8]>::first);
         severities.any(|severity| *severity >= record::Severity::Error as u8)
@@ -317,8 +320,8 @@ fn records_in(mut frames: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Returns the merge key: the timestamp, then the offset in the slice. The offset keeps a thread's
-/// order if it has changed rings.
+/// Returns the key by which records of different rings are merged: the timestamp, then the record's
+/// address in the slice. The address preserves a thread's order if it has changed rings.
 fn turn_of(record: &&[u8]) -> (u64, usize) {
     (ticks_of(record).unwrap_or_default(), record.as_ptr().addr())
 }

@@ -1,8 +1,9 @@
 //! What an arena stores about each destination that reads it.
 //!
-//! The words of a single destination are in the header. With several, each has a *section* at the
-//! end of the arena, and the slot of each has a hard link to the arena's file. Recovery then writes
-//! only to its own section, so the slots can be recovered in any order, or concurrently.
+//! With a single destination, its state is stored in the arena's header. With several, each has a
+//! *section* at the end of the arena, and each destination's slot directory has a hard link to the
+//! arena's file. Recovery writes only to its own destination's section, so the slots can be
+//! recovered in any order, or concurrently.
 
 use std::ops::Range;
 use std::sync::atomic::AtomicU64;
@@ -20,19 +21,19 @@ use crate::ring::raw::Memory;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DestinationInfo {
     pub instance: InstanceId,
-    /// The name that its slots are stored under. The arena omits it if there is only one
-    /// destination.
+    /// The name under which the destination's slot directories are stored. The arena omits the name
+    /// if there is only one destination.
     pub name: String,
     /// The topic of the first stream. The arena omits it if there is only one destination.
     pub topic: String,
-    /// `None` if it follows the client's level.
+    /// The destination's minimum severity, or `None` if it follows the client's level.
     pub level: Option<Severity>,
     /// The `redact` option.
     pub redact: Option<String>,
 }
 
 impl DestinationInfo {
-    /// A single destination without redaction.
+    /// Describes an arena's only destination, without redaction.
     pub(crate) fn plain(instance: InstanceId) -> Self {
         Self { instance, name: String::new(), topic: String::new(), level: None, redact: None }
     }
@@ -58,7 +59,7 @@ impl DestinationInfo {
         }
     }
 
-    /// Returns `None` if the section is corrupt.
+    /// Reads the destination at `index` from the arena. Returns `None` if its section is corrupt.
     pub(super) fn read(memory: &Memory, description: &Description, index: usize) -> Option<Self> {
         let bytes = |at: usize, length| {
             let mut bytes = Vec::new();
@@ -93,12 +94,12 @@ pub(crate) struct Progress<'a> {
 }
 
 impl Arena {
-    /// The destinations, the main one first. There is at least one.
+    /// Returns the arena's destinations, the main one first. There is at least one.
     pub(crate) fn destination_infos(&self) -> &[DestinationInfo] {
         &self.destination_infos
     }
 
-    /// Whether several destinations read it.
+    /// Returns whether several destinations read this arena.
     pub(crate) fn is_shared(&self) -> bool {
         self.description.sections > 0
     }
@@ -119,12 +120,13 @@ impl<'a> Progress<'a> {
         self.memory.word(self.at + at)
     }
 
-    /// The position below which a ring is committed. Only a shared arena has this word.
+    /// Returns the word that holds the position below which this destination has committed `ring`
+    /// to its spool. Only an arena with several destinations has this word.
     pub(in crate::ring) fn committed(self, ring: RingId) -> &'a AtomicU64 {
         self.word(layout::SECTION_COMMITTED_AT + ring.0 as usize * 8)
     }
 
-    /// How many of the records refused for `reason` need no further report.
+    /// Returns how many of the records refused for `reason` need no further loss report.
     pub(crate) fn reported_refusals(self, reason: Refusal) -> u64 {
         self.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).load_acquire()
     }
@@ -133,7 +135,8 @@ impl<'a> Progress<'a> {
         self.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).store_release(count);
     }
 
-    /// Whether recovery has committed the record that reports the owner's crash.
+    /// Returns whether recovery has committed the record that reports the crash of the process that
+    /// created the arena.
     pub(crate) fn is_crash_reported(self) -> bool {
         self.word(layout::CRASH_REPORTED_AT).load_acquire() != 0
     }
@@ -153,8 +156,8 @@ impl<'a> Progress<'a> {
         self.word(layout::NUMBERED_AT).store_release(next_record);
     }
 
-    /// The number below which records are delivered or reported as lost, and the range of possible
-    /// exceptions.
+    /// Returns the record number below which all records are delivered or reported as lost, and a
+    /// range of possible exceptions: the records that the sender could not read from disk.
     pub(crate) fn ended(self) -> (u64, Range<u64>) {
         let word = |at| self.word(at).load_acquire();
         let before = word(layout::ENDED_AT);
@@ -164,7 +167,8 @@ impl<'a> Progress<'a> {
     /// Stores the values that [`Progress::ended`] returns. Only the sender calls it, and `doubtful`
     /// may only grow.
     pub(crate) fn store_ended(self, record: u64, doubtful: Range<u64>) {
-        // In this order, a crash never leaves a doubtful record below `record` outside the range.
+        // The range is stored first, so that a crash never leaves an unreadable record below
+        // `record` outside the range.
         self.word(layout::DOUBTFUL_AT).store_release(doubtful.start);
         self.word(layout::DOUBTFUL_AT + 8).store_release(doubtful.end);
         self.word(layout::ENDED_AT).store_release(record);

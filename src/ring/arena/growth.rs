@@ -1,4 +1,4 @@
-//! Allocation of a sparse arena's memory as it is needed, and its return when it is idle.
+//! Allocates a sparse arena's memory on demand, and returns idle memory to the system.
 //!
 //! Invariant: no byte is read or written before it is allocated, because touching a hole on a full
 //! tmpfs raises SIGBUS. The ring directory and the descriptor table grow as prefixes, whose lengths
@@ -12,15 +12,17 @@ use crate::ring::arena::Arena;
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
 
-/// A prefix grows in multiples of this.
+/// The ring directory and the descriptor table are allocated in multiples of this size.
 const PREFIX_STEP_BYTES: usize = 4096;
 /// The chunks needed in addition to the one that each private ring holds: one for the shared ring,
 /// one so that a ring can move to its next chunk, and one for rounding the WARN reserve.
-const UNKEPT_CHUNKS: u32 = 3;
-/// The most chunks that one round of the consumer returns, which bounds its pause to about 1 ms.
+const EXTRA_CHUNKS: u32 = 3;
+/// The maximum number of chunks whose memory one `cool_down` call returns to the system. This
+/// bounds the consumer's pause to about 1 ms.
 const RETURNED_CHUNKS_MAX: u32 = 128;
 
-/// A part of the arena that is allocated from its start.
+/// A table in the arena that is allocated incrementally from its start: the ring directory or the
+/// call-site descriptors.
 #[derive(Clone, Copy)]
 pub(in crate::ring) enum Prefix {
     Rings,
@@ -28,7 +30,7 @@ pub(in crate::ring) enum Prefix {
 }
 
 impl Arena {
-    /// Whether its memory is allocated on demand.
+    /// Returns whether the arena's memory is allocated on demand.
     pub(crate) fn is_sparse(&self) -> bool {
         self.memory.is_sparse()
     }
@@ -60,14 +62,15 @@ impl Arena {
         true
     }
 
-    /// Returns how many allocated free chunks let each of `rings` take one without hitting its
-    /// floor.
+    /// Returns how many free chunks must be allocated so that `rings` rings can each take one
+    /// without using the chunks reserved for WARN and above.
     fn spare_for_rings(&self, rings: u32) -> u32 {
-        let allocated = (rings + UNKEPT_CHUNKS) * 200 / (200 - self.reserve_percent);
+        let allocated = (rings + EXTRA_CHUNKS) * 200 / (200 - self.reserve_percent);
         allocated.saturating_sub(self.pool.used())
     }
 
-    /// Returns the offset of the prefix's length word, and the offset and size of its part.
+    /// Returns the offset of the header word that holds the table's allocated length, followed by
+    /// the table's offset and full size.
     fn locate(&self, prefix: Prefix) -> (usize, usize, usize) {
         let description = &self.description;
         match prefix {
@@ -84,7 +87,7 @@ impl Arena {
         }
     }
 
-    /// The bytes of a prefix that may be accessed.
+    /// Returns how many bytes at the start of the table are allocated and may be accessed.
     pub(in crate::ring) fn allocated(&self, prefix: Prefix) -> usize {
         let (word, _, bytes) = self.locate(prefix);
         match self.memory.word(word).load_acquire() {
@@ -93,7 +96,8 @@ impl Arena {
         }
     }
 
-    /// Grows a prefix to at least `bytes`. Fails if its part is smaller or tmpfs is full.
+    /// Allocates at least the first `bytes` of the table. Fails if the table is smaller than that
+    /// or tmpfs is full.
     pub(in crate::ring) fn extend(&self, prefix: Prefix, bytes: usize) -> io::Result<()> {
         let (word, at, bytes_max) = self.locate(prefix);
         let allocated = self.allocated(prefix);
@@ -111,7 +115,8 @@ impl Arena {
         Ok(())
     }
 
-    /// Allocates a range outside the chunks and prefixes, unless the arena may not grow.
+    /// Allocates a range outside the chunks, the ring directory and the descriptor table. Fails if
+    /// the arena may not grow.
     pub(in crate::ring) fn allocate_more(&self, at: usize, bytes: usize) -> io::Result<()> {
         match (self.is_sparse(), self.pool.is_exhausted()) {
             (false, _) => Ok(()),
@@ -120,7 +125,7 @@ impl Arena {
         }
     }
 
-    /// Allocates the whole ring directory, which a successor needs before it takes over.
+    /// Allocates the whole ring directory. An arena needs this before it replaces another.
     pub(crate) fn allocate_directory(&self) -> io::Result<()> {
         self.extend(Prefix::Rings, self.locate(Prefix::Rings).2)
     }
@@ -143,7 +148,8 @@ impl Arena {
         self.memory.allocate(self.description.chunk_at(chunk), layout::CHUNK_BYTES).is_ok()
     }
 
-    /// Allocates and maps chunks until `chunks` free ones are ready for calls, as far as possible.
+    /// Allocates memory for free chunks until `chunks` of them are ready for log calls, or until no
+    /// more can be allocated.
     pub(crate) fn warm_up(&self, chunks: u32) {
         for _ in self.pool.warm()..chunks {
             let Some(chunk) = self.pool.take_cold(0, |it| self.allocate_chunk(it)) else { return };
@@ -151,7 +157,8 @@ impl Arena {
         }
     }
 
-    /// Returns the memory of some free chunks, if more than `chunks` have memory.
+    /// Returns the memory of some free chunks to the system, if more than `chunks` free chunks are
+    /// allocated.
     pub(crate) fn cool_down(&self, chunks: u32) {
         // Relaxed: a ring that is claimed meanwhile allocates for itself.
         let kept = chunks.max(self.spare_for_rings(self.rings_held.load(Ordering::Relaxed)));
@@ -162,7 +169,8 @@ impl Arena {
         }
     }
 
-    /// Stops growth, or resumes it, also after a failed allocation.
+    /// Forbids or allows further allocation. Allowing it also resumes growth after a failed
+    /// allocation.
     pub(crate) fn allow_growth(&self, is_allowed: bool) {
         self.pool.set_exhausted(!is_allowed);
     }

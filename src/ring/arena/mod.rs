@@ -42,7 +42,7 @@ pub struct Options {
     pub bytes: usize,
     /// The number of threads that may hold a ring at the same time.
     pub threads_max: u32,
-    /// Percent of the chunks kept for severity WARN and above.
+    /// The percentage of chunks that is reserved for severity WARN and above.
     pub reserve_percent: u32,
     /// The maximum size of an encoded record.
     pub record_bytes_max: usize,
@@ -69,22 +69,23 @@ pub enum OpenError {
 /// The fields that every call reads come first. They share a cache line and rarely change.
 #[repr(C, align(64))]
 pub struct Arena {
-    /// Longer records take the slow path. It is `record_bytes_max`, or 0 while any stream is
-    /// limited.
+    /// Records longer than this take the slow path. The value is `record_bytes_max`, or 0 while any
+    /// stream admits only urgent records.
     unchecked_bytes_max: AtomicUsize,
     /// Longer statements are formatted in the log call. A value of 0 disables deferred formatting.
     statement_bytes_max: AtomicUsize,
     is_closed: AtomicBool,
     memory: Memory,
     description: Description,
-    /// While more chunks than this are free, no ring is near its floor and usage is below a
-    /// quarter.
+    /// While more chunks than this are free, less than a quarter of the arena is in use and any
+    /// ring may take a chunk, whatever its backlog.
     plenty_chunks: u32,
     reserve_percent: u32,
     record_bytes_max: usize,
-    /// The [`StreamSet`] that admits only `urgent_from` and above. The fast path never reads it.
+    /// The [`StreamSet`] of streams that admit only the severity `urgent_from` and above. The fast
+    /// path never reads this field.
     limited: AtomicU64,
-    /// The lowest [`Severity`] that a limited stream admits.
+    /// The lowest [`Severity`] that the streams in `limited` admit.
     urgent_from: AtomicU8,
     pool: ChunkPool,
     /// Rings `0..rings_used` have been claimed at least once.
@@ -95,38 +96,44 @@ pub struct Arena {
     rings_freed: AtomicU32,
     /// The arena that replaced this one.
     successor: SetOnce<Arc<Arena>>,
-    /// Shared with the arenas that this one has replaced.
+    /// The stream directory, which is shared with the arenas that this one has replaced.
     streams: Arc<Streams>,
     is_copy: bool,
     consumer_sleeps: AtomicBool,
     consumer_threads: [OnceLock<Thread>; DESTINATIONS_MAX],
-    /// Counted outside the mapping, because these calls race with [`Arena::release`].
+    /// The number of calls refused because the client is closed. They are counted outside the
+    /// mapping, because they race with [`Arena::release`].
     refused_as_closed: AtomicU64,
     released: SetOnce<Released>,
-    /// A private copy, for the successor of an arena whose file is lost.
+    /// The destinations, copied to private memory so that a replacement arena can be created if the
+    /// file is lost.
     destination_infos: Vec<DestinationInfo>,
     buffers: Buffers,
 }
 
-/// The metrics that the mapping held when it was released.
+/// The metrics that were saved from the mapping before `Arena::release` freed its memory.
 struct Released {
     refused: [u64; Refusal::ALL.len()],
     is_lost: bool,
 }
 
-/// A chunk is freed only after its ring has moved to the next, so one chunk would never be reused.
+/// The minimum number of chunks in an arena. A chunk is freed only after its ring has moved to the
+/// next, so a single chunk could never be reused.
 const CHUNKS_MIN: u32 = 2;
-/// One in this many chunks is kept out of idle threads' hands, so that rings can always advance.
+/// The limit on private rings leaves one in this many chunks over, so that rings can advance even
+/// if every idle thread holds a chunk.
 const MOVING_CHUNKS: u32 = 8;
-/// Chunks are plentiful while less than one in this many is used.
+/// Producers may take chunks on the fast path while less than one in this many is in use.
 const PLENTY_USED_DIVISOR: u32 = 4;
 
-/// A ring with at most this backlog, in chunks, is quiet.
+/// A ring with at most this many unreleased chunks counts as quiet, and may use the free chunks
+/// that busy rings must leave.
 const QUIET_CHUNKS: u32 = 1;
-/// A ring must leave this many chunks free for each further chunk of backlog, up to the headroom.
+/// For each chunk of backlog beyond `QUIET_CHUNKS`, a ring must leave this many more chunks free,
+/// up to the headroom that `Arena::floor` computes.
 const HEADROOM_PER_CHUNK: u32 = 8;
-/// Busy rings leave one in this many chunks to quiet ones, and as much of their own backlog to
-/// rings with a smaller one.
+/// A busy ring leaves one in this many of the arena's chunks free for quiet rings. It also leaves
+/// the same fraction of its own backlog free for rings with a smaller backlog.
 const HEADROOM_DIVISOR: u32 = 32;
 
 /// A clock calibration as stored in the header: ticks, Unix nanoseconds, and nanoseconds per tick
@@ -146,8 +153,8 @@ impl Arena {
         Self::create_for(&[DestinationInfo::plain(instance)], 0, options, map)
     }
 
-    /// Like [`Arena::create`], for one or more destinations. Unless `recorder_bytes` is 0, it has
-    /// a flight recorder with buffers of that size.
+    /// Like [`Arena::create`], for one or more destinations. Unless `recorder_bytes` is 0, the
+    /// arena has a flight recorder with buffers of that size.
     pub(crate) fn create_for(
         destination_infos: &[DestinationInfo],
         recorder_bytes: usize,
@@ -262,13 +269,13 @@ impl Arena {
         self.description.instance
     }
 
-    /// Returns whether the file is a copy of the one that the owner created. The owner may have
-    /// kept using the original.
+    /// Returns whether the arena's file is a copy of the original file. The process that created
+    /// the arena may have kept using the original.
     pub fn is_copy(&self) -> bool {
         self.is_copy
     }
 
-    /// Whether it is in private memory, which does not survive a crash.
+    /// Returns whether the arena is in private memory, which does not survive a crash.
     pub fn is_private(&self) -> bool {
         self.description.file == FileId::default()
     }
@@ -282,7 +289,7 @@ impl Arena {
         FileId::at(path) == Some(self.description.file)
     }
 
-    /// Bytes of the mapping.
+    /// Returns the size of the mapping in bytes.
     pub fn bytes(&self) -> usize {
         self.memory.len()
     }
@@ -293,9 +300,9 @@ impl Arena {
         f64::from(self.pool.used().min(count)) / f64::from(count)
     }
 
-    /// Records refused so far for `reason`, over all rings.
+    /// Returns the number of records refused so far for `reason`, summed over all rings.
     pub fn refused(&self, reason: Refusal) -> u64 {
-        // Read first: if the mapping is released meanwhile, the saved count replaces this one.
+        // The mapping is read first. If it is released meanwhile, the saved count is used instead.
         let mapped = self.refused_in_mapping(reason);
         let count = self.released.get().map_or(mapped, |saved| saved.refused[reason as usize]);
         // Relaxed: a counter.
@@ -305,7 +312,8 @@ impl Arena {
 
     /// Frees the memory of a closed arena and its successors, once the consumer has stopped.
     ///
-    /// Threads that logged hold the arena until they exit, which in a server may be never.
+    /// Dropping the arena is not enough: threads that have logged hold a reference until they exit,
+    /// which in a server may be never.
     pub(crate) fn release(&self) {
         let refused = Refusal::ALL.map(|reason| self.refused_in_mapping(reason));
         if self.released.set(Box::new(Released { refused, is_lost: self.is_lost() })).is_ok() {
@@ -342,9 +350,9 @@ impl Arena {
     /// Announces whether the consumer is about to sleep. Producers wake it once the arena is half
     /// full.
     ///
-    /// Returns false if it should stay awake, because the arena is half full and has fewer than
-    /// `free_before` free chunks. Being half full is not enough, since each idle thread holds a
-    /// chunk.
+    /// Returns false if the consumer should stay awake, because the arena is half full and has
+    /// fewer than `free_before` free chunks. Being half full is not enough, since each idle thread
+    /// holds a chunk.
     pub fn set_consumer_sleeps(&self, sleeps: bool, free_before: u32) -> bool {
         // Relaxed: ordered by the fence.
         self.consumer_sleeps.store(sleeps, Ordering::Relaxed);
@@ -373,14 +381,16 @@ impl Arena {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// Adds a thread to those that [`Arena::wake_consumer`] wakes, one per destination.
+    /// Registers a thread for [`Arena::wake_consumer`] to wake. There is one such thread per
+    /// destination.
     pub fn set_consumer_thread(&self, thread: Thread) {
         let is_its =
             |slot: &OnceLock<Thread>| slot.get_or_init(|| thread.clone()).id() == thread.id();
         let _has_slot = self.consumer_threads.iter().any(is_its);
     }
 
-    /// Wakes the consumer if it sleeps: at most one futex call per sleep.
+    /// Wakes the consumer's threads if they sleep. Only the first call per sleep makes system
+    /// calls.
     pub fn wake_consumer(&self) {
         // SeqCst: pairs with the fence in `set_consumer_sleeps`.
         fence(Ordering::SeqCst);
@@ -396,12 +406,13 @@ impl Arena {
         self.pool.free() < self.pool.count() / 2
     }
 
-    /// Returns whether so many chunks are free that no ring is limited, whatever its backlog.
+    /// Returns whether so many chunks are free that any ring may take one, whatever its backlog.
     pub(super) fn is_roomy(&self) -> bool {
         self.pool.free() > self.floor(Severity::Info, self.pool.count())
     }
 
-    /// Takes an allocated chunk, but only if enough are free that every ring may have one.
+    /// Takes an already allocated chunk, but only while so many are free that the caller's backlog
+    /// and severity need no check.
     #[inline(always)]
     pub(super) fn take_plentiful_chunk(&self) -> Option<u32> {
         self.pool.take_warm(self.plenty_chunks)
@@ -450,13 +461,13 @@ impl Arena {
         for_urgent + headroom.min(ramp) + backlog / HEADROOM_DIVISOR
     }
 
-    /// Largest encoded record.
+    /// Returns the maximum size of an encoded record in bytes.
     pub fn record_bytes_max(&self) -> usize {
         self.record_bytes_max
     }
 
-    /// Admits only `from` and above to the `limited` streams, and everything to the others. Calls
-    /// in progress may not notice.
+    /// Makes the streams in `limited` admit only the severity `from` and above. Other streams admit
+    /// every severity. Log calls in progress may not notice the change.
     pub(crate) fn admit_only_urgent(&self, limited: StreamSet, from: Severity) {
         let bytes_max = if limited == StreamSet::NONE { self.record_bytes_max } else { 0 };
         // Every log call loads this cache line, so a redundant store would cost each a cache miss.
@@ -533,8 +544,8 @@ impl Arena {
         self.rings_used.load(Ordering::Acquire)
     }
 
-    /// Returns the limit on private rings. Each holds a chunk even while idle, and some chunks must
-    /// remain for rings to advance into.
+    /// Returns the maximum number of private rings, which belong to one thread each. Each holds a
+    /// chunk even while idle, and some chunks must remain for rings to advance into.
     fn kept_rings_max(&self) -> u32 {
         let chunks = self.pool.count().saturating_sub(self.reserve_chunks());
         // A sparse arena is sized so that idle threads leave half of it for bursts.
@@ -557,7 +568,8 @@ impl Arena {
         self.on_buffer_freed();
     }
 
-    /// Makes threads without a ring or buffer look for one again.
+    /// Signals that a ring or flight recorder buffer was freed, so that threads without one try to
+    /// claim one again.
     pub(super) fn on_buffer_freed(&self) {
         // Release: pairs with `rings_freed`.
         self.rings_freed.fetch_add(1, Ordering::Release);
@@ -566,7 +578,8 @@ impl Arena {
     /// Claims a free directory entry, for a private ring if `is_kept` and otherwise for the shared
     /// ring.
     pub(super) fn claim_ring(&self, is_kept: bool) -> Option<RingId> {
-        // Relaxed: a count. Raised first, so that concurrent claims allocate for each other.
+        // Relaxed: a count. It is raised first, so that concurrent claims each allocate enough
+        // chunks for all of them.
         let rings = self.rings_held.fetch_add(1, Ordering::Relaxed) + 1;
         let has_memory = !is_kept || self.allocate_for_rings(rings);
         let ring = has_memory.then(|| self.claim_entry(is_kept)).flatten();
@@ -603,7 +616,8 @@ impl Arena {
         None
     }
 
-    /// Stores a time anchor for recovery; only the consumer calls it.
+    /// Stores the clock calibration with which recovery converts ticks to Unix time. Only the
+    /// consumer calls this.
     pub fn store_time_anchor(&self, anchor: TimeAnchor) {
         let word = |slot: usize, index: usize| {
             self.memory

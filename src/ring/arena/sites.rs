@@ -12,12 +12,12 @@ use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Words;
 
 impl Arena {
-    /// The words of the table that are allocated now.
+    /// Returns the currently allocated part of the descriptor table as atomic words.
     pub(in crate::ring) fn site_words(&self) -> Words {
         self.memory.words(self.description.sites_at(), self.allocated(Prefix::Sites))
     }
 
-    /// Copies a descriptor. Returns `false` if it does not fit.
+    /// Copies the descriptor of call site `id` into the arena. Returns `false` if it does not fit.
     pub(in crate::ring) fn add_site(&self, id: SiteId) -> bool {
         let at = self.description.sites_at() + id.offset();
         let fits = |bytes: &&[u8]| self.extend(Prefix::Sites, id.offset() + bytes.len()).is_ok();
@@ -31,7 +31,8 @@ impl Arena {
         true
     }
 
-    /// Returns the table of an arena whose owner has terminated. Older formats have an empty one.
+    /// Returns a copy of the descriptor table of an arena whose process has terminated. The table
+    /// is empty in older arena formats.
     pub(crate) fn stored_sites(&self) -> Arc<[u8]> {
         let mut table = Vec::new();
         self.memory.read(self.description.sites_at(), self.allocated(Prefix::Sites), &mut table);

@@ -50,7 +50,7 @@ impl Streams {
         Self { names: [const { SetOnce::new() }; layout::STREAMS_MAX], writing: Mutex::default() }
     }
 
-    /// Reads the directory of an orphan's arena. A malformed name becomes empty.
+    /// Reads the stream directory of a dead process's arena. A malformed topic name becomes empty.
     pub(super) fn read(memory: &Memory) -> Self {
         let streams = Self::new();
         let count = memory.word(layout::STREAM_COUNT_AT).load_acquire() as usize;
@@ -105,7 +105,7 @@ impl Arena {
         self.streams.topics()
     }
 
-    /// The directory of streams, which also outlives this arena's file.
+    /// Returns the stream directory, which stays valid even if the arena's file is lost.
     pub fn directory(&self) -> &Arc<Streams> {
         &self.streams
     }

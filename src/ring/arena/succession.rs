@@ -25,7 +25,7 @@ impl Arena {
         arena
     }
 
-    /// Returns whether the arena has a successor.
+    /// Returns whether another arena has replaced this one.
     pub(in crate::ring) fn is_replaced(&self) -> bool {
         self.successor.get().is_some()
     }
@@ -60,8 +60,8 @@ impl Arena {
 
     /// Installs the empty arena `next` as the successor.
     ///
-    /// Its rings start at `positions`, which must not be below any position stored in the spool.
-    /// Recovery treats everything below the stored positions as committed (I3).
+    /// The rings of `next` start at `positions`, which must not be below any position stored in the
+    /// spool. Recovery skips everything below the stored positions as already committed (I3).
     pub(in crate::ring) fn replace(
         &self,
         mut next: Arena,

@@ -12,12 +12,12 @@ use crate::ring::layout::kind;
 use crate::ring::producer::{Producer, Refusal};
 use crate::ring::raw::{Cursor, Mark};
 
-/// A claim that stays open between [`Producer::begin`] and [`Producer::finish`].
+/// Ring space reserved for one record between [`Producer::begin`] and [`Producer::finish`].
 ///
 /// The producer's own cursor is empty meanwhile, so the fast path needs no extra check. Other
 /// records take the slow path and are refused there.
 pub(super) struct OpenClaim {
-    /// The position of the frame's head.
+    /// The position of the ring frame's head.
     start: Mark,
     /// Points to the start of the body.
     cursor: Cursor,
@@ -110,12 +110,14 @@ impl Producer {
         Ok(())
     }
 
-    /// Returns whether the application holds a pointer into this ring.
+    /// Returns whether the application holds a pointer from `begin` and has not yet called
+    /// `finish`.
     pub fn has_open_claim(&self) -> bool {
         self.open.is_some()
     }
 
-    /// Writes the head of a frame whose payload of `bytes` is already in place, and publishes it.
+    /// Writes the head of a ring frame whose payload of `bytes` is already in place, and publishes
+    /// the frame.
     fn publish_in_place(&mut self, bytes: usize) {
         self.cursor.put(&layout::frame_head(kind::WHOLE, bytes).to_le_bytes());
         self.cursor.skip(layout::aligned(bytes));
@@ -128,11 +130,12 @@ impl Producer {
 pub struct Claim<'a> {
     producer: &'a mut Producer,
     bytes_max: usize,
-    /// Where the frame starts, and the record's bytes so far; set by the first piece.
+    /// The start of the ring frame and the number of record bytes written, or `None` before the
+    /// first `put`.
     frame: Option<(Mark, usize)>,
 }
 
-/// The claim has no room left for a piece.
+/// The error that `Claim::put` returns if the bytes do not fit the claimed space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClaimFull;
 

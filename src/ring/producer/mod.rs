@@ -39,17 +39,17 @@ use crate::ring::producer::switch::NEAR_END_BYTES;
 pub enum Refusal {
     /// No chunk is free for this severity.
     RingFull = 0,
-    /// Larger than `record.bytes_max`, or than the arena.
+    /// The record is larger than `record.bytes_max`, or than the arena.
     TooLarge = 1,
     /// The client is closed.
     Closed = 2,
-    /// Logged from inside a log call of the same thread.
+    /// The record was logged from inside another log call on the same thread.
     Reentrant = 3,
-    /// More threads than the directory has entries.
+    /// The thread could get neither a private ring nor the shared ring.
     TooManyThreads = 4,
     /// A length does not fit its field, or the stream is unknown.
     Invalid = 5,
-    /// The spool is nearly full, and the record is not severe enough for the rest.
+    /// The spool is nearly full, and its remaining space is reserved for more severe records.
     SpoolFull = 6,
     /// The background threads could not be started.
     Starting = 7,
@@ -68,7 +68,7 @@ impl Refusal {
         Refusal::Starting,
     ];
 
-    /// The name under which it is counted.
+    /// Returns the name of this reason in the statistics.
     pub const fn name(self) -> &'static str {
         match self {
             Refusal::RingFull => "ring_full",
@@ -94,18 +94,20 @@ pub struct Producer {
     entry: Words,
     /// The part of the arena's descriptor table that is known to be allocated.
     sites: Words,
-    /// The process that claimed the ring: a forked child must not touch it.
+    /// The fork generation of the process that claimed the ring. A forked child has another
+    /// generation and must not touch the ring.
     generation: u64,
-    /// The cursor's logical position. It exceeds the tail by at most one padding frame or aborted
-    /// claim.
+    /// The cursor's position in the ring. It exceeds the published tail by at most one padding
+    /// frame or aborted claim.
     position: u64,
     chunk: Option<u32>,
     open: Option<OpenClaim>,
     reserve: Reserve,
-    /// Whether this is a private ring. Only those support claims that the application fills.
+    /// Whether the ring belongs to a single thread. Only such rings support claims that the
+    /// application fills.
     is_kept: bool,
     pub(super) fast_path: Option<FastPathCache>,
-    /// Set if it writes to a buffer of the flight recorder instead of a ring.
+    /// Set if this producer writes to a buffer of the flight recorder instead of a ring.
     recording: Option<Recording>,
 }
 
@@ -154,7 +156,8 @@ impl Producer {
         fork::is_current(self.generation)
     }
 
-    /// Whether its client is closed.
+    /// Returns whether the producer's arena is closed, because its client was closed or the arena
+    /// was replaced.
     #[inline(always)]
     pub(super) fn is_closed(&self) -> bool {
         self.arena.is_closed()
@@ -165,7 +168,7 @@ impl Producer {
         self.position
     }
 
-    /// Returns whether all records below `position` are committed.
+    /// Returns whether all of the ring's records below `position` are committed to the spool.
     pub(super) fn is_released(&self, position: u64) -> bool {
         self.word(layout::RING_RELEASED_AT).load_acquire() >= position
     }
@@ -187,8 +190,9 @@ impl Producer {
         }
     }
 
-    /// Like [`Producer::push`], for a record with a registered descriptor. Returns false, having
-    /// done nothing, if the caller must format it.
+    /// Like [`Producer::push`], for a record that refers to the call-site descriptor `id`. Returns
+    /// `Ok(false)` without logging if formatting cannot be deferred; the caller must then format
+    /// the record itself.
     pub(crate) fn push_site<B: Body>(
         &mut self,
         record: &Record<'_, B>,
@@ -280,8 +284,8 @@ impl Producer {
         fits
     }
 
-    /// Moves to a new chunk if a frame of `frame_bytes` fits one and no reserve is needed.
-    /// Otherwise it changes nothing and returns false.
+    /// Moves to a new chunk if a ring frame of `frame_bytes` fits one, and the chunks reserved for
+    /// WARN and above are not needed. Otherwise returns false without any change.
     #[inline(always)]
     fn begin_chunk(&mut self, frame_bytes: usize) -> bool {
         std::hint::cold_path();
@@ -296,7 +300,8 @@ impl Producer {
             && self.pad_and_advance(Severity::Info).is_ok()
     }
 
-    /// Counts a refusal of this thread; returns it for the caller to pass on.
+    /// Increments this ring's refusal counter for `reason`, and returns `reason` for the caller to
+    /// pass on.
     #[cold]
     pub fn count_refused(&mut self, reason: Refusal) -> Refusal {
         let word = self.word(layout::RING_REFUSED_AT + reason as usize * 8);
@@ -367,8 +372,8 @@ impl Producer {
         outcome
     }
 
-    /// Ensures that a frame of `frame_bytes`, at most one chunk, fits at the cursor.
-    /// [`Producer::close_reserve`] must follow.
+    /// Ensures that a ring frame of `frame_bytes`, at most one chunk, fits at the cursor. The
+    /// caller must call [`Producer::close_reserve`] afterwards.
     #[cold]
     fn make_room(&mut self, severity: Severity, frame_bytes: usize) -> Result<(), Refusal> {
         self.open_reserve(severity)?;
@@ -379,7 +384,7 @@ impl Producer {
     }
 
     /// Writes a record that spans chunks. It takes all chunks first, then writes the parts, and
-    /// publishes them together. [`Producer::close_reserve`] must follow.
+    /// publishes them together. The caller must call [`Producer::close_reserve`] afterwards.
     fn push_fragments<B: Body>(
         &mut self,
         record: &Record<'_, B>,
@@ -421,8 +426,8 @@ impl Producer {
         Ok(())
     }
 
-    /// Writes the head of the next part, and returns its size: the rest of the chunk or of the
-    /// record, whichever is less.
+    /// Writes the frame head for the next part of a record that spans chunks. Returns the part's
+    /// size: the rest of the chunk or of the record, whichever is less.
     fn begin_part(&mut self, kind: u32, rest: usize) -> usize {
         let room = self.cursor.remaining() - layout::FRAME_HEAD_BYTES;
         let part = rest.min(room);
@@ -443,7 +448,7 @@ impl Producer {
     }
 
     /// Frees the chunks linked after the current one, when too few were available for a record. An
-    /// idle thread may hold only one.
+    /// idle thread must not hold more than one chunk.
     fn unlink_ahead(&self) {
         let Some(chunk) = self.chunk else { return };
         let link = self.arena.chunk_word(chunk, layout::CHUNK_NEXT_AT);
@@ -544,8 +549,9 @@ impl Producer {
             .map_or(0, |chunk| self.arena.chunk_word(chunk, layout::CHUNK_ORDINAL_AT).load_own())
     }
 
-    /// Restores the cursor that [`Producer::close_reserve`] has hidden, if a record of `severity`
-    /// may use the reserve. [`Producer::close_reserve`] must follow, even if the record is refused.
+    /// Restores the cursor that [`Producer::close_reserve`] set aside. Fails if a record of
+    /// `severity` may not use the current chunk, which is reserved for WARN and above. The caller
+    /// must call [`Producer::close_reserve`] afterwards, even if the record is refused.
     fn open_reserve(&mut self, severity: Severity) -> Result<(), Refusal> {
         if self.reserve.cursor.is_none() {
             return Ok(());
@@ -561,7 +567,8 @@ impl Producer {
         Ok(())
     }
 
-    /// Hides the cursor if the current chunk is from the reserve, which disables the fast path.
+    /// Replaces the cursor with an empty one if the current chunk is reserved for WARN and above.
+    /// The next record then takes the slow path, which checks its severity.
     #[inline]
     pub(super) fn close_reserve(&mut self) {
         if self.reserve.from.is_some() {
@@ -631,7 +638,8 @@ struct Reserve {
 }
 
 impl Reserve {
-    /// Takes a chunk for `ordinal`. It uses the reserve only as a last resort, for WARN and above.
+    /// Takes a free chunk to become the ring's chunk number `ordinal`. The reserve is used only as
+    /// a last resort, and only for WARN and above.
     fn take_chunk(
         &mut self,
         arena: &Arena,

@@ -1,5 +1,5 @@
-//! A producer that writes to a buffer of the flight recorder. It differs from that of a ring only
-//! in where it continues when its block is full.
+//! Producers that write to a buffer of the flight recorder. They differ from the producer of a ring
+//! only in where they continue when a block is full.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::ring::producer::Producer;
 #[derive(Clone, Copy)]
 pub(super) struct Recording {
     buffer: usize,
-    /// Whether the records are to be shipped when the producer is dropped.
+    /// Whether the buffer's records are to be delivered when the producer is dropped.
     is_dumped: bool,
 }
 
@@ -45,7 +45,8 @@ impl Producer {
         recording.is_dumped
     }
 
-    /// Continues in the buffer's oldest block. Returns `false` for the producer of a ring.
+    /// Continues writing in the oldest block of the flight recorder buffer, overwriting its
+    /// records. Returns `false` if this producer writes to a ring instead.
     #[inline(never)]
     pub(super) fn enter_next_block(&mut self) -> bool {
         let Some(Recording { buffer, .. }) = self.recording else { return false };
@@ -54,8 +55,8 @@ impl Producer {
         true
     }
 
-    /// Whether the record is admitted. The flight recorder admits all, since it uses no spool
-    /// space.
+    /// Returns whether a record of this stream and severity is admitted. The flight recorder admits
+    /// every record, since it uses no spool space.
     pub(super) fn admits(&self, stream: StreamId, severity: Severity) -> bool {
         self.recording.is_some() || self.arena.admits(stream, severity)
     }

@@ -4,8 +4,8 @@
 //! caches and the TLB, and each miss costs more than a whole call. So the switch is one short
 //! function, and the last calls in a chunk prefetch what it needs.
 //!
-//! Invariant: it takes only a chunk that the general path would take for any record, without
-//! reading the backlog or waking the consumer. No chunk is taken before it is needed.
+//! Invariant: the switch takes only a chunk that the general path would take for any record,
+//! without reading the backlog or waking the consumer. No chunk is taken before it is needed.
 
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
@@ -13,9 +13,10 @@ use crate::ring::producer::Producer;
 use crate::sys::prefetch;
 use crate::sys::prefetch::LINE_BYTES;
 
-/// Calls that leave less room than this prefetch for the switch.
+/// A log call that leaves less room than this in its chunk prefetches what `switch_chunk` needs.
 pub(super) const NEAR_END_BYTES: usize = 1024;
-/// How far ahead of the cursor other calls prefetch, which hides the TLB miss of the next page.
+/// How far ahead of the cursor a log call prefetches, unless the chunk is nearly full. This hides
+/// the TLB miss of the next page.
 const AHEAD_BYTES: usize = 512;
 /// About the size of [`Producer::switch_chunk`]'s machine code, in cache lines.
 const CODE_LINES: usize = 12;
@@ -41,7 +42,8 @@ impl Producer {
         true
     }
 
-    /// Prefetches for the next calls.
+    /// Prefetches the memory that the next log calls will write and, near the end of a chunk, the
+    /// code and data of `switch_chunk`.
     #[inline(always)]
     pub(super) fn prefetch(&self) {
         let (next, remaining) = (self.cursor.as_ptr(), self.cursor.remaining());

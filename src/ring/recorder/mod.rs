@@ -1,11 +1,13 @@
 //! The flight recorder: per-thread buffers that overwrite themselves, at the end of the arena.
 //!
-//! A buffer is a circle of blocks with ring frames. Its thread writes with an ordinary
-//! producer, and raises the buffer's *floor* before it reuses a block. A reader copies frames
-//! and then checks the floor, as with a seqlock, so it never keeps a torn record.
+//! A buffer is a circular sequence of blocks that contain ring frames. Its thread writes with an
+//! ordinary producer. Before it reuses a block, it raises the buffer's *floor*, the position of the
+//! oldest valid record. A reader copies frames and then checks the floor, as with a seqlock, so it
+//! never keeps a torn record.
 //!
-//! On an error, the thread hands its buffer over and takes another one. Like a ring, a buffer has
-//! a committed position for each destination, so each record is shipped once (I3).
+//! When a thread logs an error, it hands its buffer to the batcher for delivery (a *dump*) and
+//! takes another one. Like a ring, a buffer has a committed position for each destination, so each
+//! record is delivered once (I3).
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence};
 
@@ -22,30 +24,34 @@ use crate::ring::raw::{Cursor, Memory, Words};
 use crate::ring::slice::{Limits, Slice};
 
 const BLOCK: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
-/// The buffers take about half as much as the rings, within these numbers of threads.
+/// The minimum number of buffers. Between this and `BUFFERS_MAX`, the number is chosen so that the
+/// buffers take about half as much memory as the rings.
 const BUFFERS_MIN: usize = 8;
 const BUFFERS_MAX: usize = 1024;
-/// The most buffers that errors hand over between two calls of [`Recorder::allow_dumps`].
+/// The maximum number of buffers that are delivered because of ERROR records between two calls of
+/// [`Recorder::allow_dumps`].
 const ERROR_DUMPS_MAX: u32 = 10;
 const _: () = assert!(COMMITTED_AT + DESTINATIONS_MAX * 8 <= layout::RING_STATE_AT);
 
-/// The place of the buffers in an arena, and the state that only its process needs.
+/// The location of the flight recorder's buffers in an arena, and the recorder state that need not
+/// survive a crash.
 #[derive(Default)]
 pub(super) struct Buffers {
     at: usize,
-    /// 0 without a recorder.
+    /// The number of buffers, or 0 if the flight recorder is off.
     count: usize,
     blocks: usize,
     dumps_left: AtomicU32,
     /// Set once the process is ending normally.
     has_ended: AtomicBool,
-    /// Rises with each request to ship all buffers.
+    /// The number of requests so far to deliver all buffers.
     requests: AtomicU64,
     skipped: AtomicU64,
 }
 
 impl Buffers {
-    /// Buffers of `bytes` each, or none if that is 0, after the parts that `description` covers.
+    /// Lays out buffers of `bytes` each after the parts of the arena that `description` covers.
+    /// There are no buffers if `bytes` is 0.
     pub(super) fn new(description: &layout::Description, bytes: usize) -> Self {
         let (at, blocks) = (description.arena_bytes(), bytes / layout::CHUNK_BYTES);
         let count = (description.chunk_count as usize / 2).checked_div(blocks);
@@ -72,7 +78,7 @@ impl Buffers {
         memory.word(BLOCKS_AT).store_release(self.blocks as u64);
     }
 
-    /// The end of the arena.
+    /// Returns the offset after the last buffer, which is the size of the arena.
     pub(super) fn end(&self) -> usize {
         self.buffer_at(self.count)
     }
@@ -82,14 +88,15 @@ impl Buffers {
     }
 }
 
-/// The flight recorder of an arena. Without one, it has no buffers and does nothing.
+/// A handle to an arena's flight recorder. If the recorder is off, it has no buffers and does
+/// nothing.
 #[derive(Clone, Copy)]
 pub(crate) struct Recorder<'a> {
     pub(super) arena: &'a Arena,
     pub(super) buffers: &'a Buffers,
 }
 
-/// One thread's buffer.
+/// One thread's buffer in the flight recorder.
 #[derive(Clone, Copy)]
 pub(super) struct Buffer<'a> {
     memory: &'a Memory,
@@ -112,7 +119,7 @@ impl<'a> Recorder<'a> {
         Buffer { memory: self.arena.memory(), at, blocks }
     }
 
-    /// The number of buffers that have memory.
+    /// Returns the number of buffers whose memory is allocated.
     fn used(self) -> usize {
         self.word(USED_AT).load_acquire().min(self.buffers.count as u64) as usize
     }
@@ -139,20 +146,21 @@ impl<'a> Recorder<'a> {
         None
     }
 
-    /// Returns whether the rate limit admits one more dump for an error.
+    /// Counts one buffer delivery caused by an ERROR record. Returns `false` if the rate limit is
+    /// reached.
     pub(super) fn take_dump(self) -> bool {
         let take = |left: u32| left.checked_sub(1);
         // Relaxed: a counter.
         self.buffers.dumps_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
 
-    /// Starts the next period of the rate limit.
+    /// Resets the rate limit on buffer deliveries that ERROR records cause.
     pub(crate) fn allow_dumps(self) {
         // Relaxed: a counter.
         self.buffers.dumps_left.store(ERROR_DUMPS_MAX, Ordering::Relaxed);
     }
 
-    /// Asks the batchers to ship all buffers.
+    /// Asks the batchers to deliver the records in all flight recorder buffers.
     pub(crate) fn request_dump(self) {
         // Relaxed: the batchers poll it.
         self.buffers.requests.fetch_add(1, Ordering::Relaxed);
@@ -182,7 +190,8 @@ impl<'a> Recorder<'a> {
         }
     }
 
-    /// Takes over from the recorder of a replaced arena. Positions continue from `start`.
+    /// Takes over from `old`, the recorder of a replaced arena. Buffer positions continue from
+    /// `start`.
     pub(super) fn succeed(self, old: Recorder<'_>, start: u64) {
         self.word(START_AT).store_release(start);
         // Relaxed: the arena is not shared yet.
@@ -195,7 +204,8 @@ impl<'a> Recorder<'a> {
         old.mark_ended();
     }
 
-    /// From now on, the end of this process counts as a crash.
+    /// Stores this process's ID in the arena, so that recovery reports a crash unless `mark_ended`
+    /// is called.
     pub(crate) fn mark_running(self) {
         if self.buffers.count > 0 {
             // SeqCst: either the load sees the flag, or `mark_ended` overwrites this store.
@@ -206,12 +216,13 @@ impl<'a> Recorder<'a> {
         }
     }
 
-    /// Notes a time at which the process was running.
+    /// Stores a time at which the process was still running, for the report of a later crash.
     pub(crate) fn store_heartbeat(self, ticks: u64) {
         self.word(ALIVE_AT).store_release(ticks);
     }
 
-    /// The process is closing the client or exiting normally.
+    /// Notes that the process is closing the client or exiting normally, so that recovery does not
+    /// report a crash.
     pub(crate) fn mark_ended(self) {
         // SeqCst, both: see `mark_running`.
         self.buffers.has_ended.store(true, Ordering::SeqCst);
@@ -261,12 +272,13 @@ impl<'a> Buffer<'a> {
         self.state().load_acquire() == HANDED_OVER
     }
 
-    /// Whether its thread has written anything.
+    /// Returns whether the buffer's current thread has written any record to it.
     pub(super) fn has_records(self) -> bool {
         self.tail() > self.floor()
     }
 
-    /// The words that a [`Producer`](crate::ring::Producer) uses like those of a ring.
+    /// Returns the buffer's entry, whose words a [`Producer`](crate::ring::Producer) uses like
+    /// those of a ring's entry.
     pub(super) fn entry(self) -> Words {
         self.memory.words(self.at, layout::RING_BYTES)
     }
@@ -275,7 +287,8 @@ impl<'a> Buffer<'a> {
         self.at + layout::RING_BYTES + (position % (self.blocks * BLOCK)) as usize
     }
 
-    /// Gives up the oldest block, and returns it for the frames from `position` on.
+    /// Invalidates the records in the oldest block, and returns a cursor over that block for the
+    /// records from `position` on.
     pub(super) fn enter_block(self, position: u64) -> Cursor {
         let floor = position.saturating_sub((self.blocks - 1) * BLOCK);
         self.word(FLOOR_AT).store_release(floor.max(self.floor()));
@@ -284,13 +297,14 @@ impl<'a> Buffer<'a> {
         self.memory.cursor(self.offset_of(position - position % BLOCK), BLOCK as usize)
     }
 
-    /// Ends its thread's use. With `is_dumped`, it stays taken until its records are committed.
+    /// Ends the thread's use of this buffer. If `is_dumped`, the buffer is not reused until its
+    /// records are committed to the spool.
     pub(super) fn leave(self, is_dumped: bool) {
         self.state().store_release(if is_dumped { HANDED_OVER } else { FREE });
     }
 
-    /// Replaces `frames` with the bytes from `position` to `end` or to the end of the block.
-    /// Returns false if they were overwritten meanwhile.
+    /// Replaces the content of `frames` with the bytes from `position` to `end` or to the end of
+    /// the block. Returns false if the buffer's thread may have overwritten them during the copy.
     fn copy(self, position: u64, end: u64, frames: &mut Vec<u8>) -> bool {
         frames.clear();
         let bytes = (end - position).min(BLOCK - position % BLOCK);
@@ -301,31 +315,31 @@ impl<'a> Buffer<'a> {
     }
 }
 
-/// What one destination has read of one buffer.
+/// How far one destination has read one flight recorder buffer.
 #[derive(Clone, Copy, Default)]
 struct Read {
     position: u64,
-    /// The value of `position` that the last sealed slice recorded.
+    /// The value of `position` at the last `Dumps::seal`, which adds it to a slice.
     sealed: u64,
-    /// Records below this position are to be shipped.
+    /// Records below this position are to be delivered.
     end: u64,
-    /// `end` at the last flush.
+    /// The value of `end` when the last flush started.
     mark: u64,
-    /// Why the records are shipped, such as "crash". Each record gets it as an attribute.
+    /// Why the records are delivered, such as "crash". Each record gets this as an attribute.
     cause: &'static str,
 }
 
-/// Reads, for one destination, the buffers that are to be shipped.
+/// Reads, for one destination, the flight recorder buffers whose records are to be delivered.
 #[derive(Clone, Default)]
 pub(super) struct Dumps {
     reads: Vec<Read>,
-    /// The requests that `reads` covers.
+    /// The value of `Buffers::requests` when it was last checked. A change means a new request.
     requests: u64,
 }
 
 impl Dumps {
-    /// Resumes reading an orphan's buffers after the positions `committed` in its spool. If its
-    /// process crashed, all buffers are shipped.
+    /// Resumes reading a dead process's buffers after the positions `committed` in its spool. If
+    /// the process crashed, all buffers are delivered.
     pub(super) fn adopt(
         recorder: Recorder<'_>,
         destination: usize,
@@ -341,7 +355,8 @@ impl Dumps {
         dumps
     }
 
-    /// Finds the buffers that were handed over, and with `cause_for_all` the others too.
+    /// Schedules for delivery the buffers that threads have handed over after an error. If
+    /// `cause_for_all` is set, all other buffers are scheduled too, with that cause.
     fn find(&mut self, recorder: Recorder<'_>, cause_for_all: Option<&'static str>) {
         self.reads.resize(recorder.used(), Read::default());
         for (index, read) in self.reads.iter_mut().enumerate() {
@@ -359,7 +374,8 @@ impl Dumps {
         self.find(recorder, is_requested.then_some("dump"));
     }
 
-    /// Appends the records that are due until `slice` is full. Returns whether more are waiting.
+    /// Appends the records that are scheduled for delivery until `slice` is full. Returns whether
+    /// more are waiting.
     pub(super) fn drain(
         &mut self,
         recorder: Recorder<'_>,
@@ -377,7 +393,8 @@ impl Dumps {
                 if slice.bytes() >= limits.bytes || slice.records() >= limits.records {
                     return true;
                 }
-                // A corrupt floor must not make it go round the buffer again.
+                // The start is bounded, so that a corrupt floor cannot cause a block to be read
+                // twice.
                 let oldest = read.end.saturating_sub(buffer.blocks * BLOCK).next_multiple_of(BLOCK);
                 read.position = read.position.max(buffer.floor()).max(oldest).min(read.end);
                 if !is_wanted || recorder.arena.is_lost() {
@@ -404,7 +421,7 @@ impl Dumps {
         }
     }
 
-    /// Remembers what is due now, for a flush.
+    /// Remembers which records are scheduled for delivery now, so that a flush can wait for them.
     pub(super) fn mark(&mut self, recorder: Recorder<'_>) {
         self.find_requested(recorder);
         self.reads.iter_mut().for_each(|read| read.mark = read.end);

@@ -31,14 +31,15 @@ pub(crate) mod scope;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
-/// The number of clients in which a thread may hold a ring. Beyond it, the oldest ring is closed.
+/// The maximum number of clients in which a thread may hold a ring. Beyond that, the thread's
+/// oldest ring is closed.
 const CLIENTS_PER_THREAD_MAX: usize = 64;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    /// The thread's ring for each registry ID. It has no destructor, and [`close_thread_rings`]
-    /// empties it.
+    /// The thread's ring for each registry ID. The table has no destructor; [`close_thread_rings`]
+    /// empties it when the thread exits.
     static THREAD_RINGS: ManuallyDrop<RefCell<Vec<(u64, ThreadRing)>>> =
         const { ManuallyDrop::new(RefCell::new(Vec::new())) };
 }
@@ -55,10 +56,11 @@ fn close_thread_rings() {
 /// The client data that [`with_bound`] needs, cached in the thread's producer.
 pub(super) struct FastPathCache {
     client: u64,
-    /// A bit per stream. The first call for each takes the slow path, which validates its handle.
+    /// One bit for each stream that may use the fast path. The first call for a stream takes the
+    /// slow path, which validates its handle.
     streams: u64,
-    /// Equal to `streams`, but 0 while the thread has a scope. The fast path, which writes no
-    /// context, tests this one, and so needs no check for a scope.
+    /// Equal to `streams`, but 0 while the thread has a context scope. The fast path that writes no
+    /// context tests this field, and so needs no separate check for a scope.
     direct_streams: u64,
     clock: Clock,
 }
@@ -72,7 +74,7 @@ fn set_in_scope(thread_rings: &mut [(u64, ThreadRing)], is_in_scope: bool) {
     }
 }
 
-/// Logs a record without context through [`with_bound`]. Its `ticks` are ignored.
+/// Logs a record without context through [`with_bound`]. The current time replaces `record.ticks`.
 #[inline(always)]
 pub(crate) fn push_record<B: Body>(client: u64, record: Record<'_, B>) -> Option<bool> {
     with_bound::<false>(
@@ -83,7 +85,7 @@ pub(crate) fn push_record<B: Body>(client: u64, record: Record<'_, B>) -> Option
     )
 }
 
-/// Logs the values of a registered descriptor through [`with_bound`].
+/// Logs the argument values of the registered call site `id` through [`with_bound`].
 #[inline(always)]
 pub(crate) fn push_site(
     client: u64,
@@ -122,11 +124,12 @@ pub(crate) fn push_site_in_context(
     )
 }
 
-/// The fast path of a log call: calls `push` with the ring that this thread has bound to `client`,
-/// and the current ticks. It declines while the thread has a scope, unless `push` writes the
-/// context.
+/// The fast path of a log call: calls `push` with this thread's producer for `client` and the
+/// current ticks. While the thread has a context scope, `push` is called only if `WRITES_CONTEXT`
+/// is set.
 ///
-/// Returns `None` if nothing was published, and `false` if the client was closed meanwhile.
+/// Returns `None` if nothing was published, and `Some(false)` if the client was closed during the
+/// call.
 #[inline(always)]
 pub(crate) fn with_bound<const WRITES_CONTEXT: bool>(
     client: u64,
@@ -204,8 +207,8 @@ struct SharedRingUser {
 }
 
 impl SharedRingUser {
-    /// Creates the state. Call this before trying to claim a ring, so that one freed meanwhile is
-    /// noticed.
+    /// Creates the state of a thread that has no private ring. Call this before trying to claim a
+    /// ring, so that a ring that is freed meanwhile is noticed.
     fn of(arena: &Arena) -> Self {
         Self { position: 0, freed: arena.rings_freed() }
     }
@@ -216,8 +219,8 @@ impl SharedRingUser {
 /// Each private ring holds a chunk even while idle, so their number is limited
 /// (`Arena::kept_rings_max`). Further threads log here until a ring is freed.
 ///
-/// Invariant: a thread's records stay in order. It moves to a private ring only once its records
-/// here are committed, so a thread that logs continuously stays.
+/// Invariant: a thread's records stay in order. A thread moves to a private ring only once its
+/// records in the shared ring are committed, so a thread that logs continuously does not move.
 #[derive(Default)]
 struct SharedRing(Mutex<Option<Producer>>);
 
@@ -232,7 +235,8 @@ pub(crate) struct Registry {
     /// Called before a thread gets a ring, because the background threads start lazily.
     starter: Option<Starter>,
     shared_ring: SharedRing,
-    /// Created by the first call that has a limit, with the clock for its summaries.
+    /// The limiter for `site.rate_max`, with the clock for its summary records. The first
+    /// rate-limited call creates it.
     rate_limiter: SetOnce<(RateLimiter, Clock)>,
 }
 
@@ -265,9 +269,9 @@ impl Registry {
         self.arena.close();
     }
 
-    /// Counts a call of the site with the hash `site`, and returns whether it is among the first
-    /// `rate_max` of this window. After closing it returns true, so that the call is refused
-    /// instead of suppressed.
+    /// Counts a call of the call site with the hash `site`, and returns whether it is among the
+    /// first `rate_max` of the current one-second window. Once the client is closed this returns
+    /// true, so that the call is refused instead of suppressed.
     #[inline(always)]
     pub(crate) fn is_within_rate<'a>(
         &self,
@@ -293,15 +297,17 @@ impl Registry {
         self.rate_limiter.get().map_or(0, |(limiter, _)| limiter.suppressed())
     }
 
-    /// Once a second, starts the next window of the rate limit and logs what the last suppressed.
+    /// Once a second, starts the next window of the rate limit and logs how many calls were
+    /// suppressed in the previous window.
     pub(crate) fn maintain_rate_limit(&self) {
         if self.rate_limiter.get().is_some_and(|(limiter, clock)| limiter.is_due(clock.moment())) {
             self.summarize_suppressed(false);
         }
     }
 
-    /// Ends the window now. A summary without room in the rings is retried, or counted as refused
-    /// if it `is_last`.
+    /// Ends the current window of the rate limit, and logs a summary for each call site with
+    /// suppressed calls. A summary that does not fit the rings is retried later, or counted as
+    /// refused if `is_last` is set.
     pub(crate) fn summarize_suppressed(&self, is_last: bool) {
         let Some((limiter, clock)) = self.rate_limiter.get() else { return };
         if self.arena().is_closed() {
@@ -317,7 +323,8 @@ impl Registry {
         });
     }
 
-    /// Lets [`with_bound`] find the calling thread's ring, if it has one of its own.
+    /// Enables the fast path, [`with_bound`], for this client and stream on the calling thread.
+    /// Does nothing unless the thread has a private ring.
     pub(crate) fn bind(&self, client: u64, stream: StreamId, clock: Clock) {
         let (id, client) = (stream.key(self.id), stream.key(client));
         THREAD_RINGS.with(|thread_rings| {
@@ -350,9 +357,9 @@ impl Registry {
         });
     }
 
-    /// Runs `use_producer` with the calling thread's producer, and counts a refusal.
+    /// Runs `use_producer` with the calling thread's producer. If it fails, the refusal is counted.
     ///
-    /// It blocks only on the shared ring's lock, while another thread writes a record. A call
+    /// This blocks only on the shared ring's lock, while another thread writes a record. A call
     /// nested in another log call, as from a signal handler or a formatter, is refused as
     /// reentrant.
     #[inline]
@@ -432,14 +439,15 @@ impl Registry {
         ))
     }
 
-    /// Returns the index of the new entry.
+    /// Adds a ring to the thread's table and returns its index. Closed rings are removed, and so is
+    /// the oldest ring if the table is full.
     fn add_thread_ring(
         thread_rings: &mut Vec<(u64, ThreadRing)>,
         thread_ring: (u64, ThreadRing),
     ) -> usize {
         thread_end::call_at_end(close_thread_rings);
-        // Only such producers keep a closed client's arena mapped. It must stay mapped while the
-        // application holds a pointer into it.
+        // Dropping the producers of closed clients lets their arenas be unmapped. An arena must
+        // stay mapped while the application holds a pointer into it.
         thread_rings
             .retain(|(_, thread_ring)| !thread_ring.is_closed() || thread_ring.has_open_claim());
         if thread_rings.len() >= CLIENTS_PER_THREAD_MAX {
@@ -448,7 +456,7 @@ impl Registry {
                 thread_rings.iter().position(|(_, thread_ring)| !thread_ring.has_open_claim());
             thread_rings.remove(oldest.unwrap_or(0));
         }
-        // The fast path tries the first entry first, so rings go before buffers.
+        // The fast path tries the first entry first, so rings go before flight recorder buffers.
         let is_buffer = |(id, _): &(u64, ThreadRing)| id.cast_signed() < 0;
         let index = thread_rings.iter().position(is_buffer).filter(|_| !is_buffer(&thread_ring));
         let index = index.unwrap_or(thread_rings.len());
@@ -476,9 +484,9 @@ impl Registry {
 
     /// Returns the result of a call that has published its record.
     ///
-    /// Closing sets the flag and later drains the rings one last time. A record published after
-    /// that drain must not count as accepted, so a call that sees the flag is refused. Its record
-    /// may still be delivered.
+    /// Closing sets the arena's closed flag and later drains the rings one last time. A record
+    /// published after that drain must not count as accepted, so a call that sees the flag is
+    /// refused. Its record may still be delivered.
     #[inline(always)]
     fn end_call(&self, producer: &mut Producer) -> Result<(), Refusal> {
         if self.arena.is_closed() { producer.end_late() } else { Ok(()) }

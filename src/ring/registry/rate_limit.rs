@@ -12,11 +12,14 @@ use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Record, SUPPRESSED_NAME, Severity, Structured};
 use crate::sys::intern::Interner;
 
-/// The most sites that are limited within two windows. Further ones are not.
+/// The size of the table of call sites. A site holds a bucket until a whole window passes without a
+/// call. Sites that find no free bucket are not limited.
 const BUCKETS: usize = 8192;
-/// A site is named only when it exceeds the limit, so that one-off templates use no name.
+/// The `Bucket::name` of a call site that has not exceeded the limit. Names are stored only after
+/// that, so that one-off templates do not fill the name table.
 const UNNAMED: u32 = 0;
-/// Marks calls that have neither a location nor a template.
+/// The `Bucket::name` for calls that have neither a location nor a template. They are never
+/// suppressed.
 const UNLIMITED: u32 = u32::MAX;
 const WINDOW_NANOS: u64 = 1_000_000_000;
 const PROBES_MAX: usize = 32;
@@ -28,20 +31,22 @@ static NAMES: Interner<16_384> = Interner::new();
 
 #[derive(Default)]
 struct Bucket {
-    /// 0 while the bucket is free. It is freed after a window without calls.
+    /// The call site's hash, or 0 while the bucket is free. A bucket is freed after a window
+    /// without calls.
     key: AtomicU64,
-    /// The calls in the current window that were admitted, or a few more.
+    /// The number of calls admitted in the current window. Concurrent calls can raise it slightly
+    /// above the limit.
     calls: AtomicU64,
-    /// Suppressed calls that are not yet in a summary.
+    /// The number of suppressed calls that no summary record has reported yet.
     unreported: AtomicU64,
     /// [`UNNAMED`], [`UNLIMITED`], or the index in [`NAMES`] plus 1.
     name: AtomicU32,
 }
 
-/// The call counts of one process and client.
+/// Counts the calls of each call site to enforce `site.rate_max`, for one client in one process.
 pub(crate) struct RateLimiter {
     buckets: Box<[Bucket]>,
-    /// The suppressed calls that are in summaries.
+    /// The number of suppressed calls that summary records have reported.
     reported: AtomicU64,
     /// The [`Moment`] at which the current window ends.
     window_end: AtomicU64,
@@ -95,7 +100,8 @@ impl RateLimiter {
         name == UNLIMITED
     }
 
-    /// Returns the bucket of `key`, which takes a free one if it has none.
+    /// Returns the bucket of `key`, claiming a free one if necessary. Returns `None` if all probed
+    /// buckets belong to other call sites.
     #[cold]
     fn find(&self, key: u64) -> Option<&Bucket> {
         let probes = (0..PROBES_MAX).map(|at| &self.buckets[((key >> 32) as usize + at) % BUCKETS]);
@@ -116,8 +122,8 @@ impl RateLimiter {
         self.reported.load(Ordering::Relaxed) + unreported.sum::<u64>()
     }
 
-    /// Starts a new window, and passes a summary for each site with suppressed calls to `log`. If
-    /// that returns `false`, the next summary includes them.
+    /// Starts a new window, and passes a summary record for each call site with suppressed calls to
+    /// `log`. If `log` returns `false`, those calls are carried over to the site's next summary.
     pub(super) fn end_window(
         &self,
         ticks: u64,
@@ -145,7 +151,7 @@ impl RateLimiter {
     }
 }
 
-/// Returns the value for [`Bucket::name`].
+/// Stores the call site's name in `NAMES`, and returns the value for [`Bucket::name`].
 #[cold]
 fn intern_name(label: &Label<'_>) -> u32 {
     if !label.is_site() {

@@ -1,7 +1,8 @@
-//! Threads and their buffers in the flight recorder.
+//! Assigns flight recorder buffers to threads.
 //!
-//! A thread's buffer is a second entry in its table, under the complement of the registry's ID. It
-//! is bound to the complement of the client's key, so recorded calls have the same fast path.
+//! A thread's buffer is a second entry in its table of rings, under the bitwise complement of the
+//! registry's ID. It is bound to the complement of the client's key, so calls that go to the flight
+//! recorder use the same fast path as other calls.
 
 use std::sync::atomic::{Ordering, compiler_fence};
 
@@ -11,8 +12,8 @@ use crate::ring::registry::{Call, Registry, SharedRingUser, THREAD_RINGS, Thread
 use crate::sys::{cancel, errno};
 
 impl Registry {
-    /// Runs `call` with the calling thread's buffer. Returns `false` if there is none, or if `call`
-    /// refuses its record.
+    /// Runs `call` with the producer of the calling thread's flight recorder buffer. Returns
+    /// `false` if the thread cannot get a buffer, or if `call` refuses its record.
     pub(crate) fn record(&self, call: Call<'_>) -> bool {
         let (id, arena) = (!self.id, self.arena());
         THREAD_RINGS.with(|thread_rings| {
@@ -43,20 +44,22 @@ impl Registry {
         })
     }
 
-    /// Ends the claim `room` as [`Producer::finish`] does, if it is in the calling thread's buffer.
+    /// Ends the claim at `room` as [`Producer::finish`] does. Returns `false` unless the claim is
+    /// in the calling thread's flight recorder buffer and was ended.
     pub(crate) fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
         self.with_buffer(&mut |producer| producer.finish(room, bytes).is_ok(), false)
     }
 
-    /// Hands the calling thread's buffer to the batcher for delivery. The thread's next call takes
-    /// another buffer.
+    /// Hands the calling thread's flight recorder buffer to the batcher for delivery. The thread
+    /// takes another buffer when it next needs one.
     #[cold]
     pub(crate) fn dump_thread(&self, cause: Severity) {
         self.with_buffer(&mut |producer| producer.dump_on_drop(cause), true);
     }
 
-    /// Returns the result of `call`, or `false` if the thread has no buffer. With `leaves`, the
-    /// thread gives its buffer up if that result is `true`.
+    /// Runs `call` on the thread's flight recorder buffer and returns its result, or `false` if the
+    /// thread has no buffer. If `leaves` is set and `call` returns `true`, the thread gives up the
+    /// buffer.
     fn with_buffer(&self, call: &mut dyn FnMut(&mut Producer) -> bool, leaves: bool) -> bool {
         THREAD_RINGS.with(|thread_rings| {
             let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return false };

@@ -11,26 +11,28 @@ use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::ring::registry::{THREAD_RINGS, close_thread_rings, set_in_scope};
 use crate::sys::{fork, local, thread, thread_end};
 
-/// The deepest nesting of scopes. A deeper one adds no fields.
+/// The maximum nesting depth of scopes. A scope beyond this depth adds no fields.
 const DEPTH_MAX: usize = 256;
-/// Each thread takes this many tokens at a time, so that no two threads use the same.
+/// Each thread reserves this many scope tokens at a time, so that tokens are unique across threads.
 const TOKEN_BLOCK: u64 = 1 << 20;
 
 static NEXT_TOKEN_BLOCK: AtomicU64 = AtomicU64::new(TOKEN_BLOCK);
 
 thread_local! {
-    /// Freed by [`clear`], after the destructors of other thread-locals, which may log.
+    /// The thread's scopes and identity. [`clear`] frees them after the destructors of other
+    /// thread-locals have run, because those may log.
     static CONTEXT: ManuallyDrop<RefCell<ThreadContext>> =
         const { ManuallyDrop::new(RefCell::new(ThreadContext::new())) };
 }
 
 struct ThreadContext {
-    /// Each scope also contains the fields of the outer ones. Entries from `depth` on are kept only
-    /// to reuse their memory.
+    /// The token and fields of each scope, outermost first. Each scope also contains the fields of
+    /// the outer ones. Entries from `depth` on are kept only to reuse their memory.
     scopes: Vec<(u64, ContextBuf)>,
     depth: usize,
     last_token: u64,
-    /// The attributes of the thread, and the process generation that read them, or 0.
+    /// The fork generation in which the thread's ID and name were read (0 if never), and those two
+    /// attributes.
     identity: (u64, ContextBuf),
 }
 
@@ -81,7 +83,8 @@ fn innermost(scopes: &[(u64, ContextBuf)], depth: usize) -> Fields<'_> {
     scopes.get(depth.wrapping_sub(1)).map(|(_, buffer)| buffer.fields()).unwrap_or_default()
 }
 
-/// Runs `change`, unless the thread is inside a log call or another change.
+/// Applies `change` to the thread's context. Returns `None` without calling it if the thread is
+/// inside a log call or another update.
 fn update<T>(change: impl FnOnce(&mut ThreadContext) -> Option<T>) -> Option<T> {
     CONTEXT.with(|context| {
         THREAD_RINGS.with(|thread_rings| {
@@ -91,21 +94,22 @@ fn update<T>(change: impl FnOnce(&mut ThreadContext) -> Option<T>) -> Option<T> 
             compiler_fence(Ordering::SeqCst);
             let outcome = change(&mut context);
             set_in_scope(&mut thread_rings, context.depth > 0);
-            // SeqCst: it must see all changes before the borrows end.
+            // SeqCst: a signal handler must see all changes before the borrows end.
             compiler_fence(Ordering::SeqCst);
             outcome
         })
     })
 }
 
-/// Adds `fields` to the thread's records, and returns a token for [`exit`], which is never 0.
+/// Opens a scope that adds `fields` to the thread's records. Returns a non-zero token for [`exit`].
 ///
 /// Returns `None` beyond [`DEPTH_MAX`], and inside a log call.
 pub(crate) fn enter(fields: Fields<'_>) -> Option<u64> {
     update(|context| context.push(fields))
 }
 
-/// Ends a scope of this thread, and those inside it. Returns `false` if it is not open.
+/// Ends this thread's scope with `token`, and all scopes nested in it. Returns `false` if that
+/// scope is not open.
 pub(crate) fn exit(token: u64) -> bool {
     update(|context| {
         let open = &context.scopes[..context.depth];
@@ -115,9 +119,10 @@ pub(crate) fn exit(token: u64) -> bool {
     .is_some()
 }
 
-/// Calls `then` with the context of a record whose logger has the fields `bound`.
+/// Calls `then` with a record's context: its logger's fields `bound`, the thread's scopes and, if
+/// `sends_thread` is set, the thread's ID and name.
 ///
-/// Returns `None` in a signal handler that has interrupted a change.
+/// Returns `None` in a signal handler that has interrupted an update of the thread's context.
 #[inline(always)]
 pub(crate) fn with_context<T>(
     bound: Fields<'_>,
@@ -154,7 +159,7 @@ pub(super) fn is_active() -> bool {
     CONTEXT.with(|context| context.try_borrow().ok().is_none_or(|context| context.depth > 0))
 }
 
-/// Frees the memory at the end of a thread.
+/// Frees the thread's context when the thread exits.
 pub(super) fn clear() {
     update(|context| Some(std::mem::replace(context, ThreadContext::new())));
 }
