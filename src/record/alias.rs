@@ -11,13 +11,14 @@ pub(crate) enum Role {
     Host,
     TraceId,
     SpanId,
-    /// Another string.
+    /// A string attribute without a special role.
     String,
     /// An integer, even if a binding passed its digits as a string.
     Integer,
 }
 
-/// An attribute that clients, bindings or tracing libraries add.
+/// A well-known attribute that clients, bindings or tracing libraries add, with its OpenTelemetry
+/// name, its ECS name and its aliases.
 #[derive(Debug)]
 pub(crate) struct Known {
     pub(crate) role: Role,
@@ -53,8 +54,9 @@ const fn known(
     Known { role, otel, ecs, aliases }
 }
 
-/// Resolves the aliases of a record. If several attributes compete for a field, the first
-/// unambiguous one wins and the others keep their names. Slow: cache the result per shape.
+/// Returns, for each of `fields`, the well-known attribute that it stands for, if any. If several
+/// compete for the same one, the first with an unambiguous name wins and the others keep their
+/// names. This is slow, so cache the result for each combination of names and types.
 pub(crate) fn meanings(fields: Fields<'_>, accepts_ambiguous: bool) -> Vec<Option<&'static Known>> {
     let (mut meanings, mut taken) = (vec![None; fields.count()], Vec::new());
     for accepts_ambiguous in [false, accepts_ambiguous] {

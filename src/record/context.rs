@@ -8,20 +8,22 @@ use crate::record::{Body, FLAG_CONTEXT, FLAG_KEY, HEAD_BYTES};
 
 /// The most encoded bytes of a logger's bound fields, and of a thread's scope.
 const BYTES_MAX: usize = 4096;
-/// The most fields of each, besides the marker for omitted ones.
+/// The maximum number of fields in a logger's bound fields or in a thread's scope, not counting the
+/// marker for omitted fields.
 const FIELDS_MAX: usize = 64;
 /// The largest context section: bound fields, scope and thread attributes.
 const SECTION_BYTES_MAX: usize = 3 * BYTES_MAX;
 /// The size of the section's length prefix.
 const LENGTH_BYTES: usize = size_of::<u16>();
 
-/// Replaces a value that does not fit.
+/// The text that replaces a context value that does not fit.
 const TRUNCATED: &[u8] = b"[truncated]";
-/// The field that marks omitted fields.
+/// The name of the field that is added when other fields were omitted.
 const OMITTED_NAME: &[u8] = b"_truncated";
-/// What is left for the other fields.
+/// The bytes available for context fields, after reserving space for the `_truncated` marker.
 const ROOM_BYTES: usize = BYTES_MAX - (FIELD_HEAD_BYTES + OMITTED_NAME.len() + TRUNCATED.len());
-/// The room that outer fields leave for inner ones, if those need it.
+/// The maximum number of bytes that the fields of an outer context must leave for those of an inner
+/// one.
 const RESERVED_BYTES: usize = 512;
 
 /// The encoded fields of a context section, in order of precedence.
@@ -41,7 +43,8 @@ impl Section<'_> {
         self.field_bytes() == 0
     }
 
-    /// An empty section is not written.
+    /// Returns the encoded size, including the length prefix. An empty section is not written, so
+    /// its size is 0.
     #[inline(always)]
     pub(crate) fn encoded_bytes(&self) -> usize {
         if self.is_empty() { 0 } else { LENGTH_BYTES + self.field_bytes() }
@@ -126,8 +129,9 @@ impl<B: Body> Body for InContext<'_, B> {
     }
 }
 
-/// Iterates over the context fields that become attributes of a record with the attributes `own`.
-/// Yields the position of each, and the field alone.
+/// Iterates over the context fields that become attributes of a record with the attributes `own`,
+/// skipping names that are already taken. Yields each field's index in `context`, and a `Fields`
+/// with only that field.
 pub(super) fn visible<'a>(
     own: Fields<'a>,
     context: Fields<'a>,
@@ -140,7 +144,7 @@ pub(super) fn visible<'a>(
     })
 }
 
-/// Returns a record's own attributes, followed by the visible fields of its context.
+/// Returns a record's own attributes, followed by the context fields whose names are not taken.
 #[inline(never)]
 pub(super) fn merge<'a>(
     own: Fields<'_>,

@@ -23,7 +23,7 @@ const SELECTOR_BYTES_MAX: usize = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directives {
     default: Option<Severity>,
-    /// No two have the same selector.
+    /// The `selector=level` rules. No two have the same selector.
     rules: Vec<(String, Threshold)>,
 }
 
@@ -71,7 +71,7 @@ impl Threshold {
         self.0
     }
 
-    /// The name, as directives spell it.
+    /// Returns the threshold's name as it is written in directives.
     pub fn name(self) -> &'static str {
         ["trace", "debug", "info", "warn", "error", "fatal", "off"][usize::from(self.0)]
     }
@@ -84,7 +84,7 @@ impl From<Severity> for Threshold {
 }
 
 impl<'a> Origin<'a> {
-    /// A record of which only the logger name is known.
+    /// Returns the origin of a record of which only the logger name is known.
     pub fn logger(name: &'a str) -> Self {
         Self { logger: name.as_bytes(), ..Self::default() }
     }
@@ -102,7 +102,7 @@ impl Directives {
         self.default = Some(level);
     }
 
-    /// The rules alone.
+    /// Returns a copy that has the same rules but no default level.
     pub(crate) fn without_default(&self) -> Self {
         Self { default: None, rules: self.rules.clone() }
     }
@@ -114,8 +114,8 @@ impl Directives {
 
     /// The threshold of the most specific rule that matches, or else the default, if there is one.
     ///
-    /// A file beats a wildcard, then come directory, logger and module. Within a kind the longer
-    /// selector wins. Does not allocate.
+    /// From most to least specific, selectors match a file, a wildcard, a directory, a logger or a
+    /// module. Among selectors of the same kind, the longer one wins. This does not allocate.
     pub fn threshold(&self, origin: Origin<'_>) -> Option<Threshold> {
         most_specific(&mut self.rules(), origin).or(self.default.map(Threshold::from))
     }
@@ -130,7 +130,8 @@ impl Directives {
         self.rules().map(|(_, threshold)| threshold).chain(self.default.map(Threshold::from)).max()
     }
 
-    /// These directives with `overrides` applied: its default and rules replace their counterparts.
+    /// Returns a copy of these directives in which the default level and the rules of `overrides`
+    /// replace their counterparts.
     #[must_use]
     pub fn overridden_by(&self, overrides: &Self) -> Self {
         let mut merged = self.clone();
@@ -264,7 +265,8 @@ fn classify(selector: &[u8], origin: Origin<'_>) -> Option<Match> {
     }
 }
 
-/// What follows `prefix` wherever it starts at a component of `path`.
+/// For each component of `path` at which `prefix` matches, yields the rest of the path after
+/// `prefix`.
 fn remainders<'a>(path: &'a [u8], prefix: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
     let starts = (0..path.len()).filter(|at| *at == 0 || path[at - 1] == b'/');
     starts.filter_map(|at| path[at..].strip_prefix(prefix))

@@ -1,4 +1,4 @@
-//! A typed record as the encoders of documents receive it.
+//! The input of the encoders that write a record as a document: a record with typed attributes.
 
 use crate::record::Severity;
 use crate::record::value::Fields;
@@ -8,10 +8,11 @@ use crate::record::value::Fields;
 pub(crate) struct Entry<'a> {
     /// The event time, in nanoseconds since 1970.
     pub(crate) nanos: u64,
-    /// The name of the severity. Other producers may omit it or use their own.
+    /// The name of the severity. Records that logdrive did not produce may have none, or use other
+    /// names.
     pub(crate) severity: Option<&'a [u8]>,
     pub(crate) text: &'a [u8],
-    /// The record's attributes. Scope and trace context are among them: see `alias`.
+    /// The record's attributes, including the logger name and the trace context (see `alias`).
     pub(crate) fields: Fields<'a>,
     /// The attributes of the process or source.
     pub(crate) resource: Fields<'a>,

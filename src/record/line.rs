@@ -8,8 +8,8 @@ use std::fmt::Write as _;
 use crate::primitives::clock::UtcMillis;
 use crate::primitives::names::is_reserved;
 
-/// Appends the record to `out`, without a line ending. Records of other producers may have no
-/// severity, and attributes without a value.
+/// Appends a record to `out` as one line, without a line ending. Records that logdrive did not
+/// produce may have no severity, and attributes without a value.
 ///
 /// Control characters and invalid UTF-8 are escaped. Ambiguous names and values are quoted.
 pub(crate) fn append<'a>(

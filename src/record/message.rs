@@ -1,7 +1,8 @@
 //! Messages as constant text and conversions of arguments.
 //!
-//! Each dialect has one parser, which drives a [`Writer`]. The writer either formats at once, for a
-//! call without a registered descriptor, or records a [`Message`] that is parsed only this once.
+//! Each format syntax (`Dialect`) has one parser, which drives a [`Writer`]. For a call without a
+//! registered descriptor, the writer formats immediately. Otherwise it builds a [`Message`], so
+//! that the format is parsed only once.
 
 use std::fmt;
 
@@ -12,7 +13,8 @@ use crate::record::site::Kind;
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 
-/// How a placeholder turns its argument into text. Whether it fails depends only on the type.
+/// How a placeholder turns its argument into text. Whether a conversion fails depends only on the
+/// argument's type, not on its value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Conversion {
     /// Rust's `{}`.
@@ -43,7 +45,7 @@ impl Conversion {
         }
     }
 
-    /// Returns how a plan writes the common values of this type.
+    /// Returns the fast conversion that a plan uses for common values of type `kind`.
     pub(super) fn shortcut(&self, kind: Kind) -> Shortcut {
         match (self, kind) {
             (Self::Display, _) => Shortcut::display(kind),
@@ -58,19 +60,20 @@ impl Conversion {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Placeholder {
-    /// Its position in the constant text.
+    /// The placeholder's byte offset in the message's constant text.
     offset: usize,
-    /// The position of its argument.
+    /// The index of the placeholder's argument.
     pub(super) at: usize,
     pub(super) conversion: Conversion,
 }
 
-/// Receives the parts of a format.
+/// Receives the constant text and the placeholders of a format from its parser.
 pub(crate) struct Writer<'a> {
     text: &'a mut Text,
     arguments: &'a [Argument<'a>],
     point: &'a [u8],
-    /// If present, arguments are only samples of their types, and are not written.
+    /// If set, placeholders are collected here instead of being formatted, and `arguments` are only
+    /// samples of their types.
     placeholders: Option<&'a mut Vec<Placeholder>>,
 }
 
@@ -93,7 +96,8 @@ impl<'a> Writer<'a> {
         self.text.push(bytes);
     }
 
-    /// Fails if the argument is missing or the conversion does not apply to it.
+    /// Writes the argument at index `at`. Fails if it is missing or `conversion` does not apply to
+    /// its type.
     pub(super) fn argument(&mut self, at: usize, conversion: Conversion) -> fmt::Result {
         let offset = self.written_bytes();
         conversion.write(self.text, *self.arguments.get(at).ok_or(fmt::Error)?, self.point)?;
@@ -119,7 +123,8 @@ pub(super) struct Message {
 }
 
 impl Message {
-    /// Records what `parse` writes for arguments of the types of `samples`.
+    /// Builds a message from the constants and placeholders that `parse` emits. `samples` has one
+    /// value of each argument's type.
     pub(super) fn record(
         samples: &[Argument<'_>],
         parse: impl FnOnce(&mut Writer<'_>) -> fmt::Result,

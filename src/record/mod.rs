@@ -61,7 +61,8 @@ const FLAG_CONTEXT: u8 = 64;
 const FLAGS: u8 =
     FLAG_KEY | FLAG_ATTRIBUTES | FLAG_STATEMENT | FLAG_WALL_TIME | FLAG_EVENT_TIME | FLAG_CONTEXT;
 
-/// The first attribute of a summary of `site.rate_max`: the number of suppressed records.
+/// The name of the first attribute of a `site.rate_max` summary record. Its value is the number of
+/// suppressed records.
 pub(crate) const SUPPRESSED_NAME: &str = "logdrive.suppressed";
 
 /// The severity of a record. Variants are ordered from least to most severe.
@@ -74,8 +75,8 @@ pub enum Severity {
     Debug = 1,
     /// Normal operation.
     Info = 2,
-    /// Something that may need attention. This severity and higher ones may use the arena's
-    /// reserve.
+    /// Something that may need attention. Records of this severity and above may use the buffer
+    /// space that `ring.reserve` sets aside.
     Warn = 3,
     /// Something failed.
     Error = 4,
@@ -106,12 +107,12 @@ impl Severity {
         }
     }
 
-    /// Its number in OpenTelemetry's data model.
+    /// Returns the severity's number in OpenTelemetry's data model.
     pub const fn otel_number(self) -> u8 {
         4 * self as u8 + 1
     }
 
-    /// The severity with this number.
+    /// Returns the severity with this discriminant, from 0 (`Trace`) to 5 (`Fatal`).
     pub fn from_number(number: u8) -> Option<Severity> {
         Severity::ALL.get(usize::from(number)).copied()
     }
@@ -156,7 +157,8 @@ pub trait Body: Copy {
     /// Passes the encoded bytes to `put`, in pieces.
     fn encode(&self, put: impl FnMut(&[u8]));
 
-    /// The flags that it adds to the record, and how many of its first bytes are attributes.
+    /// Returns the flags that this body adds to the record's header, and how many of the body's
+    /// leading bytes are attributes.
     #[doc(hidden)]
     #[inline(always)]
     fn layout(&self) -> (u8, usize) {
@@ -314,7 +316,8 @@ impl<B: Body> Record<'_, B> {
     }
 }
 
-/// The stream and the key of an encoded record that has a key, without parsing the rest.
+/// Returns the stream and key of an encoded record without parsing the rest, or `None` if the
+/// record has no key.
 #[inline]
 pub(crate) fn stream_and_key(encoded: &[u8]) -> Option<(StreamId, &[u8])> {
     let (head, rest) = encoded.split_first_chunk::<HEAD_BYTES>()?;
@@ -348,10 +351,10 @@ pub struct RecordView<'a> {
     pub severity: Severity,
     /// The stream, which determines the topic.
     pub stream: StreamId,
-    /// The raw timestamp. [`RecordView::time`] adds its unit.
+    /// The raw timestamp, in clock ticks or Unix nanoseconds. [`RecordView::time`] tells which.
     pub ticks: u64,
     is_wall_time: bool,
-    /// Optional key.
+    /// The partitioning key, if the record has one.
     pub key: Option<&'a [u8]>,
     attributes: &'a [u8],
     /// The message.
@@ -403,7 +406,8 @@ impl<'a> RecordView<'a> {
         }
     }
 
-    /// The parts of a record, whether its body is a statement, and its context.
+    /// Parses a record without formatting it. Also returns whether its body is a statement, and its
+    /// context fields.
     #[inline]
     fn split(bytes: &'a [u8]) -> Result<(Self, bool, Fields<'a>), ParseError> {
         let (head, mut rest) =

@@ -26,7 +26,7 @@ pub(crate) struct Conversion {
     has_zeros: bool,
     width: usize,
     precision: Option<usize>,
-    /// The size of an integer argument.
+    /// The size of an integer argument in bytes, according to the length modifier.
     bytes: usize,
     letter: u8,
 }

@@ -1,4 +1,5 @@
-//! A cache of what an encoder decides once per shape: the names and types of the attributes.
+//! A cache of an encoder's decisions for each *shape*, which is the sequence of a record's
+//! attribute names and types.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -6,12 +7,14 @@ use std::hash::{BuildHasherDefault, Hasher};
 use crate::record::json::last_word;
 use crate::record::value::Fields;
 
-/// Total size of the cached signatures; plans take a few times that. A full cache is emptied.
+/// The limit on the total size of the cache's keys, beyond which the cache is emptied. The cached
+/// plans take a few times as much memory.
 const SIGNATURE_BYTES_MAX: usize = 256 << 10;
 /// 2^64 divided by the golden ratio.
 const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// Plans by shape. Of two shapes with the same hash it keeps the later one.
+/// A cache of plans, keyed by attribute names and types. If two keys have the same hash, the later
+/// one replaces the earlier.
 #[derive(Debug, Default)]
 pub(crate) struct Shapes<Plan> {
     /// Signatures and plans, by the hash of the signature.
@@ -21,7 +24,8 @@ pub(crate) struct Shapes<Plan> {
 }
 
 impl<Plan: Default> Shapes<Plan> {
-    /// Returns the plan for these lists of attributes. `make` must depend only on their shapes.
+    /// Returns the plan for these lists of attributes, calling `make` if it is not cached. `make`
+    /// must depend only on the attributes' names and types.
     pub(crate) fn get(&mut self, lists: &[Fields<'_>], make: impl FnOnce() -> Plan) -> &mut Plan {
         if self.bytes > SIGNATURE_BYTES_MAX {
             self.plans.clear();
@@ -54,7 +58,8 @@ impl Hasher for Folder {
     }
 }
 
-/// Fills `signature` with words that identify the shapes, and returns their hash.
+/// Fills `signature` with words that encode the attributes' names and types, and returns their
+/// hash.
 #[inline]
 fn sign(lists: &[Fields<'_>], signature: &mut Vec<u64>) -> u64 {
     let mut hash = 0_u64;

@@ -20,7 +20,8 @@ use crate::record::value::Fields;
 
 /// The most arguments of a statement that includes its format.
 const ARGUMENTS_MAX: usize = 16;
-/// Longer precisions are not supported, since they would let a record expand without bound.
+/// The maximum number of digits in a precision such as `{:.2}`. More would let a record expand
+/// without bound.
 const PRECISION_DIGITS_MAX: usize = 2;
 const HEAD_BYTES: usize = 8;
 const WORD_BYTES: usize = 8;

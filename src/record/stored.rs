@@ -12,7 +12,8 @@ use crate::primitives::names::TYPED_NAME;
 use crate::record::json;
 use crate::record::value::{Fields, FieldsBuf, Value};
 
-/// Appends a section that starts with the header `marker`. All appended values are strings.
+/// Appends `fields` as string headers, preceded by a header named `marker` that has one type letter
+/// for each of them.
 pub(crate) fn encode(out: &mut FieldsBuf, marker: &str, fields: Fields<'_>) {
     out.push_string_with(marker.as_bytes(), |letters| {
         fields.for_each(|(_, value)| letters.push(&[letter(value)]));
@@ -35,7 +36,8 @@ fn letter(value: Value<'_>) -> u8 {
     }
 }
 
-/// Appends the attribute of one header. A value that does not match its letter is a string.
+/// Appends the attribute that one stored header encodes, with the type that `letter` names. If
+/// `text` is not valid for that type, the attribute becomes a string.
 #[inline]
 pub(crate) fn decode(out: &mut FieldsBuf, letter: u8, name: &[u8], text: &[u8]) {
     fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {

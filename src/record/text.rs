@@ -8,7 +8,7 @@ use crate::record::value::Value;
 
 /// The inline capacity.
 const SHORT_BYTES: usize = 1024;
-/// The most decimals of [`round_fixed`].
+/// The maximum precision that [`round_fixed`] supports.
 pub(super) const FIXED_PRECISION_MAX: usize = 9;
 
 /// A growable buffer that allocates only beyond [`SHORT_BYTES`] and survives a failed allocation.

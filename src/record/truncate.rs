@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Value};
 
-/// Added to a truncated record.
+/// The attribute that is added to a truncated record.
 const FLAG: (&[u8], Value<'_>) = (b"truncated", Value::String(b"true"));
-/// Replaces the bytes that were removed from a value.
+/// The text that replaces the bytes removed from a value.
 const MARKER: &[u8] = b"...[truncated]...";
-/// Trailing attributes are omitted rather than shortening values below this.
+/// Values are not shortened below this length. Attributes that still do not fit are omitted.
 const VALUE_BYTES_MIN: usize = 64;
 
 /// The message and attributes of a truncated record.
@@ -19,7 +19,8 @@ pub(crate) struct Truncated<'a> {
 
 /// Fits a message and its attributes into `budget` bytes, or returns `None` if that is too few.
 ///
-/// With `keeps_end`, a value also keeps its end, where a stack trace has the root cause.
+/// If `keeps_end` is set, a shortened value keeps its end as well as its start, because the end of
+/// a stack trace has the root cause.
 pub(crate) fn fit<'a>(
     body: &'a [u8],
     attributes: Fields<'_>,

@@ -12,13 +12,14 @@ use crate::record::site::label::Label;
 use crate::record::site::{self, Call};
 use crate::sys::mutex::Mutex;
 
-/// The most sites without a descriptor. Further ones count as unidentified.
+/// The maximum number of call sites without a descriptor that are counted individually. Records of
+/// further sites count as unidentified.
 const LABELLED_SITES_MAX: usize = 4096;
 /// The most bytes that are kept of a name, path or template.
 const TEXT_BYTES_MAX: usize = 200;
 /// This many records without a descriptor are identified in each slice before sampling starts.
 const EXACT_RECORDS: u32 = 64;
-/// The mean distance between samples.
+/// The mean number of records from one sample to the next.
 const SAMPLE_DISTANCE: u32 = 16;
 
 /// The volume of one call site. For unidentified records, all strings are empty.
@@ -30,7 +31,7 @@ pub(crate) struct SiteCount {
     pub(crate) line: u32,
     pub(crate) template: String,
     pub(crate) records: u64,
-    /// Encoded for the output, before compression.
+    /// The size of the records as encoded for the output, before compression.
     pub(crate) bytes: u64,
 }
 
@@ -68,7 +69,7 @@ impl Volume {
     }
 }
 
-/// The cumulative counts of one pipeline.
+/// The cumulative record and byte counts of each call site in one pipeline.
 #[derive(Debug, Default)]
 pub(crate) struct SiteCounts(Mutex<Totals>);
 
@@ -76,7 +77,7 @@ pub(crate) struct SiteCounts(Mutex<Totals>);
 struct Totals {
     /// The volume of each registered call site, indexed by its descriptor.
     registered: Vec<Volume>,
-    /// The counts of labelled call sites, by the hash of the label.
+    /// The counts of call sites without a descriptor, keyed by `Label::site_hash`.
     labelled: HashMap<u64, SiteCount>,
     unidentified: Volume,
 }
@@ -110,16 +111,16 @@ impl SiteCounts {
     }
 }
 
-/// One encoder's counts for the current slice.
+/// One encoder's counts per call site for the slice of records that it is encoding.
 #[derive(Debug, Default)]
 pub(crate) struct SiteCounter {
     shared: Arc<SiteCounts>,
     /// The volume of each registered call site, indexed by its descriptor.
     registered: Vec<Volume>,
-    /// The indexes with records in this slice.
+    /// The indexes in `registered` that have records in the current slice.
     touched: Vec<u16>,
     unidentified: Volume,
-    /// The records with attributes but no descriptor in this slice.
+    /// The number of records in the current slice that have attributes but no descriptor.
     seen: u32,
     /// How many of the `seen` records came after the last sample. The next sample represents them.
     unsampled: u32,
@@ -132,7 +133,7 @@ impl SiteCounter {
         Self { shared, ..Self::default() }
     }
 
-    /// Counts a record with a descriptor, which has `bytes` in the output.
+    /// Counts a record of the descriptor at `index`. `bytes` is the record's size in the output.
     #[inline(always)]
     pub(crate) fn count_call(&mut self, index: u16, bytes: usize) {
         let volume = Volume { records: 1, bytes: bytes as u64 };
@@ -148,7 +149,8 @@ impl SiteCounter {
         self.touched.push(index);
     }
 
-    /// Counts any record, given in its ring encoding and as read.
+    /// Counts a record of any kind. `encoded` is its ring encoding, `record` its parsed form, and
+    /// `bytes` its size in the output.
     #[inline(always)]
     pub(crate) fn count(&mut self, encoded: &[u8], record: &RecordView<'_>, bytes: usize) {
         if let Some(index) = Call::index_of(encoded) {
@@ -168,7 +170,7 @@ impl SiteCounter {
         let records = u64::from(std::mem::take(&mut self.unsampled));
         let volume = Volume { records, bytes: records * bytes };
         if self.seen >= EXACT_RECORDS {
-            // Irregular, so that statements that alternate are sampled alike.
+            // The distance is random, so that call sites that alternate are sampled equally.
             let random = site::label::mix(record.ticks, self.seen.into()) as u32;
             self.next_sample = self.seen + 1 + random % (2 * SAMPLE_DISTANCE - 1);
         }

@@ -61,7 +61,8 @@ pub(super) fn write(
     written.ok()
 }
 
-/// `digits` is the shortest text that reads back as `magnitude`.
+/// Appends `magnitude` in the notation that `style` uses for `{}`. `digits` must be the shortest
+/// text that parses back to `magnitude`.
 fn write_shortest(
     text: &mut Text,
     magnitude: f64,

@@ -1,7 +1,7 @@
 //! Renders the format strings of {fmt} and `std::format`, for deferred formatting of C++ calls.
 //!
-//! C++17 cannot check a format at compile time, so an invalid one must not cost the record.
-//! bindings/c/tests/cpp/dialect.cpp compares the output with both libraries.
+//! C++17 cannot check a format at compile time, so a record with an invalid format must still be
+//! logged. bindings/c/tests/cpp/dialect.cpp compares the output with both libraries.
 
 mod float;
 mod spec;
@@ -15,10 +15,10 @@ use crate::record::message::{Conversion, Writer};
 use crate::record::statement::Argument;
 use crate::record::text::Text;
 
-/// Rendering stops here, above the largest record.
+/// Rendering stops once the message exceeds this size, which is above the largest record.
 const TEXT_BYTES_MAX: usize = 2 << 20;
 
-/// The library to imitate. They differ in when `{}` uses an exponent.
+/// The C++ library whose output is reproduced. The two differ in when `{}` uses an exponent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Style {
     /// {fmt}: `100000`.
@@ -27,7 +27,7 @@ pub(crate) enum Style {
     Standard,
 }
 
-/// Writes the message.
+/// Writes the message for a C++ `format` to `out`. An invalid format falls back to `write_invalid`.
 pub(super) fn write(out: &mut Writer<'_>, format: &[u8], style: Style) -> fmt::Result {
     if write_valid(out, format, style).is_some() {
         return Ok(());
@@ -85,8 +85,9 @@ fn write_valid(out: &mut Writer<'_>, mut format: &[u8], style: Style) -> Option<
     Some(())
 }
 
-/// With one `{}` per argument, other braces are text, as in `{"id": {}}`. Otherwise the arguments
-/// follow the unchanged format.
+/// Writes the message for an invalid format. If the format has one `{}` per argument, those are
+/// filled in and other braces are plain text, as in `{"id": {}}`. Otherwise the format is written
+/// unchanged, followed by the arguments.
 fn write_invalid(out: &mut Writer<'_>, format: &[u8], plain: Conversion) -> fmt::Result {
     let holes = (0..format.len()).filter(|at| format[*at..].starts_with(b"{}"));
     if holes.clone().count() == out.arguments().len() {
@@ -193,7 +194,7 @@ fn is_wide(character: char) -> bool {
         | 0x1f300..=0x1f64f | 0x1f900..=0x1f9ff | 0x20000..=0x2fffd | 0x30000..=0x3fffd)
 }
 
-/// The `?` presentation.
+/// Quotes and escapes `string`, as the `{:?}` presentation does.
 fn quoted(string: &[u8], quote: char) -> Vec<u8> {
     let mut quoted = String::from(quote);
     for chunk in string.utf8_chunks() {

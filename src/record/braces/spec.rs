@@ -9,7 +9,8 @@ use crate::record::text::Text;
 /// The largest width, and the largest precision of a number.
 pub(super) const WIDTH_MAX: usize = 9999;
 
-/// Selects arguments either in order or by index, never both ways.
+/// Resolves a format's replacement fields to arguments. A format may select arguments in order or
+/// by index, but not both ways.
 pub(super) struct Operands<'a> {
     arguments: &'a [Argument<'a>],
     next: usize,
@@ -52,7 +53,7 @@ impl<'a> Operands<'a> {
 /// A format specification.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spec {
-    /// One character, whose first byte gives its length.
+    /// The fill character in UTF-8. Its first byte determines its length.
     fill: Option<[u8; 8]>,
     align: Option<u8>,
     pub(super) sign: Option<u8>,
@@ -64,7 +65,8 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
-    /// Consumes the rest of a field, including its closing brace.
+    /// Parses the part of a replacement field after the argument index, including the closing
+    /// brace.
     pub(super) fn parse(input: &mut &[u8], operands: &mut Operands<'_>) -> Option<Self> {
         let mut spec = Self::default();
         if one_of(input, b":}")? == b'}' {

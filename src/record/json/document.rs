@@ -13,9 +13,9 @@ use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Severity, alias};
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
-/// Per shape, for both forms of the resource.
+/// The maximum combined size of the encoded resource and its JSON that one `Plan` caches.
 const CACHED_RESOURCE_BYTES_MAX: usize = 1024;
-/// The time field that data streams require.
+/// The time field that Elasticsearch data streams require.
 const TIMESTAMP: &str = "@timestamp";
 
 /// The options of an [`Encoder`].
@@ -30,7 +30,7 @@ pub(crate) struct Style {
     pub(crate) needs_timestamp: bool,
 }
 
-/// Encodes records, and caches what they have in common.
+/// Encodes records as JSON documents, and caches the parts that many records have in common.
 #[derive(Debug)]
 pub(crate) struct Encoder {
     style: Style,
@@ -40,7 +40,8 @@ pub(crate) struct Encoder {
     /// For each severity, the bytes between the time and the message.
     severities: [Vec<u8>; Severity::ALL.len()],
     version: Vec<u8>,
-    /// The members of a message that is passed through.
+    /// The members of the current message, if it is a JSON object that `passthrough` copies into
+    /// the document.
     members: FieldsBuf,
 }
 
@@ -70,8 +71,8 @@ impl Encoder {
         out.push(b'}');
     }
 
-    /// Appends a document that no attribute can make conflict with a mapping: all but the built-in
-    /// fields are JSON in one string.
+    /// Appends a document that cannot conflict with an index mapping: all attributes except the
+    /// built-in fields are written as JSON inside one string field.
     #[cfg_attr(not(any(test, feature = "http")), expect(dead_code))]
     pub(crate) fn write_flat(&mut self, out: &mut Vec<u8>, entry: &Entry<'_>) {
         let mut others = Vec::new();
@@ -85,8 +86,8 @@ impl Encoder {
         out.push(b'}');
     }
 
-    /// Compiles what [`Encoder::write`] writes for the records of an outline. Returns `None` if the
-    /// structure of their documents depends on their values.
+    /// Compiles a plan that writes the same documents as [`Encoder::write`] for the records that
+    /// `outline` describes. Returns `None` if the structure of the documents depends on the values.
     pub(crate) fn compile(
         &self,
         out: &mut Compiler,
@@ -157,7 +158,8 @@ impl Encoder {
         self.time.write(out, entry.nanos);
     }
 
-    /// Appends a message that is a JSON object, without its closing brace.
+    /// If the message is a non-empty JSON object, appends it without its closing brace and returns
+    /// `true`. Otherwise appends nothing.
     fn pass_through(&mut self, out: &mut Vec<u8>, entry: &Entry<'_>) -> bool {
         let text = entry.text.trim_ascii();
         if !self.members.push_json_members(text) || self.members.fields().is_empty() {
@@ -173,7 +175,8 @@ impl Encoder {
         true
     }
 
-    /// Attributes that are not built-in fields go to `others`, if it is given.
+    /// Appends the record's attributes and resource as JSON members. If `others` is given, those
+    /// that are not built-in fields are appended to it instead of `out`.
     fn write_attributes(
         &mut self,
         out: &mut Vec<u8>,
@@ -251,11 +254,11 @@ fn write_member(
     }
 }
 
-/// The text of a time, which is formatted once per second.
+/// Formats RFC 3339 timestamps, caching the part that changes only once per second.
 #[derive(Debug, Default)]
 pub(crate) struct TimeText {
     second: Option<u64>,
-    /// `"2026-12-23T10:00:00`.
+    /// The opening quote and the time up to its seconds, such as `"2026-12-23T10:00:00`.
     start: [u8; 20],
 }
 
@@ -279,7 +282,8 @@ impl TimeText {
     #[inline]
     fn write(&mut self, out: &mut Vec<u8>, nanos: u64) {
         out.extend_from_slice(&self.start(nanos));
-        // A leading 1 keeps the zeros, and becomes the decimal point.
+        // Adding 10^9 preserves the fraction's leading zeros. The extra 1 becomes the decimal
+        // point.
         let point = out.len();
         write_integer(out, (NANOS_PER_SECOND + nanos % NANOS_PER_SECOND) as u32);
         out[point] = b'.';
@@ -302,7 +306,7 @@ fn severity_fields(schema: Schema, severity: Option<&[u8]>) -> Vec<u8> {
     out
 }
 
-/// Returns whether a value keeps its JSON form in a field of type string.
+/// Returns whether `value` is written as its usual JSON even in a built-in field of type string.
 fn keeps_type(value: Value<'_>, schema: Schema) -> bool {
     matches!(value, Value::Null | Value::Bytes(_)) && schema != Schema::Plain
 }

@@ -22,7 +22,7 @@ impl Key {
     }
 }
 
-/// Returns the keys to write for a map, or `None` if they are its names.
+/// Returns the keys to write for a map's members, or `None` if their names need no change.
 pub(super) fn of_map(members: Fields<'_>) -> Option<Vec<Key>> {
     let mut seen = [b"".as_slice(); PAIRWISE_MAX];
     let is_plain = members.pairs().enumerate().all(|(index, (name, _))| {
@@ -41,7 +41,8 @@ pub(super) fn of_map(members: Fields<'_>) -> Option<Vec<Key>> {
     Some(keys)
 }
 
-/// Returns `name` with `_` for each blank segment.
+/// Returns `name` as a dotted path that Elasticsearch accepts: blank segments and excess dots
+/// become `_`.
 pub(super) fn path(name: &[u8]) -> String {
     let mut path = String::with_capacity(name.len());
     for (index, segment) in String::from_utf8_lossy(name).split('.').enumerate() {
@@ -54,7 +55,8 @@ pub(super) fn path(name: &[u8]) -> String {
     path
 }
 
-/// Renames `user.id` to `user_id` if `user` is a scalar or in `scalars`, and numbers duplicates.
+/// Resolves conflicts between keys. `user.id` becomes `user_id` if `user` is a scalar key or is in
+/// `scalars`, and duplicate keys get a numeric suffix.
 pub(super) fn separate(keys: &mut [Key], scalars: &[&str]) {
     let own: HashSet<String> =
         keys.iter().filter(|key| !key.is_map).map(|key| key.name.clone()).collect();

@@ -1,4 +1,5 @@
-//! Decides once per shape how each attribute is written.
+//! Decides how each attribute is written as JSON. The decision is made once per *shape*, which is
+//! the sequence of a record's attribute names and types.
 
 use std::collections::HashSet;
 
@@ -9,7 +10,7 @@ use crate::record::json::schema::EXCEPTION;
 use crate::record::json::{Schema, Style, write_string};
 use crate::record::value::{Fields, Kind, Value};
 
-/// Names that Elasticsearch and OpenSearch keep for themselves.
+/// The metadata field names that Elasticsearch and OpenSearch reserve.
 const METADATA: &str = "_id _index _source _version _routing _type _seq_no _primary_term _ignored \
     _ignored_source _field_names _nested_path _doc_count _size _tier _tsid _feature _index_mode \
     _data_stream_timestamp _inference_fields _ts_routing_hash";
@@ -23,13 +24,15 @@ pub(super) enum Step {
     String(EncodedKey),
     /// A trace or span id given as bytes.
     Hexadecimal(EncodedKey),
-    /// A built-in field of type integer, and the key for any other value.
+    /// A built-in field of type integer. The first key is used for integers, and the second for any
+    /// other value.
     Integer(EncodedKey, EncodedKey),
     /// A member of the exception object, by its index in [`EXCEPTION`].
     Exception(usize),
 }
 
-/// One step per attribute, then one per resource attribute.
+/// How to write the records that have the same attribute names and types: one step per attribute,
+/// then one per resource attribute.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
@@ -40,13 +43,14 @@ pub(super) struct Plan {
     pub(super) resource_json: Vec<u8>,
 }
 
-/// A record's attributes, its resource, and the members of a message that is passed through.
+/// The field lists that determine a `Plan`: a record's attributes, its resource, and the members of
+/// a JSON message that is passed through.
 pub(super) type Shape<'a> = [Fields<'a>; 3];
 
-/// A key as `,"name":`.
+/// A JSON key, already encoded as `,"name":`.
 #[derive(Debug, Default)]
 pub(super) struct EncodedKey {
-    /// Padded, because a copy of a fixed size needs no call of `memcpy`.
+    /// The encoded key, padded to 32-byte pieces because a fixed-size copy needs no `memcpy` call.
     pieces: Vec<[u8; 32]>,
     bytes: usize,
 }
@@ -126,7 +130,8 @@ impl Plan {
     }
 }
 
-/// Returns the field of one attribute regardless of the others, and its step without keys.
+/// Returns the JSON field name and the `Step` for one attribute, ignoring conflicts with other
+/// attributes. The step's keys are left empty.
 fn field(schema: Schema, known: Option<&Known>, given: &[u8], kind: Kind) -> (String, Step) {
     let unset = EncodedKey::default;
     if schema == Schema::Plain {

@@ -2,7 +2,8 @@
 
 use crate::record::alias::{KNOWN, Known};
 
-/// The field that holds the attributes of a record after a mapping conflict.
+/// The name of the string field that holds a record's attributes as JSON, after they have
+/// conflicted with the index mapping.
 pub(super) const FLAT_NAME: &str = "attributes_json";
 /// The attributes that become members of the exception object.
 pub(super) const EXCEPTION: [&str; 3] =
@@ -26,7 +27,7 @@ pub(crate) struct Names {
     pub(crate) severity: &'static str,
     pub(crate) severity_number: Option<&'static str>,
     pub(crate) text: &'static str,
-    /// The name and value of a field that follows the text.
+    /// The name and value of the schema version field, which follows the message.
     pub(crate) version: Option<(&'static str, &'static str)>,
     /// The paths of the [`EXCEPTION`] attributes.
     pub(super) exception: &'static [&'static str],
@@ -72,7 +73,7 @@ impl Schema {
         self.names().exception.iter().position(is_path).map(|index| EXCEPTION[index])
     }
 
-    /// The fields that no attribute can set.
+    /// Returns the names of the built-in fields that no attribute may set.
     pub(super) fn fixed(self) -> impl Iterator<Item = &'static str> {
         let names = self.names();
         let indexed = (self != Schema::Plain).then_some(["@timestamp", FLAT_NAME]);
@@ -89,7 +90,8 @@ impl Schema {
         self.fixed().chain(known).chain(self.names().exception.iter().copied())
     }
 
-    /// Returns whether `name` must be an object, because it leads to one of [`Schema::scalars`].
+    /// Returns whether `name` must be an object, because it is a parent of one of the paths in
+    /// [`Schema::scalars`].
     pub(super) fn is_object(self, name: &[u8]) -> bool {
         self.scalars().any(|path| matches!(path.as_bytes().strip_prefix(name), Some([b'.', ..])))
     }

@@ -1,4 +1,4 @@
-//! Builds a plan from constants and slots.
+//! Builds a plan from constant bytes and slots, which are placeholders for a record's values.
 
 use twox_hash::XxHash32;
 
@@ -12,7 +12,7 @@ use crate::record::plan::{
 /// is worth matching only together with the next value, so its key is specific to the call site.
 const SHARED_BYTES_MIN: usize = 8;
 
-/// Receives the value of a record and then its headers.
+/// Builds a `Plan`. An encoder first describes the Kafka record's value, and then its headers.
 #[derive(Debug, Default)]
 pub(crate) struct Compiler {
     /// The constant bytes since the last slot. Encoders append to it.
@@ -35,7 +35,7 @@ impl Compiler {
         self.framed(slot, Framing::None);
     }
 
-    /// Appends a JSON string.
+    /// Appends a placeholder whose value is written as a quoted and escaped JSON string.
     pub(crate) fn string(&mut self, slot: Slot) {
         self.constant.push(b'"');
         self.framed(slot, Framing::Escaped);
@@ -48,7 +48,7 @@ impl Compiler {
         self.framed(slot, Framing::Header);
     }
 
-    /// Appends the message as it is.
+    /// Appends the message without quoting or escaping.
     pub(crate) fn message(&mut self, outline: &Outline) {
         self.message[0] = self.mark();
         for (constant, slot) in outline.message() {
@@ -76,12 +76,13 @@ impl Compiler {
         Some(())
     }
 
-    /// Ends the value. What follows are the encoded `header_count` and the headers.
+    /// Marks the end of the Kafka record's value. The caller then appends the encoded
+    /// `header_count` and the headers.
     pub(crate) fn end_value(&mut self, header_count: usize) {
         (self.value_end, self.header_count) = (self.mark(), header_count);
     }
 
-    /// Returns `None` if the plan is too large.
+    /// Returns the compiled plan, or `None` if it has too many steps or a constant is too long.
     pub(crate) fn finish(mut self) -> Option<Plan> {
         self.step(0, Shortcut::End, Framing::None);
         let Self { steps, slots, message, escape_bytes, value_end, header_count, .. } = self;

@@ -1,7 +1,9 @@
-//! Plans: the output of all records of one call site or shape, as constant bytes and typed slots.
+//! Plans: precompiled output for all records of one call site, or of one *shape* (sequence of
+//! attribute names and types). A plan consists of constant bytes and *slots*, which are typed
+//! placeholders for a record's values.
 //!
-//! A plan is only an optimization. It writes exactly what the general encoders write, or declines
-//! the record, which then goes to them.
+//! A plan is only an optimization. It writes exactly what the general encoders would write, or
+//! declines the record, which the general encoders then write.
 
 mod compiler;
 mod outline;
@@ -17,46 +19,48 @@ pub(crate) use slot::{Form, Slot, Variable};
 
 /// Constants are copied in pieces of this size, because a fixed size needs no call of `memcpy`.
 const PIECE_BYTES: usize = 32;
-/// The most steps of a plan.
+/// The maximum number of steps in a plan.
 const STEPS_MAX: usize = 256;
 
-/// Writes a record's value, followed by its headers.
+/// A precompiled sequence of steps that writes a Kafka record's value, followed by its headers.
 #[derive(Debug)]
 pub(crate) struct Plan {
     steps: Box<[Step]>,
-    /// The slot of each step, used for values that its shortcut declines. The last step has none.
+    /// The placeholder of each step, used for values that the step's `Shortcut` cannot convert. The
+    /// last step has none.
     slots: Box<[Slot]>,
     /// For each step, a hash that identifies its constant to the compressor.
     keys: Box<[u16]>,
     /// The start and end of the message.
     message: [Mark; 2],
-    /// What escaping has added to the constants of the message.
+    /// The number of bytes that JSON escaping has added to the message's constant text.
     escape_bytes: usize,
     value_end: Mark,
     header_count: usize,
 }
 
-/// A constant, followed by a slot.
+/// One step of a plan: constant bytes, followed by a placeholder for a value.
 #[derive(Debug)]
 struct Step {
     first: [u8; PIECE_BYTES],
     more: Box<[[u8; PIECE_BYTES]]>,
     constant_bytes: u16,
-    /// The position of the slot's value.
+    /// The index of the placeholder's value among the record's values.
     at: u8,
     shortcut: Shortcut,
     framing: Framing,
 }
 
-/// What surrounds a slot.
+/// How a placeholder's value is embedded in the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Framing {
     None,
-    /// A JSON string, whose quotes are constants.
+    /// The value is escaped as the content of a JSON string. The quotes are in the constants.
     Escaped,
-    /// As `Escaped`, within the message.
+    /// Like `Escaped`, for a value inside the message.
     EscapedMessage,
-    /// The value of a header. The last byte of the constant is reserved for its length.
+    /// The value is that of a Kafka header. The last byte of the preceding constant is reserved for
+    /// its length.
     Header,
 }
 

@@ -7,12 +7,13 @@ use crate::record::plan::{Form, Slot, Variable};
 use crate::record::site::{Kind, VALUES_MAX};
 use crate::record::value::{Fields, FieldsBuf, Value};
 
-/// The input of a compilation.
+/// The message and attributes that a group of records has in common, from which a `Plan` is
+/// compiled.
 #[derive(Debug)]
 pub(crate) struct Outline {
-    /// Constants, each with the slot that follows it.
+    /// The message as pieces of constant text, each with the placeholder that follows it.
     message: Vec<(Vec<u8>, Option<Slot>)>,
-    /// The attributes. A variable one has a sample of its type.
+    /// The attributes. One whose value differs between records holds a sample value of its type.
     fields: FieldsBuf,
     /// The variable of each attribute, or `None` if the attribute is constant.
     variables: Vec<Option<Variable>>,
@@ -31,7 +32,8 @@ impl Outline {
         Self { message: parts.collect(), fields: FieldsBuf::unbounded(), variables: Vec::new() }
     }
 
-    /// Returns the outline of the records with a formatted message and attributes like these.
+    /// Returns the outline of records that have an already formatted message, and attributes with
+    /// the names and types of `fields`. Returns `None` if a plan cannot write them.
     pub(crate) fn of_shape(fields: Fields<'_>) -> Option<Self> {
         let message = vec![(Vec::new(), Some(Slot::Message))];
         let mut outline = Self { message, fields: FieldsBuf::unbounded(), variables: Vec::new() };
@@ -43,7 +45,8 @@ impl Outline {
         (outline.variables.len() <= VALUES_MAX).then_some(outline)
     }
 
-    /// Adds the fields of a context, whose values follow the `first` values of the call.
+    /// Adds the fields of `context` as attributes. Their values are numbered from `first`, after
+    /// the call's own values.
     pub(crate) fn push_context(&mut self, first: usize, context: Fields<'_>) -> Option<()> {
         let own = self.fields().as_bytes().to_vec();
         for (at, mut field) in context::visible(Fields::parse(&own)?, context) {
@@ -54,7 +57,8 @@ impl Outline {
         Some(())
     }
 
-    /// Adds an attribute. Returns `None` for one that only the general encoders handle.
+    /// Adds an attribute. Returns `None` for a reserved name, an array or a map, which plans do not
+    /// support.
     pub(crate) fn push(
         &mut self,
         name: &[u8],
@@ -75,7 +79,8 @@ impl Outline {
         self.fields.fields()
     }
 
-    /// Returns the source of the attribute at `index`, unless that is constant or does not exist.
+    /// Returns which of the record's values fills the attribute at `index`, or `None` if the
+    /// attribute is constant or does not exist.
     pub(crate) fn variable(&self, index: usize) -> Option<Variable> {
         *self.variables.get(index)?
     }

@@ -1,7 +1,7 @@
-//! Runs plans.
+//! Executes plans to write records.
 //!
-//! Positions in the output are taken modulo its size, so fixed-size stores need no bounds check. A
-//! record that exceeds the output is declined at its end.
+//! Positions are taken modulo the size of the output buffer, so fixed-size stores need no bounds
+//! check. A record that overflows the buffer is detected and declined after its last step.
 
 use crate::record::json::{self, TimeText};
 use crate::record::plan::shortcut::{self, Integer, Radix, WIDTH_MAX};
@@ -10,14 +10,16 @@ use crate::record::site::Call;
 use crate::record::text::{self, Text};
 use crate::record::value::{Fields, Kind};
 
-/// The longest output. Its lengths take at most two bytes as varints.
+/// The maximum size of one record's output. Any length within it takes at most two bytes as a
+/// varint.
 pub(super) const OUTPUT_BYTES_MAX: usize = WINDOW_BYTES - 1;
 const WINDOW_BYTES: usize = 8 << 10;
-/// A power of two above the number of values.
+/// The capacity of `Renderer::words`: a power of two above the maximum number of values in a
+/// record.
 const WORDS: usize = 64;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
-/// The value and the headers of a record.
+/// The output of a plan: the value and the headers of a Kafka record.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rendered<'a> {
     /// The value, the encoded number of headers, and the headers.
@@ -26,7 +28,8 @@ pub(crate) struct Rendered<'a> {
     pub(crate) header_count: usize,
     /// The length of the message without escapes.
     pub(crate) message_bytes: usize,
-    /// Where the constants start in `bytes`, and their keys for the compressor, if there are any.
+    /// The offset in `bytes` at which each constant starts. `keys` has the hashes that identify the
+    /// constants to the compressor, or is empty.
     pub(crate) starts: &'a [u16],
     pub(crate) keys: &'a [u16],
 }
@@ -44,10 +47,10 @@ pub(crate) struct Renderer {
     general: General,
 }
 
-/// The parts of a record besides its words.
+/// The inputs of a plan other than the fixed-size values in `Renderer::words`.
 #[derive(Clone, Copy)]
 struct Input<'a> {
-    /// Contains the variable-length values.
+    /// The buffer that contains the record's variable-length values.
     bytes: &'a [u8],
     message: &'a [u8],
     nanos: u64,
@@ -66,8 +69,9 @@ impl Renderer {
         Box::new(Self { window: [0; _], words: [0; _], starts: [0; _], time, general })
     }
 
-    /// Renders a call whose values have a variable length at the bits of `variable`. Returns `None`
-    /// if the plan declines it or it is malformed.
+    /// Renders a record with a call-site descriptor. `variable` has a bit set for each value of
+    /// variable length. Returns `None` if the plan cannot write the record or the record is
+    /// malformed.
     #[inline(always)]
     pub(crate) fn call<'a>(
         &'a mut self,
@@ -93,7 +97,8 @@ impl Renderer {
         Some(self.rendered(plan, end))
     }
 
-    /// Renders a record that has the shape of the plan. Returns `None` if the plan declines it.
+    /// Renders an already formatted record whose attributes have the names and types that `plan`
+    /// was compiled for. Returns `None` if the plan cannot write the record.
     pub(crate) fn shaped<'a>(
         &'a mut self,
         plan: &'a Plan,
@@ -117,11 +122,12 @@ impl Renderer {
             };
         }
         let end = self.run(plan, &Input { bytes, message, nanos })?;
-        // The values of a shape include its messages and locations, which only a search finds.
+        // Messages and locations are variable here, so the compressor gets no keys and must search
+        // for their repetitions itself.
         Some(Rendered { keys: &[], ..self.rendered(plan, end) })
     }
 
-    /// Fills the window, and returns the length of the output.
+    /// Executes the plan's steps into `window`, and returns the length of the output.
     #[inline(never)]
     fn run(&mut self, plan: &Plan, input: &Input<'_>) -> Option<usize> {
         let mut out = Output { window: &mut self.window, end: 0 };
@@ -159,13 +165,13 @@ impl Renderer {
     }
 }
 
-/// Converts the values that a shortcut declines.
+/// The general conversion, for values that a step's `Shortcut` cannot write.
 #[derive(Debug, Default)]
 struct General {
     text: Text,
     json: Vec<u8>,
     quoted: Vec<u8>,
-    /// What escaping has added to the current message.
+    /// The number of bytes that JSON escaping has added to the current message.
     escape_bytes: usize,
 }
 
@@ -217,7 +223,7 @@ fn is_plain_ascii(text: &[u8]) -> bool {
     text.iter().all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\'))
 }
 
-/// Methods that return `None` have not advanced the end.
+/// A write position in the renderer's buffer. A method that returns `None` has not advanced `end`.
 struct Output<'a> {
     window: &'a mut [u8; WINDOW_BYTES + PIECE_BYTES],
     end: usize,
@@ -372,7 +378,8 @@ impl Output<'_> {
         Some(())
     }
 
-    /// Writes the length of what follows `start` before it, as a zig-zag varint.
+    /// Writes the length of the output since `start` as a zig-zag varint in the byte reserved
+    /// before `start`. If the varint needs two bytes, that output is moved by one.
     #[inline(always)]
     fn write_length(&mut self, start: usize) -> Option<()> {
         let zigzagged = 2 * (self.end - start);

@@ -12,11 +12,12 @@ const DECIMAL_BITS_MAX: u32 = 53;
 /// The largest width that a shortcut pads to.
 pub(super) const WIDTH_MAX: usize = 32;
 
-/// How the renderer writes a slot without the general conversion.
+/// A fast conversion for the common values of a plan's placeholder. Other values use the general
+/// conversion.
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 pub(crate) enum Shortcut {
-    /// The last step has no slot.
+    /// Writes nothing. This marks the plan's last step, which has no placeholder.
     End,
     None,
     Nanos,
@@ -52,7 +53,8 @@ pub(crate) enum Shortcut {
 /// A right-aligned integer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Integer {
-    /// Values with more bits are negative or truncated.
+    /// The maximum number of significant bits. Values with more, such as negative ones, need the
+    /// general conversion.
     pub(in crate::record) bits: u8,
     pub(in crate::record) radix: Radix,
     pub(in crate::record) width: u8,
@@ -170,7 +172,7 @@ pub(super) fn hexadecimal(number: u64, is_upper: bool) -> ([u8; 16], usize) {
     (digits.to_le_bytes(), 16 - zeros as usize)
 }
 
-/// Returns a point and the last `count` of nine decimals.
+/// Returns a decimal point followed by the last `count` of the nine digits of `fraction`.
 #[inline(always)]
 pub(super) fn decimals(fraction: u64, count: u8) -> [u8; 16] {
     let first = u128::from(b'0' + (fraction / TEN_TO_THE_8) as u8);
@@ -178,7 +180,8 @@ pub(super) fn decimals(fraction: u64, count: u8) -> [u8; 16] {
     (nine >> (8 * (9 - count)) << 8 | u128::from(b'.')).to_le_bytes()
 }
 
-/// Returns a point and three decimals, and their length without trailing zeros.
+/// Returns a decimal point followed by the three digits of `fraction`, and the length of that text
+/// without trailing zeros.
 #[inline(always)]
 pub(super) fn thousandths(fraction: u64) -> ([u8; 4], usize) {
     let fraction = fraction as u32;
@@ -189,9 +192,10 @@ pub(super) fn thousandths(fraction: u64) -> ([u8; 4], usize) {
     ((values | u32::from_le_bytes(*b".000")).to_le_bytes(), length)
 }
 
-/// Returns whether one shortest decimal is closest to `number`, which is positive and normal.
-/// Formatters break ties differently. A tie needs an exact expansion of at most 18 digits, and a
-/// number with 26 or more binary places has more.
+/// Returns `true` if it is certain that exactly one shortest decimal is closest to `number`, which
+/// must be positive and normal. This matters because formatters break ties differently. A tie needs
+/// an exact decimal expansion of at most 18 digits, and a number with 26 or more binary places has
+/// more.
 #[inline(always)]
 pub(super) fn has_no_tie(number: f64) -> bool {
     let bits = number.to_bits();

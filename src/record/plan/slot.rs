@@ -1,4 +1,5 @@
-//! The variable parts of a plan, and how any of their values is written.
+//! The placeholders (slots) of a plan, and the general conversion that can write any of their
+//! values.
 
 use crate::record::alias;
 use crate::record::json::{self, Keys};
@@ -19,7 +20,7 @@ pub(crate) enum Slot {
     Value(Variable, Form),
 }
 
-/// One of the values of a record.
+/// A reference to one of a record's values, by index and type.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Variable {
     pub(in crate::record) at: u8,
@@ -74,7 +75,8 @@ impl Slot {
 }
 
 impl Form {
-    /// Formats any value into one of the two empty buffers. Returns `None` if it has no such form.
+    /// Formats `argument` into `text` or `json`, which must both be empty, and returns the result.
+    /// Returns `None` if the argument cannot be written in this form.
     pub(super) fn write<'a>(
         &self,
         argument: Argument<'_>,

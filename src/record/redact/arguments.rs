@@ -6,7 +6,8 @@
 use crate::record::redact::{Names, REDACTED};
 
 impl Names {
-    /// Returns `text` without its redacted arguments, or `None` if `format` has none.
+    /// Returns the formatted `text` with the values of redacted named arguments replaced, or `None`
+    /// if `format` has no such argument.
     pub(crate) fn mask_arguments(&self, format: &[u8], text: &[u8]) -> Option<Vec<u8>> {
         if !format.split(|byte| *byte == b'{').skip(1).any(|rest| self.contains(name_in(rest))) {
             return None;

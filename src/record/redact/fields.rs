@@ -9,7 +9,8 @@ use std::ops::Range;
 
 use crate::record::redact::{Names, REDACTED};
 
-/// Levels of strings within strings that are decoded. A deeper one is replaced if it may match.
+/// How many levels of strings within strings are decoded. A string that is nested more deeply is
+/// redacted whole if it may contain a listed name.
 const QUOTING_DEPTH_MAX: usize = 4;
 /// Only the innermost keys, up to this many bytes, are matched against dotted names.
 pub(super) const PATH_BYTES_MAX: usize = 256;

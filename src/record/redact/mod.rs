@@ -18,9 +18,10 @@ use crate::record::value::{Fields, FieldsBuf, Kind, Value};
 
 /// The longest value of the option.
 pub(crate) const LIST_BYTES_MAX: usize = 2048;
-/// Replaces a redacted value.
+/// The text that replaces a redacted value.
 const REDACTED: &str = "[REDACTED]";
-/// Shorter attribute values are not searched for in the message: they would match by chance.
+/// The minimum length of a redacted attribute's value for it to be removed from the message too.
+/// Shorter values would match by chance.
 const ECHO_BYTES_MIN: usize = 4;
 
 /// The names to redact, in lower case.
@@ -53,7 +54,8 @@ impl Names {
         (redactor.attributes, redactor.body)
     }
 
-    /// A quick check that rules out most text without parsing it.
+    /// Returns `false` if `text` cannot contain a field with a listed name. This rules out most
+    /// text without parsing it.
     fn may_occur_in(&self, text: &[u8]) -> bool {
         text.iter().any(|byte| matches!(byte, b':' | b'=' | b'('))
             && self.0.iter().filter_map(|name| name.rsplit('.').next()).chain(["\\u"]).any(|word| {
@@ -86,7 +88,8 @@ impl Redactor {
     fn fill(&mut self, attributes: Fields<'_>, message: &[u8]) {
         let body = self.without_echoes(fields::redact(&self.names, b"", message), attributes);
         self.attributes.clear();
-        // Each is searched once, so that repeated names cannot multiply the work.
+        // Each exception attribute is searched only once, so that repeated names cannot multiply
+        // the work.
         let mut exception = [Some(&b"exception.message"[..]), Some(b"exception.stacktrace")];
         for (name, value) in attributes {
             let is_reserved = is_reserved(name);

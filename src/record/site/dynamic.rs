@@ -6,16 +6,16 @@ use crate::record::site::label::mix;
 use crate::record::site::{Descriptor, Encoded, Kind, REGISTERED, SiteId};
 use crate::sys::intern::UNIT_BYTES;
 
-/// The part of the process-wide table that these descriptors may take. Formats can be built at run
-/// time, so there may be any number of them.
+/// The number of bytes in the process-wide descriptor table that formats without a call site may
+/// use. Such formats can be built at run time, so there may be any number of them.
 const TABLE_BYTES_MAX: usize = 64 << 10;
-/// The largest encoded descriptor of such a format.
+/// The maximum encoded size of the descriptor of a format without a call site.
 const DESCRIPTOR_BYTES_MAX: usize = 512;
 const CACHE_ENTRIES: usize = 2048;
 
 static USED_BYTES: AtomicUsize = AtomicUsize::new(0);
-/// Recent IDs by the address of the format. An entry is only a hint, because the bytes at an
-/// address can change.
+/// Recently used descriptor IDs, keyed by the format's address and line. An entry is only a hint,
+/// because the bytes at an address can change.
 static CACHE: [AtomicU64; CACHE_ENTRIES] = [const { AtomicU64::new(0) }; _];
 
 impl Descriptor<'_> {

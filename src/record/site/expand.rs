@@ -1,6 +1,7 @@
 //! Turns a descriptor and its values into a message and attributes.
 //!
-//! Plans, the reader of a ring and calls that format share this, so their results agree.
+//! Plans, the ring reader and log calls that format immediately all use this code, so their results
+//! agree.
 
 use std::fmt;
 
@@ -12,10 +13,12 @@ use crate::record::statement::{self, Argument};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 
-/// Covers a descriptor, and the text and field of the longest number for each of its values.
+/// The most that a record grows when it is expanded, apart from repeated arguments. This covers the
+/// descriptor, and the text and field of the longest number for each of its values.
 const GROWTH_BYTES_MAX: usize = 24 << 10;
 
-/// Bounds the size of a deferred record of `bytes` after expansion. A named argument appears twice.
+/// Returns an upper bound on the size of a deferred record of `bytes` after formatting. The factor
+/// 2 is for named arguments, which appear both in the message and as attributes.
 pub(crate) const fn expanded_bytes_max(bytes: usize) -> usize {
     2 * bytes + GROWTH_BYTES_MAX
 }
@@ -64,7 +67,8 @@ impl<'a> Descriptor<'a> {
         (!is_plain).then_some(self.format)
     }
 
-    /// Appends the source location.
+    /// Appends the source location to `out` as attributes, unless it is only for typed outputs and
+    /// `sends_types` is false.
     pub(crate) fn write_location(&self, sends_types: bool, out: &mut FieldsBuf) {
         if sends_types || self.flags & TYPED_LOCATION == 0 {
             for (name, value) in self.location.pairs(&mut itoa::Buffer::new()) {
@@ -73,8 +77,8 @@ impl<'a> Descriptor<'a> {
         }
     }
 
-    /// Returns the position and name of each value that becomes an attribute. A format argument
-    /// does not if an attribute or an earlier argument has its name.
+    /// Returns the index and name of each value that becomes an attribute. A named format argument
+    /// becomes one only if `sends_types` is set and no attribute or earlier argument has its name.
     pub(crate) fn attributes(&self, sends_types: bool) -> impl Iterator<Item = (usize, &'a str)> {
         let (arguments, attributes) = self.names.split_at(self.arguments);
         self.names.iter().copied().enumerate().filter(move |(at, name)| {
@@ -85,7 +89,8 @@ impl<'a> Descriptor<'a> {
 }
 
 impl<'a> Location<'a> {
-    /// Returns the attributes, named as in OpenTelemetry's semantic conventions.
+    /// Returns the location as attributes, named as in OpenTelemetry's semantic conventions.
+    /// Unknown parts are omitted.
     #[inline]
     pub fn pairs(
         self,
@@ -120,7 +125,8 @@ impl Argument<'_> {
         });
     }
 
-    /// Calls `take` with the value of an attribute, unless only the caller can format it.
+    /// Calls `take` with this argument as an attribute value. Returns `None` for `Argument::Other`,
+    /// which must be formatted in the log call.
     #[inline]
     pub(in crate::record) fn with_value<T>(
         self,
@@ -137,7 +143,7 @@ impl Argument<'_> {
                 digits = ryu::Buffer::new();
                 Value::String(digits.format(f64::from(number)).as_bytes())
             }
-            // Through its shortest decimal form, so that 0.1 does not become 0.10000000149.
+            // Converting through the shortest decimal form keeps 0.1 from becoming 0.10000000149.
             Argument::Float32(number) => {
                 Value::Double(ryu::Buffer::new().format(number).parse().unwrap_or(number.into()))
             }

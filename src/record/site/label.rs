@@ -12,7 +12,8 @@ pub(crate) const LOGGER_NAME: &str = "logger";
 /// 2^64 divided by the golden ratio.
 const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// Where a record comes from. Unknown parts are empty or 0.
+/// Identifies the call site of a record, for level directives, rate limits and volume counts.
+/// Unknown parts are empty or 0.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Label<'a> {
     pub(crate) origin: Origin<'a>,
@@ -26,7 +27,8 @@ impl<'a> Label<'a> {
         Self { origin, line: descriptor.location.line, template: descriptor.format }
     }
 
-    /// Reads the attributes that bindings and framework adapters add.
+    /// Builds a label from the attributes that bindings and framework adapters add, such as
+    /// `logger` and `code.file.path`.
     pub(crate) fn of_attributes(attributes: impl Iterator<Item = (&'a [u8], Value<'a>)>) -> Self {
         let mut label = Self::default();
         for (name, value) in attributes {
@@ -58,13 +60,13 @@ impl<'a> Label<'a> {
         !self.origin.file.is_empty() && self.line > 0
     }
 
-    /// Whether it identifies one statement, and not only a logger.
+    /// Returns whether the label identifies one call site, and not only a logger.
     pub(crate) fn is_site(&self) -> bool {
         self.has_location() || !self.template.is_empty()
     }
 
-    /// A hash of the location, or else of the name and template. The location comes first because
-    /// a statement can build its template at run time.
+    /// Returns a hash of the source location or, without one, of the logger name and template. The
+    /// location is preferred because a call site can build its template at run time.
     pub(crate) fn site_hash(&self) -> u64 {
         match self.has_location() {
             true => hash(self.line.into(), self.origin.file),

@@ -31,7 +31,7 @@ use crate::primitives::names::RESERVED_PREFIX;
 use crate::record::braces;
 use crate::sys::intern::{Interner, UNIT_BYTES};
 
-/// The most values of a registered descriptor.
+/// The maximum number of values (format arguments and attributes) of a registered descriptor.
 pub const VALUES_MAX: usize = 40;
 /// The largest encoded descriptor.
 const DESCRIPTOR_BYTES_MAX: usize = 2048;
@@ -40,7 +40,8 @@ pub(crate) const TABLE_BYTES_MAX: usize = 1 << 20;
 
 /// Flag: only outputs with typed attributes get the source location.
 pub const TYPED_LOCATION: u8 = 1;
-/// Flag: outputs without types write a double attribute as `1.0` or `1e300`.
+/// Flag: outputs without typed attributes write a floating-point attribute as `1.0` or `1e300`,
+/// instead of as Rust displays it.
 pub const C_DOUBLES: u8 = 2;
 
 static REGISTERED: Interner<{ TABLE_BYTES_MAX / UNIT_BYTES }> = Interner::new();
@@ -104,16 +105,16 @@ pub struct Descriptor<'a> {
     pub arguments: usize,
     /// One name per value. A format argument with a name is also an attribute of typed outputs.
     pub names: &'a [&'a str],
-    /// Where the call is.
+    /// The source location of the call.
     pub location: Location<'a>,
-    /// [`TYPED_LOCATION`] and [`C_DOUBLES`].
+    /// A bit set of [`TYPED_LOCATION`] and [`C_DOUBLES`].
     pub flags: u8,
 }
 
 impl Descriptor<'_> {
     /// Copies the descriptor to the process-wide table, unless it is already there.
     ///
-    /// Returns `None` if it is invalid or too large, or if the table is full.
+    /// Returns `None` if the descriptor is invalid or too large, or if the table is full.
     pub fn register(&self, kinds: &[Kind]) -> Option<SiteId> {
         self.register_in_module(kinds, b"")
     }
@@ -144,14 +145,16 @@ impl Descriptor<'_> {
         SiteId::from_bits(shape | u64::from(intern(&buffer[..buffer.len() - unused])?))
     }
 
-    /// Returns whether it describes `values` values and its names are allowed.
+    /// Returns whether the descriptor is consistent with a call that has `values` values, and uses
+    /// no reserved name.
     pub(crate) fn is_valid(&self, values: usize) -> bool {
         self.names.len() == values
             && self.arguments <= values
             && !self.names.iter().any(|name| name.starts_with(RESERVED_PREFIX))
     }
 
-    /// Returns whether [`expanded_bytes_max`] holds for its records.
+    /// Returns whether formatting may be deferred, which requires that [`expanded_bytes_max`]
+    /// bounds the size of this descriptor's records.
     fn is_deferrable(&self) -> bool {
         let is_cpp = matches!(self.dialect, Dialect::Fmt | Dialect::StdFormat);
         self.names.len() <= VALUES_MAX && (!is_cpp || braces::is_bounded(self.format))
@@ -246,9 +249,10 @@ fn take_string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 /// Identifies a registered descriptor, for all clients of the process and of its forked children.
 ///
-/// It also holds what a call needs to copy the values, so that calls do not read the descriptor.
-/// From the lowest bit: the table index (16 bits), the number of values (6), a flag for the decimal
-/// point, a 1, and a bit for each value that has a variable length (40).
+/// The ID also holds what a log call needs to copy the values, so that calls do not read the
+/// descriptor. From the lowest bit: the table index (16 bits), the number of values (6), a flag for
+/// the decimal point, a bit that is always 1, and a bit for each value that has a variable length
+/// (40).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SiteId(NonZeroU64);
 
@@ -290,7 +294,8 @@ impl SiteId {
         self.to_bits() & Self::DECIMAL_POINT != 0
     }
 
-    /// The offset of the descriptor in a table.
+    /// Returns the descriptor's byte offset, which is the same in the process-wide table and in an
+    /// arena's table.
     #[inline(always)]
     pub(crate) fn offset(self) -> usize {
         usize::from(self.index()) * UNIT_BYTES

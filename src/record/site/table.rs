@@ -47,6 +47,7 @@ impl Table {
         statement.get(2) == Some(&REGISTERED_DIALECT)
     }
 
+    /// Formats a deferred record into `text`, and returns it with its message and attributes.
     /// Returns `None` if the record is malformed or its descriptor is missing.
     pub(crate) fn expand<'a>(
         &'a mut self,
@@ -86,7 +87,8 @@ impl Table {
         Some((kinds.len(), site::variable_bits(kinds)))
     }
 
-    /// Returns the outline of a descriptor's records and its template, if a plan can write them.
+    /// Returns the input for compiling a plan for the descriptor at `index`, and the descriptor's
+    /// template. Returns `None` if a plan cannot write its records.
     pub(crate) fn outline(&mut self, index: u16) -> Option<(Outline, Option<&[u8]>)> {
         let sends_types = self.sends_types;
         let site = self.get(index)?;

@@ -12,7 +12,8 @@ use crate::record::statement::Argument;
 use crate::record::value::{self, Fields};
 use crate::record::{self, Body, FLAG_CONTEXT, FLAG_STATEMENT, Severity};
 
-/// Distinguishes this encoding from a statement that includes its format.
+/// The marker in a statement's dialect byte which says that the statement refers to a registered
+/// descriptor instead of including its format.
 pub(super) const REGISTERED_DIALECT: u8 = 255;
 pub(super) const HEAD_BYTES: usize = 4;
 pub(super) const WORD_BYTES: usize = 8;
@@ -22,9 +23,9 @@ const FLAGS_IN_CONTEXT: u8 = FLAG_STATEMENT | FLAG_CONTEXT;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
-    /// The word is ignored.
+    /// No value. The 64-bit word that encodes it is ignored.
     Null = 1,
-    /// Any word but 0 is true.
+    /// A boolean, which is true unless its 64-bit word is 0.
     Bool,
     /// An `i64`.
     Signed,
@@ -53,7 +54,7 @@ impl Kind {
         all.get(usize::from(number.checked_sub(1)?)).copied()
     }
 
-    /// Returns the type that holds attribute values of this type.
+    /// Returns the argument type that corresponds to the attribute type `kind`.
     pub(in crate::record) fn of_value(kind: value::Kind) -> Self {
         match kind {
             value::Kind::String => Kind::Text,
@@ -68,7 +69,8 @@ impl Kind {
         }
     }
 
-    /// Returns whether a value has bytes besides its word.
+    /// Returns whether values of this type have a variable length. Their 64-bit word is then the
+    /// length, and their bytes are stored separately.
     #[inline(always)]
     pub fn is_variable(self) -> bool {
         matches!(self, Kind::Text | Kind::Bytes | Kind::Array | Kind::Map)
@@ -97,7 +99,8 @@ impl Kind {
     }
 }
 
-/// A record that has only a descriptor and its values. They are not yet checked against each other.
+/// A deferred record that consists only of a descriptor index and raw values. The values are not
+/// yet validated against the descriptor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call<'a> {
     pub(crate) severity: Severity,
@@ -111,7 +114,8 @@ pub(crate) struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// Returns `None` for any other record, also for a call with context.
+    /// Parses a deferred record that has a registered descriptor and no key, attributes or context.
+    /// Returns `None` for any other record.
     #[inline(always)]
     pub(crate) fn parse(record: &'a [u8]) -> Option<Self> {
         let (head, rest) = record.split_first_chunk()?;
@@ -167,7 +171,8 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Buffers for a call whose values are followed by those of its context, as its plan expects.
+/// Reusable buffers for appending a context's values to a call's values, in the order that a plan
+/// expects.
 #[derive(Debug, Default)]
 pub(crate) struct ExtendedCall {
     words: Vec<[u8; WORD_BYTES]>,
@@ -175,8 +180,8 @@ pub(crate) struct ExtendedCall {
 }
 
 impl ExtendedCall {
-    /// Returns the extended call, and adds the context's variable-length values to the bits of
-    /// `variable`. Returns `None` if there are more values than bits.
+    /// Returns `call` with the values of `context` appended, and sets a bit in `variable` for each
+    /// appended value of variable length. Returns `None` if there are more than 64 values in total.
     #[inline]
     pub(crate) fn of(
         &mut self,
@@ -212,7 +217,8 @@ pub enum Raw<'a> {
 }
 
 impl<'a> Argument<'a> {
-    /// The inverse of [`Kind::argument`]. Returns `None` if only the caller can format the value.
+    /// The inverse of [`Kind::argument`]. Returns `None` for `Argument::Other`, which must be
+    /// formatted in the log call.
     #[inline(always)]
     pub(crate) fn to_raw(self) -> Option<(Kind, Raw<'a>)> {
         Some(match self {
@@ -234,7 +240,8 @@ impl<'a> Argument<'a> {
 
 /// The values of one call, in the caller's memory layout.
 pub trait Values: Copy {
-    /// Returns the number or the length of each value.
+    /// Returns one 64-bit word per value: the bits of a fixed-size value, or the length of a
+    /// variable-length one.
     fn words(&self) -> impl ExactSizeIterator<Item = u64>;
 
     /// Returns the variable-length value at this position, or `None` if it is invalid.
@@ -265,8 +272,9 @@ fn head(id: SiteId) -> [u8; HEAD_BYTES] {
     [low, high, REGISTERED_DIALECT, id.count() as u8]
 }
 
-/// Writes the same bytes as a record with a [`SiteBody`], in one pass, and returns their number.
-/// Returns `None` if they do not fit or the values do not match the ID.
+/// Encodes a deferred record into `out` in one pass, and returns its size. The bytes are the same
+/// as for a record with a [`SiteBody`]. Returns `None` if the record does not fit or the values do
+/// not match `id`.
 #[inline(always)]
 pub(crate) fn encode_record(
     out: &mut [u8],
@@ -343,7 +351,8 @@ fn copy(to: &mut [u8], from: &[u8]) {
 pub(crate) struct SiteBody<V> {
     id: SiteId,
     values: V,
-    /// Narrow, so that sums with it cannot overflow.
+    /// The total size of the variable-length values. It is a `u32`, so that adding it to other
+    /// sizes cannot overflow.
     variable_bytes: u32,
 }
 

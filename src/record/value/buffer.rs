@@ -5,11 +5,12 @@ use std::fmt::{self, Write as _};
 use crate::record::text::Text;
 use crate::record::value::{DEPTH_MAX, FIELD_HEAD_BYTES, Fields, Kind, VALUE_BYTES_MAX, Value};
 
-/// The default budget of one array or map attribute: three quarters of a record's default limit.
+/// The default size limit of one array or map attribute: three quarters of a record's default
+/// limit.
 const NESTED_BYTES_MAX: usize = 192 << 10;
-/// Replaces an array or map that contains itself.
+/// The value that replaces an array or map that contains itself.
 const CYCLE: Value<'_> = Value::String(b"[circular]");
-/// Replaces what exceeds the depth limit or the budget.
+/// The value that replaces content beyond the depth limit or the size limit.
 const OMITTED: Value<'_> = Value::String(b"[truncated]");
 
 /// A reusable buffer of fields. Allocates only above 1,024 bytes, and survives a failed allocation.
@@ -19,7 +20,7 @@ pub struct FieldsBuf {
     open: [Container; DEPTH_MAX],
     depth: usize,
     budget: usize,
-    /// Whether the current attribute has used up its budget.
+    /// Whether the array or map attribute that is being written has reached its size limit.
     is_full: bool,
 }
 
@@ -65,7 +66,8 @@ impl FieldsBuf {
         Fields(if self.bytes.is_whole() { &self.bytes.as_bytes()[..end] } else { &[] })
     }
 
-    /// Returns whether further members of the open attribute are ignored. Stop iterating then.
+    /// Returns whether the array or map attribute that is being written has reached its size limit.
+    /// Further members are ignored, so the caller should stop iterating.
     #[inline]
     pub fn is_full(&self) -> bool {
         self.is_full
@@ -127,8 +129,9 @@ impl FieldsBuf {
     /// Starts a map, or an array for any other `kind`. `identity` is the address of the host's
     /// object, or 0 if it cannot be cyclic.
     ///
-    /// After `true`, push the members and call [`FieldsBuf::close`]. After `false` (a cycle, the
-    /// depth limit or the budget), a marker stands for the value.
+    /// If this returns `true`, push the members and call [`FieldsBuf::close`]. If it returns
+    /// `false`, because of a cycle, the depth limit or the size limit, a marker stands for the
+    /// value.
     #[must_use]
     pub fn open(&mut self, name: impl AsRef<[u8]>, kind: Kind, identity: usize) -> bool {
         let name = name.as_ref();
@@ -172,7 +175,8 @@ impl FieldsBuf {
         }
     }
 
-    /// Returns whether another member fits the budget. Marks the place of the first that does not.
+    /// Returns whether another member fits the open attribute's size limit. A truncation marker is
+    /// written in place of the first member that does not.
     #[inline]
     fn admits(&mut self, name: &[u8]) -> bool {
         if self.depth > 0 && !self.is_full && self.room() < name.len() + 2 * size_of::<u64>() {
@@ -183,7 +187,8 @@ impl FieldsBuf {
         !self.is_full
     }
 
-    /// The rest of the open attribute's budget.
+    /// Returns how many more bytes the open array or map attribute may take, or `usize::MAX` if
+    /// none is open.
     pub(super) fn room(&self) -> usize {
         match (self.depth, self.bytes.is_whole()) {
             (0, _) => usize::MAX,

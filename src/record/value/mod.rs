@@ -140,8 +140,8 @@ impl<'a> Value<'a> {
         })
     }
 
-    /// Appends the form for outputs without types: scalars as Rust displays them, nested values as
-    /// JSON.
+    /// Appends the value as text, for outputs without typed attributes. Scalars are written as Rust
+    /// displays them, and arrays and maps as JSON.
     #[inline]
     pub(crate) fn write_text(&self, out: &mut Text) {
         match *self {

@@ -1,7 +1,7 @@
 //! Parses JSON (RFC 8259) into fields.
 //!
-//! Not `serde_json`, which rejects a whole document for one lone surrogate, invalid byte or
-//! out-of-range number, and rounds large integers. Here such a number becomes a string.
+//! `serde_json` is not used, because it rejects a whole document for one lone surrogate, invalid
+//! byte or out-of-range number, and rounds large integers. Here such a number becomes a string.
 
 use std::borrow::Cow;
 
