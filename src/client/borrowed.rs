@@ -46,8 +46,9 @@ impl Body for Borrowed<'_> {
 }
 
 impl Logger {
-    /// For bindings: like [`Logger::log_fields`], but allocates only to truncate. The caller checks
-    /// the level, and takes arrays and maps from a `FieldsBuf`, which limits their depth.
+    /// For bindings: like [`Logger::log_fields`], but allocates only to truncate a record. The
+    /// caller must check the level, and must take arrays and maps from a `FieldsBuf`, which limits
+    /// their depth.
     ///
     /// A record with its own `time` comes from another framework, whose caller cannot see a
     /// refusal. It is therefore truncated regardless of `record.truncate`.

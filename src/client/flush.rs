@@ -17,11 +17,11 @@ use crate::stats::Snapshot;
 use crate::sys::mutex::Mutex;
 use crate::sys::{signals, thread};
 
-/// How often the thread checks the timeouts of pending futures.
+/// How often the `logdrive-flush` thread checks the timeouts of pending futures.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(10);
 
 /// The losses since the previous successful [`Client::flush_checked`] or [`Client::flush_async`].
-/// Flushes that overlap all report a loss.
+/// If several flushes overlap, each of them reports the same loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FlushReport {
@@ -39,7 +39,7 @@ impl FlushReport {
     }
 }
 
-/// The accepted records that a destination has lost.
+/// Returns the number of accepted records that a destination has dropped or lost to corruption.
 pub(super) fn dropped(stats: &Snapshot) -> u64 {
     stats.dropped_total() + stats.sender.damaged
 }
@@ -49,7 +49,8 @@ pub(super) fn dropped(stats: &Snapshot) -> u64 {
 pub(super) struct Flushes {
     /// The totals that earlier flushes have reported.
     reported: Mutex<FlushReport>,
-    /// One entry per pending future. The thread runs while this is not empty.
+    /// One entry per pending flush future. The `logdrive-flush` thread runs while this is not
+    /// empty.
     pending: Arc<Mutex<Vec<Weak<Pending>>>>,
 }
 
@@ -69,7 +70,7 @@ impl Pending {
     }
 }
 
-/// Resolves to whether the flush finished in time.
+/// A future that resolves to whether a flush finished before its timeout.
 struct Completion(Arc<Pending>);
 
 impl Future for Completion {
@@ -144,15 +145,16 @@ impl Client {
         Ok(self.report_losses_since(before))
     }
 
-    /// After a flush, counts the rejected records among `numbers`. Returns `None` unless all the
-    /// others are known to be delivered.
+    /// After a flush, counts how many of the records with these `numbers` were rejected. Returns
+    /// `None` unless all the others are known to be delivered.
     #[cfg(feature = "cli")]
     pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
         let telemetry = self.process()?.pipeline()?.telemetry();
         telemetry.count_rejected(numbers)
     }
 
-    /// For bindings: the totals that earlier flushes have reported.
+    /// For bindings: returns the total numbers of dropped and refused records that earlier flushes
+    /// have reported.
     #[doc(hidden)]
     pub fn reported_losses(&self) -> FlushReport {
         self.process().map(|process| *process.flushes.reported.lock()).unwrap_or_default()

@@ -28,14 +28,15 @@ use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
 use crate::sys::{cancel, fork};
 
-/// The delay before a child retries after failing to start its pipeline.
+/// The delay before a forked child retries after failing to start its pipeline.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How long after one thread of a child begins to start its pipeline the others wait for it. The
-/// wait must end, because the caller may be a signal handler that has interrupted that thread.
+/// How long a forked child's other threads wait while one thread starts the pipeline. The wait must
+/// be bounded, because the caller may be a signal handler that has interrupted that thread.
 const START_TIMEOUT: Duration = Duration::from_millis(500);
 const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// Marks a node that was replaced by [`ForkChain::renew`]. No process has this generation.
+/// The fork generation of a `ProcessState` that [`ForkChain::renew`] has replaced. No process has
+/// this generation.
 const RETIRED: u64 = 0;
 
 /// A client's state in one process. The fields that every log call reads come first.
@@ -49,22 +50,25 @@ pub(crate) struct ProcessState {
     pub(super) flushes: Flushes,
 }
 
-/// The link to the next node, which a forked child creates with its first record.
+/// The link to the next `ProcessState` in the chain, which a forked child creates when it logs its
+/// first record.
 #[derive(Default)]
 struct Child {
     process: SetOnce<ProcessState>,
-    /// The generation of the process that is starting the node. A value inherited from another
-    /// process is ignored.
+    /// The fork generation of the process that is creating `process`, or 0. A value inherited from
+    /// another process is ignored.
     started_by: AtomicU64,
-    /// The time until which other threads wait for the node to start.
+    /// The time until which other threads wait for `process` to be created.
     awaited_until: AtomicU64,
     /// After a failed start, the earliest time for another attempt.
     retry_at: AtomicU64,
-    /// Calls refused while there was no node. The count moves to the node's arena once it exists.
+    /// The number of calls refused before `process` existed. The count moves to its arena once it
+    /// does.
     refused: AtomicU64,
 }
 
-/// The pipelines of a client in this process and its ancestors. Hot fields come first.
+/// A client's state in this process and in the ancestors that it was forked from. The fields that
+/// every log call reads come first.
 #[repr(C)]
 pub(crate) struct ForkChain {
     clock: Clock,
@@ -133,13 +137,15 @@ impl ProcessState {
         self.registry.arena().add_stream(name)
     }
 
-    /// The client is closing, or a binding has given up its own exit flush.
+    /// Cancels the flush at process exit, because the client is closing or a binding has given up
+    /// on its own exit flush.
     pub(super) fn skip_exit_flush(&self) {
         self.registry.arena().recorder().mark_ended();
         self.pipeline.iter().for_each(exit::unregister);
     }
 
-    /// A binding has completed the exit flush, so only closing is left.
+    /// Notes that a binding has completed the exit flush, so that the exit handler only closes the
+    /// pipeline.
     pub(super) fn mark_exit_flushed(&self) {
         self.registry.arena().recorder().mark_ended();
         self.pipeline.iter().for_each(exit::mark_flushed);
@@ -183,7 +189,8 @@ impl ForkChain {
         Ok((Self { first, clock: Clock::start(), settings, is_closed, controlled: None }, arena))
     }
 
-    /// Makes every pipeline apply the control file to `client`.
+    /// Makes every pipeline of this chain apply the control file, which `logdrive level` writes, to
+    /// `client`.
     pub(crate) fn controlling(mut self, client: Weak<dyn Controlled>) -> Self {
         self.controlled = Some(client);
         self.hand_control_to(&self.first);
@@ -201,7 +208,7 @@ impl ForkChain {
         pipeline::probe(settings)
     }
 
-    /// The checked configuration.
+    /// Returns the client's validated configuration.
     pub(crate) fn settings(&self) -> &Settings {
         &self.settings
     }
@@ -212,23 +219,24 @@ impl ForkChain {
         &self.clock
     }
 
-    /// This process's node, if it was not forked since the client was opened.
+    /// Returns the state of the process that opened the client. Returns `None` in a forked child
+    /// and after `renew`.
     #[inline(always)]
     pub(crate) fn first_process(&self) -> Option<&ProcessState> {
         (self.first.generation() == fork::generation()).then_some(&self.first)
     }
 
-    /// Returns this process's node for logging a record. In a forked child, the first call starts
-    /// it.
+    /// Returns this process's state for logging a record. In a forked child, the first call starts
+    /// a new pipeline.
     ///
-    /// Returns `None` and counts a refusal if starting fails, or if another thread takes too long
-    /// to do it.
+    /// Returns `None` and counts a refusal if the pipeline cannot be started, or if another thread
+    /// takes too long to start it.
     #[inline(always)]
     pub(crate) fn process_for_record(&self) -> Option<&ProcessState> {
         self.first_process().or_else(|| self.child_process(fork::generation()))
     }
 
-    /// This process's node; `None` in a forked child that has not logged.
+    /// Returns this process's state, or `None` in a forked child that has not logged.
     pub(crate) fn process(&self) -> Option<&ProcessState> {
         self.last_of(fork::generation()).ok()
     }
@@ -266,14 +274,15 @@ impl ForkChain {
         Ok(())
     }
 
-    /// Records refused in this process, if it has no node.
+    /// Returns the number of records refused in a forked child whose pipeline has not started.
     pub(crate) fn refused_without_process(&self) -> u64 {
         let parent = self.last_of(fork::generation()).err();
         // Relaxed: a statistic.
         parent.map_or(0, |parent| parent.child.refused.load(Ordering::Relaxed))
     }
 
-    /// Returns the node of process `generation`, or else the last node as the error.
+    /// Returns the state of the process with the fork generation `generation`. If there is none,
+    /// the error is the last state in the chain.
     fn last_of(&self, generation: u64) -> Result<&ProcessState, &ProcessState> {
         let mut process = &self.first;
         while process.generation() != generation {
@@ -292,8 +301,8 @@ impl ForkChain {
         let child = &parent.child;
         let process =
             self.start_child(parent, generation).or_else(|| self.await_child(child, generation));
-        // AcqRel: of this addition and the starting thread's swap, the later one sees the other's
-        // effects, so no count stays behind.
+        // AcqRel: whichever comes later of this addition and the starting thread's swap sees the
+        // other's effects, so every refusal is moved to the arena.
         child.refused.fetch_add(process.is_none().into(), Ordering::AcqRel);
         if let Some(started) = child.process.get() {
             // AcqRel: as above.
@@ -304,7 +313,7 @@ impl ForkChain {
         process
     }
 
-    /// Waits for the node that another thread is starting.
+    /// Waits up to `START_TIMEOUT` for another thread to start this process's pipeline.
     fn await_child<'a>(&self, child: &'a Child, generation: u64) -> Option<&'a ProcessState> {
         // Acquire: pairs with the writes in `start_child`. Relaxed: published by them.
         while child.started_by.load(Ordering::Acquire) == generation

@@ -49,7 +49,8 @@ macro_rules! log {
     };
 }
 
-/// Moves one attribute at a time into the first group, as `(variable (name) function expression)`.
+/// Parses the attributes of a `log!` call. Each step moves one attribute into the first token
+/// group, as `(variable (name) function expression)`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log_attributes {
@@ -79,9 +80,9 @@ macro_rules! log_attributes {
     };
 }
 
-/// Generates the call.
+/// Generates the call-site descriptor and the logger call for a parsed `log!` invocation.
 ///
-/// It works from any macro or module, even if the crate is renamed:
+/// The expansion works from any macro or module, even if the crate is renamed:
 ///
 /// ```
 /// use logdrive as renamed;

@@ -58,7 +58,7 @@ pub struct Client {
 
 struct ClientInner {
     core: Arc<LoggerCore>,
-    /// Reads the rings of a `memory://` client.
+    /// The consumer from which tests read the records of a `memory://` client.
     capture: Option<Mutex<Consumer>>,
     /// Whether changes of the level invalidate the caches of `tracing`.
     #[cfg(feature = "tracing")]
@@ -155,7 +155,7 @@ impl Client {
             LoggerCore::new(fork_chain.controlling(core.clone()))
         });
         let logger = Logger::new(core.clone(), FIRST_STREAM);
-        // A change that is already in force applies from the first call.
+        // A `logdrive level` override that is already in force applies from the first call.
         logger.level_override();
         if core.fork_chain().settings().client.control == Control::Eager {
             logger.start_threads();
@@ -170,7 +170,7 @@ impl Client {
     }
 
     /// For bindings that start a client lazily: checks that [`Client::start`] would succeed. It
-    /// creates and removes an empty slot, and starts no thread.
+    /// creates and removes an empty slot directory, and starts no thread.
     ///
     /// # Errors
     ///
@@ -306,9 +306,9 @@ impl Client {
 
     /// Continues under a new instance ID, as a forked child does.
     ///
-    /// Call it in each copy of a process that was restored from a snapshot (CRaC, Lambda SnapStart,
-    /// a cloned virtual machine), before that copy logs. Otherwise the copies number their records
-    /// alike, and readers discard all but one as duplicates.
+    /// Call this in each copy of a process that was restored from a snapshot (CRaC, Lambda
+    /// SnapStart, a cloned virtual machine), before that copy logs. Otherwise the copies give their
+    /// records the same numbers, and readers discard all but one as duplicates.
     ///
     /// Loggers stay valid and the statistics restart. Earlier records are flushed for up to
     /// `close.deadline`, and the rest are recovered as after a crash. A log call that overlaps the
@@ -360,7 +360,7 @@ impl Client {
         self.shared.core.set_level(level);
     }
 
-    /// For bindings that use `Config::poll_warnings`: removes and returns the due warnings.
+    /// For bindings that use `Config::poll_warnings`: removes and returns the pending warnings.
     #[doc(hidden)]
     pub fn take_warnings(&self) -> Vec<Warning> {
         let Some(telemetry) = self.telemetry() else { return Vec::new() };
@@ -384,7 +384,8 @@ impl Client {
         }
     }
 
-    /// Keeps refusals for these reasons out of the stream, for a caller that repeats such calls.
+    /// Disables loss reports for records refused for these `reasons`, for a caller that retries
+    /// refused calls.
     #[cfg(feature = "cli")]
     pub(crate) fn never_report(&self, reasons: &[&str]) {
         let Some(process) = self.process() else { return };

@@ -1,8 +1,9 @@
 //! Log calls with a call-site descriptor.
 //!
-//! The fast path writes an ID and raw values. The second path routes the call and adds its context.
-//! If the thread's ring or the arena's table is not ready for it, the slow path prepares them. If
-//! the record still cannot be deferred, the call expands it itself.
+//! The fast path writes a descriptor ID and raw values. If it declines, the call applies the level
+//! directives and the rate limit, and adds its context. A slow path then prepares the thread's ring
+//! or the arena's descriptor table if necessary. If formatting still cannot be deferred, the call
+//! formats the record itself.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -20,17 +21,19 @@ use crate::record::{Record, Severity, Structured};
 use crate::ring::{Refusal, registry};
 
 const KINDS_PER_WORD: usize = 16;
-/// At least the largest `record.bytes_max`. A longer value is refused without being copied.
+/// The maximum length of a value that a log call copies while formatting; at least the largest
+/// `record.bytes_max`. A longer value is refused, unless `record.truncate` is set.
 const COPIED_BYTES_MAX: usize = 1 << 20;
 
-/// The static of a Rust call site: its descriptor, and the ID for the types of its first call.
+/// The static state of a Rust call site: its descriptor, and the descriptor ID that was registered
+/// for the value types of its first call.
 ///
 /// Types can differ between calls, because all instances of a generic function share its statics.
 #[derive(Debug)]
 #[repr(C)]
 pub struct Site {
     id: AtomicU64,
-    /// Four bits per value. Each word is set once.
+    /// The value types that `id` was registered for, at four bits per value. Each word is set once.
     kinds: [AtomicU64; VALUES_MAX.div_ceil(KINDS_PER_WORD)],
     pub(super) descriptor: Descriptor<'static>,
     pub(super) module: &'static str,
@@ -56,7 +59,8 @@ impl Site {
         words.all(|(word, kinds)| word.load(Ordering::Relaxed) == pack(kinds)).then_some(id)
     }
 
-    /// Registers `descriptor`, which must depend only on this site and `kinds`.
+    /// Registers `descriptor` and returns its ID, which is cached if `kinds` are the types of this
+    /// site's first call. `descriptor` must depend only on this site and `kinds`.
     pub(super) fn register(&self, descriptor: &Descriptor<'_>, kinds: &[Kind]) -> Option<SiteId> {
         let id = descriptor.register_in_module(kinds, self.module.as_bytes())?;
         let is_first = self.kinds.iter().zip(kinds.chunks(KINDS_PER_WORD)).all(|(word, kinds)| {
@@ -77,14 +81,16 @@ fn pack(kinds: &[Kind]) -> u64 {
     kinds.iter().fold(0, |word, kind| word << 4 | *kind as u64)
 }
 
-/// Reaches the calling thread's ring with one thread-local lookup and without a [`Logger`].
+/// The fast path of a log call, which reaches the calling thread's ring with one thread-local
+/// lookup and without a [`Logger`].
 ///
-/// The caller checks that the severity is at least `Thresholds::direct`. The methods return `None`,
-/// having done nothing, unless the thread has logged to the stream before, has no scope, and has
+/// The caller checks that the severity is at least `Thresholds::direct`. The methods return `None`
+/// without logging unless the thread has logged to the stream before, has no context scope, and has
 /// room in its ring.
 #[derive(Clone, Copy, Debug)]
 pub struct Shortcut {
-    /// Identifies a client and is never reused. The core uses numbers below 2^48.
+    /// The key that identifies the client; it is never reused. The library assigns keys below 2^48,
+    /// and bindings may set higher ones.
     pub client: u64,
     /// The number of the stream.
     pub stream: u16,
@@ -112,7 +118,8 @@ impl Shortcut {
     }
 }
 
-/// The result of a call that has published its record.
+/// Returns the result of a call that has published its record: `Closed` if the client was closed
+/// during the call.
 #[inline(always)]
 pub(super) fn outcome_of(is_open: bool) -> Result<(), Code> {
     if is_open { Ok(()) } else { Err(Code::Closed) }
@@ -142,7 +149,8 @@ impl Logger {
         }
     }
 
-    /// Logs the values. It is not inlined, so it is compiled once per `N` and not per call site.
+    /// Calls `log_registered` with an array of values. This function is not inlined, so it is
+    /// compiled once per `N` and not per call site.
     #[inline(never)]
     fn log_array<const N: usize>(
         &self,
@@ -212,7 +220,8 @@ impl Logger {
         self.push_site(route, id, values, decimal_point)
     }
 
-    /// The second path for a call that was routed.
+    /// Logs the values of the registered call site `id` with the context of the logger and thread.
+    /// The call has already passed the level directives and the rate limit.
     #[inline(always)]
     pub(super) fn push_site(
         &self,
@@ -234,7 +243,8 @@ impl Logger {
         self.copy_and_push(route, id, values, decimal_point)
     }
 
-    /// Converts the values, so that the slow path is compiled only once.
+    /// Copies `values` to an array of `Raw` and takes the slow path, which is then compiled only
+    /// once instead of per `Values` type.
     #[cold]
     fn copy_and_push(
         &self,
@@ -328,7 +338,7 @@ impl Logger {
         route.map_or(Ok(()), |route| self.expand(route, descriptor, values, decimal_point))
     }
 
-    /// Formats and logs a call that was routed.
+    /// Formats and logs a call that has already passed the level directives and the rate limit.
     pub(super) fn expand(
         &self,
         route: Route,

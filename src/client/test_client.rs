@@ -30,9 +30,10 @@ pub struct TestClient {
 pub struct LoggedRecord {
     /// The severity.
     pub severity: Severity,
-    /// The stream that it was logged to; `tests` for the client itself.
+    /// The topic of the stream that the record was logged to. It is `tests` for the client's own
+    /// stream.
     pub topic: String,
-    /// The key, if it has one.
+    /// The partitioning key, if the record has one.
     pub key: Option<String>,
     /// The message.
     pub text: String,
@@ -103,7 +104,8 @@ impl TestClient {
 
 #[cfg(test)]
 impl TestClient {
-    /// A client whose calls format their own messages, because an expansion could be too large.
+    /// Opens a test client that never defers formatting, because its record size limit is too small
+    /// for the worst-case expansion.
     pub(crate) fn without_statements() -> Result<Self, Error> {
         Ok(Self { client: Client::start(&Config::from_url("memory://?record.bytes_max=16KiB")?)? })
     }

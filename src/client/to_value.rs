@@ -37,7 +37,7 @@ pub trait ToValue {
     /// Writes the value.
     fn write_value(&self, writer: ValueWriter<'_>);
 
-    /// Returns a scalar, which needs no buffer.
+    /// Returns the value if it is a scalar, which can be logged without a buffer.
     #[doc(hidden)]
     #[inline(always)]
     fn as_argument(&self) -> Option<Argument<'_>> {

@@ -51,7 +51,8 @@ impl Logger {
     }
 }
 
-/// If a `Display` implementation fails, what it wrote is kept.
+/// Formats `value` into `scratch`, and returns it as a boolean, a number or a string. If the
+/// `Display` implementation fails, its partial output is used.
 fn typed<'a>(value: &dyn Display, scratch: &'a mut Text) -> Value<'a> {
     scratch.clear();
     let _partial = write!(scratch, "{value}");
@@ -67,8 +68,11 @@ fn typed<'a>(value: &dyn Display, scratch: &'a mut Text) -> Value<'a> {
     scalar.unwrap_or(Value::String(&scratch.as_bytes()[..length]))
 }
 
+/// Returns `value` as a number if its type is numeric. `scratch` must hold its plain text, and is
+/// appended to.
+///
 /// `dyn Display` has no type ID, so this observes its behavior: only numbers are padded with zeros,
-/// and only floats apply a precision. `scratch` holds the plain text, and is appended to.
+/// and only floats apply a precision.
 fn number(value: &dyn Display, scratch: &mut Text) -> Option<Value<'static>> {
     let text = str::from_utf8(scratch.as_bytes()).ok()?;
     let (length, double) = (text.len(), text.parse::<f64>().ok()?);

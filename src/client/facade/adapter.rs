@@ -1,7 +1,9 @@
-//! What the adapters share: their stream, their options, and protection from feedback.
+//! The code that all framework adapters share: their stream, their options, and protection from
+//! recursive logging.
 //!
-//! A record that is logged while its thread assembles another (a `Debug` that logs) is refused as
-//! `reentrant`. What dependencies log on logdrive's own threads is ignored.
+//! A record that is logged while its thread assembles another, as by a `Debug` implementation that
+//! logs, is refused as `reentrant`. Records that dependencies log on logdrive's own threads are
+//! ignored.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,7 +31,7 @@ pub(super) struct Adapter {
     has_warned_of_close: Arc<AtomicBool>,
 }
 
-/// The statement that logs a record.
+/// The call site of a record, as the logging framework reports it.
 #[derive(Clone, Copy)]
 pub(super) struct Site<'a> {
     pub(super) target: &'a str,
@@ -48,7 +50,8 @@ impl<'a> Site<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Admission {
     Routed(Route),
-    /// The record's attributes name its origin, if it has one.
+    /// The level directives and the rate limit are applied later, to the origin that the record's
+    /// attributes name, if any.
     Pending(Severity),
 }
 
@@ -109,7 +112,8 @@ impl Adapter {
         self.logger.is_enabled(severity) && self.logger.is_enabled_for(severity, site.origin())
     }
 
-    /// Applies the directives and the rate limit. Without a site, the attributes decide later.
+    /// Applies the level directives and the rate limit, and returns `None` if they discard the
+    /// record. Without a `site`, the decision is postponed until the record's attributes are known.
     #[inline]
     pub(super) fn admit(&self, severity: Severity, site: Option<Site<'_>>) -> Option<Admission> {
         if !self.logger.is_enabled(severity) {
@@ -122,7 +126,7 @@ impl Adapter {
         self.logger.route_from(severity, site.origin(), (line, b"")).map(Admission::Routed)
     }
 
-    /// Logs the record that `fill` assembles, if it was admitted.
+    /// Logs the record that `fill` assembles. Does nothing if `admission` is `None`.
     pub(super) fn log(&self, admission: Option<Admission>, mut fill: impl FnMut(&mut Scratch)) {
         let Some(admission) = admission else { return };
         if own_thread::is_ours() {
@@ -173,7 +177,8 @@ impl Adapter {
         }
     }
 
-    /// Issues the warning now, because a closed client has no thread that would report the refusal.
+    /// Warns once that a record was logged after the client was closed. A closed client has no
+    /// thread that would report the refusal later.
     #[cold]
     fn warn_of_close(&self) {
         // Relaxed: the flag guards no other data.
@@ -192,6 +197,8 @@ fn add_thread(scratch: &mut Scratch) {
     }
 }
 
+/// Adds `trace_id` and `span_id` from the thread's current OpenTelemetry context.
+///
 /// tracing-opentelemetry activates a span's context when the span is entered. Asking that layer
 /// instead would start the span, after which its parent can no longer be set.
 #[cfg(feature = "opentelemetry")]

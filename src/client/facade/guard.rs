@@ -8,9 +8,9 @@ use crate::stats::Snapshot;
 
 /// Closes the client when dropped, waiting up to `close.deadline`.
 ///
-/// Keep it until the end of `main`: write `let _guard = ...`, because `let _ = ...` drops it
-/// immediately. `std::process::exit` skips it and flushes for up to two seconds instead.
-/// Under `#[tokio::main]`, tasks outlive the guard: use [`Guard::keep_open`].
+/// Keep the guard until the end of `main`: write `let _guard = ...`, because `let _ = ...` drops it
+/// immediately. `std::process::exit` does not drop the guard; the client is then flushed for up to
+/// two seconds instead. Under `#[tokio::main]`, tasks outlive the guard: use [`Guard::keep_open`].
 #[must_use = "dropping the guard closes the client"]
 #[derive(Debug)]
 pub struct Guard {
@@ -24,8 +24,8 @@ impl Guard {
         Self { client: client.clone(), closes: true }
     }
 
-    /// Flushes instead of closing when dropped. Later records, such as those of tasks that a
-    /// runtime cancels at shutdown, are delivered by the flush at exit.
+    /// Makes the guard flush the client instead of closing it when dropped. Later records, such as
+    /// those of tasks that a runtime cancels at shutdown, are delivered by the flush at exit.
     pub fn keep_open(mut self) -> Self {
         self.closes = false;
         self

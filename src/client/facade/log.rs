@@ -28,8 +28,8 @@ const FLUSH_STEP: Duration = Duration::from_millis(20);
 const STALL: Duration = Duration::from_millis(500);
 const NEVER_STALLED: u64 = u64::MAX;
 
-/// The application's own maximum level plus 1 while `logdrive level` has raised it, and otherwise
-/// 0.
+/// While `logdrive level` has raised the `log` crate's maximum level, this is the application's own
+/// maximum plus 1. Otherwise it is 0.
 static OWN_MAX_LEVEL: AtomicUsize = AtomicUsize::new(0);
 
 /// Installs `client` as the global logger, for records that pass both `level` and the client's own
@@ -45,7 +45,8 @@ pub fn install(client: &Client, level: LevelFilter) -> Result<Guard, SetLoggerEr
     Ok(Guard::new(client))
 }
 
-/// Raises the maximum level of `log` while `logdrive level` asks for more, and then restores it.
+/// Raises the `log` crate's maximum level while a `logdrive level` override is more verbose, and
+/// restores it afterwards.
 fn follow_overrides(client: &Client) {
     let raised_to = AtomicUsize::new(0);
     client.watch_levels(Box::new(move |thresholds| {
@@ -77,14 +78,15 @@ fn level_filter(threshold: Threshold) -> LevelFilter {
     enabled.last().map_or(LevelFilter::Off, |level| level.to_level_filter())
 }
 
-/// A logger that writes to a client.
+/// A logger for the `log` crate that writes to a client.
 #[derive(Clone, Debug)]
 pub struct Bridge {
     adapter: Adapter,
     /// Prefixes of targets with their levels, longest first.
     targets: Vec<(String, LevelFilter)>,
     flush_deadline: Option<Duration>,
-    /// The progress at the last stall, so that only one flush waits to detect it.
+    /// The number of delivered and unconfirmed records when a flush last gave up. Later flushes
+    /// give up early while that number is unchanged.
     stalled_at: Arc<AtomicU64>,
 }
 
@@ -110,19 +112,20 @@ impl Bridge {
         self
     }
 
-    /// Sets how long [`Log::flush`] waits for delivery, even in a stall. By default it waits up
-    /// to five seconds, and gives up once nothing was acknowledged for half a second.
+    /// Sets how long [`Log::flush`] waits, even if delivery makes no progress. By default it waits
+    /// up to five seconds, and gives up once nothing was acknowledged for half a second.
     #[must_use]
     pub fn with_flush_deadline(mut self, deadline: Duration) -> Self {
         self.flush_deadline = Some(deadline);
         self
     }
 
-    /// Makes this the process's logger, with `level` for targets that have none of their own.
+    /// Installs this bridge as the global logger, with `level` for targets that have no level of
+    /// their own.
     ///
     /// # Errors
     ///
-    /// The process already has a logger.
+    /// Fails if a global logger is already set.
     pub fn install(mut self, level: LevelFilter) -> Result<Guard, SetLoggerError> {
         self.targets.push((String::new(), level));
         let level_max = self.targets.iter().fold(level, |max, (_, level)| max.max(*level));
@@ -133,7 +136,8 @@ impl Bridge {
         Ok(Guard::new(&client))
     }
 
-    /// Applies the levels given to this bridge and to `log`, unless an override replaces them.
+    /// Returns whether a record passes the levels given to this bridge and to `log`. A
+    /// `logdrive level` override can enable a record that those levels reject.
     fn passes_own_levels(&self, level: Level, site: Site<'_>) -> bool {
         let rule = self.targets.iter().find(|(it, _)| site.target.starts_with(it.as_str()));
         let passes = rule.is_none_or(|(_, allowed)| level <= *allowed);

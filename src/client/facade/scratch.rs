@@ -12,11 +12,13 @@ use crate::record::value::{FieldsBuf, Value};
 const KEPT_BYTES_MAX: usize = 64 * 1024;
 
 thread_local! {
-    /// The second serves a panic hook, which runs while the first is borrowed if a value panics.
+    /// The thread's buffers. The second set is for a panic hook that logs, which runs while the
+    /// first is borrowed if formatting a value panics.
     static SCRATCH: [RefCell<Scratch>; 2] = Default::default();
 }
 
-/// Calls `assemble` with an empty scratch. Returns `None` if the thread is assembling a record.
+/// Calls `assemble` with the thread's emptied buffers. Returns `None` if the thread is already
+/// assembling a record.
 pub(super) fn with_scratch<T>(mut assemble: impl FnMut(&mut Scratch) -> T) -> Option<T> {
     let outcome = SCRATCH.try_with(|[first, second]| {
         let spare = || second.try_borrow_mut().ok().filter(|_| std::thread::panicking());
@@ -35,7 +37,7 @@ pub(super) struct Scratch {
     pub(super) attributes: FieldsBuf,
     /// Whether values keep their types. Otherwise they get the text that the framework would print.
     pub(super) sends_types: bool,
-    /// Whether the record belongs to another trace context than the thread's current one.
+    /// Whether the record belongs to a trace context other than the thread's current one.
     #[cfg_attr(not(feature = "opentelemetry"), allow(dead_code))]
     pub(super) is_detached: bool,
 }

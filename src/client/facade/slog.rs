@@ -57,7 +57,8 @@ impl ::slog::Drain for Drain {
         Ok(())
     }
 
-    /// An accepted record already survives a crash, so this does not wait for the network.
+    /// Returns immediately. An accepted record already survives a crash, so there is no need to
+    /// wait for the network.
     fn flush(&self) -> Result<(), ::slog::FlushError> {
         Ok(())
     }

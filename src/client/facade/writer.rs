@@ -10,7 +10,8 @@ use crate::record::Severity;
 /// Text that has no line end yet is logged when it reaches this size.
 const PENDING_BYTES_MAX: usize = 1 << 20;
 
-/// Sends the output of an existing formatter, such as `tracing_subscriber::fmt` or env_logger.
+/// A writer that logs the output of an existing formatter, such as `tracing_subscriber::fmt` or
+/// env_logger.
 ///
 /// A record ends with each write that ends in a newline, so a multi-line event stays one record.
 /// The newline is removed. Writes never fail, and `flush` does not wait for the network.

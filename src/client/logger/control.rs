@@ -37,7 +37,7 @@ impl Controlled for LoggerCore {
             (Severity::Warn, StreamId(0), self.fork_chain.clock().ticks());
         let body = text.as_bytes();
         let record = Record { severity, stream, ticks, key: None, attributes: &[], body };
-        // It is retried, so a failure must not count as a refusal.
+        // The caller retries this record, so a failure must not count as a refusal.
         let mut is_logged = false;
         let _same = (!registry.arena().is_closed()).then(|| {
             registry.with(|producer| {
@@ -51,7 +51,8 @@ impl Controlled for LoggerCore {
 
 #[cfg(feature = "log")]
 impl Logger {
-    /// The rules and the default level of `logdrive level`, without allocating.
+    /// Returns the rules and the default level of the `logdrive level` override, if there is one.
+    /// This does not allocate.
     pub(in crate::client) fn override_parts(&self) -> Option<(&Directives, Option<Severity>)> {
         self.core.levels.override_parts()
     }
@@ -60,8 +61,8 @@ impl Logger {
 /// For bindings.
 #[doc(hidden)]
 impl Logger {
-    /// Returns the directives of `logdrive level`, which are empty while there are none. A process
-    /// without background threads reads the control file first.
+    /// Returns the directives of the `logdrive level` override, which are empty if there is none. A
+    /// process without background threads reads the control file first.
     pub fn level_override(&self) -> Directives {
         if !self.has_threads() {
             self.core.apply(&Overrides::current(self.core.fork_chain.settings()));

@@ -12,11 +12,12 @@ use crate::record::directives::{self, Directives, Origin, Threshold};
 use crate::record::site::label::mix;
 use crate::sys::set_once::SetOnce;
 
-/// The most distinct rule sets in the life of a client. Calls read them without a lock, so none is
-/// freed before the client.
+/// The maximum number of distinct rule sets in the life of a client. Log calls read them without a
+/// lock, so none is freed before the client.
 const RULE_SETS_MAX: usize = 1024;
 const CACHE_ENTRIES: usize = 4096;
-/// A cache entry has a level in these bits, and the hash of an origin and a state in the others.
+/// The bits of a cache entry that hold the level. The other bits hold a hash of the record's origin
+/// and of `Levels::state`.
 const LEVEL_BITS: u64 = 7;
 
 /// Set in the upper 32 bits of `Levels::state` while a `logdrive level` override is in effect.
@@ -26,61 +27,71 @@ const NO_LEVEL: u32 = 0xff;
 
 static CLIENTS: AtomicU64 = AtomicU64::new(0);
 
-/// What a binding or framework can decide without asking the client.
+/// The level thresholds with which a binding or framework can filter calls without asking the
+/// client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Thresholds {
-    /// Nothing below this is logged.
+    /// The lowest severity that any directive, destination or the flight recorder enables.
     pub lowest: Threshold,
     /// The lowest severity at which calls can take the fast path. [`Thresholds::is_direct`] also
     /// applies the exception for errors.
     pub direct: Threshold,
     /// The most verbose level that `logdrive level` asks for, or `OFF`.
     pub overridden: Threshold,
-    /// Nothing below this reaches a destination unless the flight recorder ships it.
+    /// The lowest severity that is delivered directly. Records below it reach a destination only
+    /// through the flight recorder.
     shipped: Threshold,
     has_recorder: bool,
-    /// Whether each call must be routed before it is recorded, as when a rule says `off`.
+    /// Whether calls for the flight recorder must skip the fast path, as when a rule says `off`.
     is_indirect: bool,
 }
 
 impl Thresholds {
-    /// Whether calls can take the fast path. Errors cannot if they trigger the flight recorder.
+    /// Returns whether calls of this severity can take the fast path. Errors cannot while the
+    /// flight recorder is on, because they trigger the delivery of its records.
     pub fn is_direct(&self, severity: Severity) -> bool {
         self.direct.allows(severity) && !(self.has_recorder && severity >= Severity::Error)
     }
 
-    /// Whether calls can take the fast path to the flight recorder, by the complement of the key.
+    /// Returns whether calls of this severity go to the flight recorder and can take the fast path
+    /// there. They select it with the bitwise complement of the client's key.
     pub fn is_recorded(&self, severity: Severity) -> bool {
         self.lowest.allows(severity) && !self.shipped.allows(severity) && !self.is_indirect
     }
 }
 
-/// The fields that every call reads come first, and fill one cache line.
+/// A client's level directives and rate limit. The fields that every log call reads come first, and
+/// fill one cache line.
 #[repr(C)]
 pub(crate) struct Levels {
     lowest: AtomicU8,
     highest: AtomicU8,
-    /// Whether no call may take the fast path, because each needs the thread's attributes.
+    /// Whether the fast path is disabled because `record.thread` adds the thread's attributes to
+    /// every record.
     is_indirect: bool,
     /// The level of the most verbose destination that has a level of its own, or `OFF`.
     pub(super) floor: Threshold,
     /// The level of the flight recorder, or `OFF`.
     pub(super) recorder: Threshold,
-    /// The lowest level that the application enables while there is an override, or else `OFF`.
+    /// While a `logdrive level` override is in effect, the lowest level that the application's own
+    /// directives enable. Otherwise `OFF`.
     overridden_from: AtomicU8,
-    /// By severity: `key` if calls can take the fast path, its complement if they can take that to
-    /// the flight recorder, and otherwise 0, which no thread has bound.
+    /// The fast-path key for each severity: `key` if calls go straight to the thread's ring, and
+    /// its complement if they go straight to the flight recorder. Otherwise it is 0, which matches
+    /// no thread's ring, so calls take the slow path.
     direct_keys: [AtomicU64; Severity::ALL.len()],
     /// Identifies the client in each thread's fast-path cache. It is never 0 and never reused.
     key: AtomicU64,
-    /// The index of the current rule set, shifted left by 8, and the default level. The upper half
-    /// has the same for the override of `logdrive level`, or is 0.
+    /// The current directives. The lower 32 bits hold the index in `rule_sets`, shifted left by 8,
+    /// and the default level. The upper 32 bits hold the same for the `logdrive level` override,
+    /// and are zero without one.
     state: AtomicU64,
-    /// The records per second of each call site, or 0 for no limit.
+    /// The maximum number of records per second for each call site, or 0 for no limit.
     rate_max: AtomicU32,
-    /// Directives without a default level.
+    /// Every distinct set of rules that has been used, as directives without a default level.
     rule_sets: Box<[SetOnce<Directives>]>,
-    /// Allocated before the first rule takes effect.
+    /// The cached levels of recently seen origins. The cache is allocated before the first rule
+    /// takes effect.
     cache: SetOnce<Box<[AtomicU64]>>,
     watchers: SetOnce<Watcher>,
 }
@@ -136,7 +147,8 @@ impl Levels {
         severity as u8 >= self.highest.load(Ordering::Relaxed)
     }
 
-    /// Whether the directives enable this severity for `origin`, of which `hash` is a hash.
+    /// Returns whether the directives enable `severity` for `origin`. `hash` identifies the origin
+    /// in the cache, and `origin` is called only on a cache miss.
     #[inline]
     pub(super) fn enables<'a>(
         &self,
@@ -165,7 +177,8 @@ impl Levels {
         threshold.unwrap_or(effective_default(state).into()).number()
     }
 
-    /// Whether an override may be why a call of this severity is disabled.
+    /// Returns whether a `logdrive level` override may be the reason why a call of this severity is
+    /// disabled.
     #[inline]
     pub(super) fn may_be_overridden(&self, severity: Severity) -> bool {
         // Relaxed: see `may_enable`.
@@ -203,7 +216,7 @@ impl Levels {
         }
     }
 
-    /// The application's own directives.
+    /// Returns the application's own directives, without the `logdrive level` override.
     pub(super) fn directives(&self) -> Directives {
         // Acquire: see `enables`.
         self.decode(self.state.load(Ordering::Acquire) as u32)
@@ -232,8 +245,8 @@ impl Levels {
         directives
     }
 
-    /// Replaces the rules, and the default level if `directives` has one. Returns `false`, having
-    /// changed nothing, beyond [`RULE_SETS_MAX`].
+    /// Replaces the rules, and the default level if `directives` has one. Returns `false` without
+    /// any change if that would exceed [`RULE_SETS_MAX`] distinct rule sets.
     pub(super) fn set_directives(&self, directives: &Directives) -> bool {
         let Some(index) = self.intern(directives) else { return false };
         let level = |state| directives.default_level().unwrap_or(default_level(state)) as u64;
@@ -253,7 +266,8 @@ impl Levels {
         true
     }
 
-    /// Returns the index of the rule set with the rules of `directives`.
+    /// Returns the index in `rule_sets` of the rules of `directives`, adding them if they are new.
+    /// Returns `None` if the table is full.
     fn intern(&self, directives: &Directives) -> Option<u32> {
         let rules = directives.without_default();
         if rules.rules().len() > 0 && self.cache.get().is_none() {
@@ -274,7 +288,7 @@ impl Levels {
         self.change(&|state| state & !0xff | level as u64);
     }
 
-    /// Calls `notify` now and after each change, on the thread that makes it.
+    /// Calls `notify` now and after each change of the levels, on the thread that makes the change.
     pub(super) fn watch(&self, notify: Box<dyn Fn(Thresholds) + Send + Sync>) {
         let watcher = Watcher { notify: AssertUnwindSafe(notify), next: SetOnce::new() };
         let (mut link, mut watcher) = (&self.watchers, Box::new(watcher));
@@ -308,8 +322,9 @@ impl Levels {
         }
     }
 
-    /// Derives the other fields from `state`, `key` and `rate_max`. Repeats if they change
-    /// meanwhile, so that the last of several concurrent calls leaves current values.
+    /// Recomputes the thresholds and fast-path keys from `state`, `key` and `rate_max`, and
+    /// notifies the watchers. This repeats if those inputs change meanwhile, so that the last of
+    /// several concurrent calls leaves current values.
     fn publish(&self) {
         let read = || {
             // SeqCst: the stores must precede the next load, which notices a concurrent change.

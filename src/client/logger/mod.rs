@@ -60,10 +60,10 @@ struct Bound {
     name_hash: u64,
 }
 
-/// The client's state that log calls read, without a lock.
+/// The part of a client's state that log calls read without a lock.
 ///
-/// The levels come first: each statement of a program has their offset in its code, and the fast
-/// path reads only their first cache line.
+/// The levels come first, because every call site has their offset compiled into its code, and the
+/// fast path reads only their first cache line.
 #[repr(C, align(64))]
 pub(crate) struct LoggerCore {
     levels: Levels,
@@ -352,7 +352,8 @@ impl Logger {
                 .is_some_and(|it| it.registry().finish_recorded(room, bytes))
     }
 
-    /// Ends the claim if the client is closed, since the refused call never reached it.
+    /// Discards the claim at `room` if the call was refused because the client is closed, since
+    /// such a call does not end the claim itself.
     fn forget_if_closed(&self, code: Code, room: *const u8) {
         if code == Code::Closed
             && let Some(process) = self.core.fork_chain.process_for_record()
@@ -369,7 +370,8 @@ impl Logger {
         let _counted = self.refuse(Refusal::Reentrant);
     }
 
-    /// Returns the fast path, which a logger with bound fields does not have.
+    /// Returns the handle for the fast path, or `None` if this logger has bound fields, which the
+    /// fast path cannot write.
     #[inline(always)]
     pub(super) fn shortcut(&self, severity: Severity) -> Option<Shortcut> {
         let client = self.core.levels.direct_key(severity);
@@ -388,14 +390,16 @@ impl Logger {
         self.core.levels.key()
     }
 
-    /// Lets later calls find the ring of this thread, which has just logged, by the client's key.
+    /// Enables the fast path for this thread's later calls to `stream`. Call this after the thread
+    /// has logged, so that it has a ring.
     pub(super) fn bind(&self, stream: StreamId) {
         if let Some(process) = self.core.fork_chain.process() {
             process.registry().bind(self.shortcut_key(), stream, *self.core.fork_chain.clock());
         }
     }
 
-    /// Binds the thread, unless such calls cannot take the fast path anyway.
+    /// Enables the fast path for this thread, unless calls of this logger and severity cannot take
+    /// it anyway.
     fn bind_for_fast_path(&self, Route { severity, stream }: Route) {
         if self.shortcut(severity).is_some_and(|shortcut| shortcut.client != 0) {
             self.bind(stream);
@@ -407,7 +411,8 @@ impl Logger {
         self.core.fork_chain.process().map_or(0, |process| process.registry().suppressed())
     }
 
-    /// Logs the summaries of the rate limit now, for a binding whose process exits without closing.
+    /// Logs the summary records of `site.rate_max` now, for a binding whose process exits without
+    /// closing the client.
     #[doc(hidden)]
     pub fn summarize_suppressed(&self) {
         if let Some(process) = self.core.fork_chain.process() {
@@ -427,7 +432,7 @@ impl Logger {
         let _counted = self.log(severity, text);
     }
 
-    /// A separate function for the common case of a record without key or attributes.
+    /// Logs a record without key or attributes. This common case has its own function.
     fn log_text(&self, severity: Severity, text: &[u8]) -> Result<(), Code> {
         self.push(severity, None, &[], text)
     }
@@ -460,7 +465,8 @@ impl Logger {
         self.push_slowly(severity, key, attributes, body)
     }
 
-    /// The fast path for a formatted record. Returns `None` if it has done nothing.
+    /// Logs a formatted record on the fast path. Returns `None` without logging if the record needs
+    /// the slow path.
     #[inline(always)]
     pub(super) fn push_at_once(
         &self,
@@ -494,7 +500,8 @@ impl Logger {
         scope::with_context(self.bound_fields(), self.core.sends_thread, then)
     }
 
-    /// Like [`Logger::with_context`]. Refuses a record whose context is being changed.
+    /// Like [`Logger::with_context`], but refuses the record as reentrant if this call has
+    /// interrupted an update of the thread's context.
     #[inline(always)]
     pub(super) fn in_context(
         &self,
@@ -510,7 +517,8 @@ impl Logger {
         self.offer(|_| Err(reason))
     }
 
-    /// Writes a record of any size, whose attribute names are valid.
+    /// Writes a record of any size to the thread's ring. The caller must have checked that it has
+    /// no reserved attribute names.
     #[inline(always)]
     pub(super) fn push_checked<B: Body>(
         &self,
@@ -565,7 +573,8 @@ impl Logger {
         })
     }
 
-    /// The second path for a formatted record: adds the context, and truncates if necessary.
+    /// Logs a formatted record that has passed the level directives and the rate limit. This adds
+    /// the context, and truncates the record if necessary.
     #[inline(never)]
     pub(super) fn push_routed(
         &self,
@@ -589,7 +598,8 @@ impl Logger {
         self.push_checked(record)
     }
 
-    /// Shortens the message and the record's own attributes. The context stays whole.
+    /// Logs an oversized record after shortening its message and its own attributes. The context is
+    /// not shortened.
     #[cold]
     fn push_truncated(&self, record: &Record<'_, Formatted<'_>>) -> Result<(), Code> {
         let InContext { context, body: Structured { mut fields, time, text } } = record.body;
@@ -616,8 +626,8 @@ impl Logger {
         }
     }
 
-    /// Like [`Logger::offer`], but a recorded call goes to the flight recorder. If that cannot
-    /// take it, it counts as skipped, unless the caller will try another way.
+    /// Like [`Logger::offer`], but writes to the flight recorder if `stream` is marked for it. A
+    /// record that the recorder cannot take is counted as skipped if `is_last_try` is set.
     #[inline(always)]
     pub(super) fn offer_to(
         &self,
@@ -668,7 +678,7 @@ impl Logger {
     }
 }
 
-/// The body of a formatted record on the second path.
+/// The body of an already formatted record, together with its context.
 type Formatted<'a> = InContext<'a, Structured<'a>>;
 
 /// Returns a record without a body, for a message that is then written in place.
@@ -728,7 +738,7 @@ impl LoggerCore {
         self.levels.set_directives(directives)
     }
 
-    /// Tries again until there is room or the policy's deadline has passed.
+    /// Retries `write` until the ring has room or the deadline for `ring.full=block` has passed.
     #[cold]
     fn write_when_there_is_room(
         &self,

@@ -1,8 +1,8 @@
 //! Decides whether a call that is not on the fast path is logged, and to which stream.
 //!
-//! Each call is routed once, before it is formatted: by the level of its origin, and then by the
-//! rate limit of its site. A call that only a more verbose destination or the flight recorder
-//! wants is marked in its stream ID.
+//! Each call is routed once, before it is formatted: first by the level of its origin, and then by
+//! the rate limit of its call site. A flag in the stream ID marks a call that only a more verbose
+//! destination or the flight recorder wants.
 
 use crate::client::logger::Logger;
 use crate::client::logger::levels::Thresholds;
@@ -14,7 +14,7 @@ use crate::record::site::SiteId;
 use crate::record::site::label::{self, Label};
 use crate::record::{Severity, Structured};
 
-/// The severity and stream of a record that was admitted.
+/// The severity and stream of a call that has passed the level directives and the rate limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Route {
     pub(in crate::client) severity: Severity,
@@ -27,14 +27,15 @@ impl Route {
         Self { severity, stream: StreamId(stream) }
     }
 
-    /// The second argument of [`Route::from_parts`].
+    /// Returns the stream ID with its routing flags, as [`Route::from_parts`] expects it.
     pub fn stream_bits(self) -> u16 {
         self.stream.0
     }
 }
 
 impl Logger {
-    /// Routes a call with a registered descriptor.
+    /// Applies the level directives and the rate limit to a call of the registered call site `id`.
+    /// Returns `None` if the call is discarded.
     #[inline(always)]
     pub(in crate::client) fn route_site(&self, severity: Severity, id: SiteId) -> Option<Route> {
         let hash = label::mix(0, id.to_bits());
@@ -47,7 +48,9 @@ impl Logger {
             .inspect(|route| self.dump_if_error(*route))
     }
 
-    /// Routes any other call. `label` runs only if directives or a rate limit need it.
+    /// Applies the level directives and the rate limit to a call without a registered descriptor.
+    /// Returns `None` if the call is discarded. `label` runs only if the call site affects the
+    /// result.
     #[inline]
     pub(in crate::client) fn route<'a>(
         &self,
@@ -95,7 +98,8 @@ impl Logger {
         Some(Route { severity, stream })
     }
 
-    /// After an error, ships the calling thread's records in the flight recorder.
+    /// If the call is at ERROR or above, hands the calling thread's records in the flight recorder
+    /// over for delivery.
     #[inline(always)]
     fn dump_if_error(&self, Route { severity, stream }: Route) {
         if severity >= Severity::Error
@@ -153,7 +157,8 @@ impl Logger {
             || self.directives_enable(severity, origin)
     }
 
-    /// Returns whether the origin of a call decides if it is logged.
+    /// Returns whether level directives or the rate limit need a call's origin to decide if it is
+    /// logged.
     #[inline(always)]
     pub fn needs_origin(&self, severity: Severity) -> bool {
         !self.core.levels.always_enables(severity) || self.core.levels.rate_max() > 0
@@ -170,7 +175,8 @@ impl Logger {
         self.route(severity, &|| Label { origin, line, template })
     }
 
-    /// Like [`Logger::log_fields`], for a call that this logger has routed.
+    /// Like [`Logger::log_fields`], for a call that this logger's `route_from` has already
+    /// admitted.
     pub fn log_routed(
         &self,
         route: Route,

@@ -21,10 +21,12 @@ use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 use crate::sys::downcast::Erased;
 
-/// A format without a call site that has more arguments is formatted in the call.
+/// The maximum number of arguments for which `log_format` defers formatting. A call with more is
+/// formatted immediately.
 const ARGUMENTS_MAX: usize = 16;
 
-/// Describes a macro call. `names` starts with the names of the format `arguments`.
+/// Builds the call-site descriptor of a macro call. `names` has the names of the format
+/// `arguments`, followed by those of the attributes.
 pub const fn descriptor(
     format: &'static str,
     arguments: &[&str],
@@ -51,7 +53,7 @@ pub const fn descriptor(
     }
 }
 
-/// Discards a result. A refusal has already been counted.
+/// Discards the result of a log call, whose refusal is already counted in the statistics.
 #[inline(always)]
 pub fn ignore_counted(_result: Result<(), Code>) {}
 
@@ -61,7 +63,8 @@ pub fn displayed<'a, T: Display + ?Sized>(value: &'a &T) -> Argument<'a> {
     scalar(Erased::new(value)).unwrap_or(Argument::Other(value))
 }
 
-/// Converts a named argument that may not implement `Display`.
+/// Converts a named argument that may not implement `Display`. Anything but a number, boolean or
+/// string becomes null.
 #[inline]
 pub fn scalar_or_null<'a, T: ?Sized>(value: &&'a T) -> Argument<'a> {
     scalar(Erased::new(value)).unwrap_or(Argument::Null)
@@ -81,7 +84,7 @@ fn scalar<'a>(value: Erased<'_, 'a>) -> Option<Argument<'a>> {
     None
 }
 
-/// Holds one attribute value that is not a scalar.
+/// Temporary storage for the encoding of one macro attribute whose value is not a scalar.
 #[derive(Debug)]
 pub struct Buffer(Option<FieldsBuf>);
 
@@ -143,7 +146,8 @@ fn with_message_descriptor<const N: usize, T>(
 }
 
 impl Logger {
-    /// Logs a message that only the standard library can format, in place of the first value.
+    /// Logs a message whose format only the standard library supports. `message` is formatted in
+    /// the call and replaces the first of `values`.
     #[doc(hidden)]
     pub fn log_site_formatted<const N: usize>(
         &self,

@@ -84,7 +84,8 @@ impl Throttle {
         self.0.fetch_add(1, Ordering::Relaxed).is_multiple_of(n)
     }
 
-    /// Returns `true` if `interval` has passed since it last did.
+    /// Returns `true` for the first call, and then whenever `interval` has passed since the last
+    /// call that returned `true`.
     pub fn every(&self, interval: Duration) -> bool {
         self.is_due(clock::monotonic_nanos(), interval)
     }

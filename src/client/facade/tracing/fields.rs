@@ -13,16 +13,17 @@ use crate::client::to_value::Bytes;
 
 /// The field with an event's text.
 const MESSAGE: &str = "message";
-/// A span's field `target`, which the target of every event would shadow.
+/// The attribute name for a span's field called `target`, which would otherwise be shadowed by the
+/// target of every event.
 const SPAN_TARGET: &str = "_target";
 /// The conventional field for an error, also used by `#[instrument(err)]`.
 const ERROR: &str = "error";
 const EXCEPTION_MESSAGE: &str = "exception.message";
 const EXCEPTION_STACKTRACE: &str = "exception.stacktrace";
-/// Bounds the chain of error sources, which can be cyclic.
+/// The maximum number of an error's sources that are logged, since the chain can be cyclic.
 const SOURCES_MAX: usize = 32;
 
-/// What the fields belong to.
+/// The kind of `tracing` item whose fields are being visited.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
     Span,
@@ -59,7 +60,8 @@ impl Fields<'_> {
         }
     }
 
-    /// Whether to log `field` as the record's exception. Typed outputs have fields for only one.
+    /// Returns whether to log `field` as the record's exception. Outputs with typed attributes have
+    /// fields for only one exception.
     fn wants_exception(&self, field: &Field) -> bool {
         self.scratch.sends_types
             && self.origin == Origin::Event

@@ -40,7 +40,7 @@ fn refresh_caches() {
     }
 }
 
-/// From the least to the most verbose.
+/// The corresponding levels of `tracing` and `log`, from the least to the most verbose.
 const LEVELS: [(LevelFilter, log::LevelFilter); 5] = [
     (LevelFilter::ERROR, log::LevelFilter::Error),
     (LevelFilter::WARN, log::LevelFilter::Warn),

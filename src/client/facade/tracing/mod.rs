@@ -45,8 +45,8 @@ const UNNAMED_PREFIX: &str = "event ";
 
 /// Returns a layer with the default options: `Layer::new(client).filtered()`.
 ///
-/// Like any layer with a per-layer filter, it cannot be added through `reload`. Use [`Layer::new`]
-/// there.
+/// Like any layer with a per-layer filter, the result cannot be added through `reload`. Use
+/// [`Layer::new`] for that.
 pub fn layer<S>(client: &Client) -> Filtered<Layer, ClientLevel, S>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
@@ -60,7 +60,7 @@ pub fn set_level(client: &Client, level: Severity) {
     callsite::rebuild_interest_cache();
 }
 
-/// Logs the events at or above the client's level, and keeps the client open.
+/// A `tracing` layer that logs the events at or above the client's level. It keeps the client open.
 #[derive(Debug)]
 pub struct Layer {
     adapter: Adapter,
@@ -91,7 +91,7 @@ impl Layer {
     }
 
     /// Adds a per-layer filter, so that callsites below the client's level cost no more than other
-    /// disabled ones. Other layers still get them.
+    /// disabled callsites. Other layers still receive their events.
     pub fn filtered<S>(self) -> Filtered<Self, ClientLevel, S>
     where
         S: Subscriber + for<'a> LookupSpan<'a>,
@@ -104,12 +104,13 @@ impl Layer {
         self.adapter.is_enabled_for(severity(*span.metadata().level()), site(span.metadata()))
     }
 
-    /// Stores a span's values. They replace earlier ones of the same name.
+    /// Stores `values` in the span's extensions, replacing earlier values of the same name.
     fn store<S: for<'a> LookupSpan<'a>>(&self, span: Option<SpanRef<'_, S>>, values: &Record<'_>) {
         let Some(span) = span.filter(|span| self.is_visible(span)) else { return };
         let sends_types = self.adapter.client.sends_types();
         let scratch = &mut Scratch { sends_types, ..Scratch::default() };
-        // Before the lock: formatting a value can log, or read this span.
+        // Values are formatted before the extensions are locked, because formatting can log or read
+        // this span.
         values.record(&mut Fields { scratch, origin: Origin::Span });
         let mut extensions = span.extensions_mut();
         if let Some(earlier) = extensions.get_mut::<SpanFields>() {
@@ -138,11 +139,11 @@ impl Layer {
     }
 }
 
-/// A span's encoded fields, kept with it.
+/// A span's encoded fields, which are stored in its extensions.
 struct SpanFields(Box<[u8]>);
 
 impl SpanFields {
-    /// Adds the fields whose names are not there yet.
+    /// Adds the span's fields to `scratch`, except for names that it already has.
     fn add_to(&self, scratch: &mut Scratch) {
         for (name, value) in value::Fields::parse(&self.0).unwrap_or_default() {
             if !scratch.has(name) {

@@ -138,7 +138,8 @@ pub struct Scope {
 
 #[doc(hidden)]
 impl Scope {
-    /// For bindings: keeps the scope open until [`Scope::exit`]. `None` if it was not entered.
+    /// For bindings: keeps the scope open, and returns the token for [`Scope::exit`]. Returns
+    /// `None` if the scope could not be entered.
     pub fn into_token(mut self) -> Option<u64> {
         self.token.take()
     }
