@@ -79,10 +79,12 @@ static const call_site *start(const char *url, const std::string &language) {
   require(static_cast<bool>(client), std::string(client.error()));
   logger = client.logger();
   c_logger = logger.handle();
+#ifdef LOGDRIVE_CHILD_LOGGERS_MAX  // Released versions, which run.py also measures, have no scopes.
   if (language == "scoped") {
     using logdrive::kv;
     static const logdrive::scope request(kv("user", "ada"), kv("order", 4711), kv("shard", 3));
   }
+#endif
   return language == "c" ? c_sites : cpp_sites;
 }
 

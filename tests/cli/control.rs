@@ -227,6 +227,7 @@ fn the_recorder_ships_for_a_fatal_after_an_error_storm_but_never_a_logger_that_i
 #[test]
 fn a_change_fails_while_another_command_holds_the_lock() {
     let shop = Shop(Site::new());
+    shop.open("").close(wait::PATIENCE).unwrap();
     assert_eq!(shop.run("level", &["--reset"]).0, 1, "no process has the name");
     let _client = shop.open("control=eager");
     let directory = fs::File::open(shop.control_file().parent().unwrap()).unwrap();
