@@ -16,7 +16,7 @@ use crate::record::site::label::Label;
 use crate::record::site::{self, Descriptor, Kind, Raw, SiteBody, SiteId, VALUES_MAX, Values};
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
-use crate::record::value::{FieldsBuf, Value};
+use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Record, Severity, Structured};
 use crate::ring::{Refusal, registry};
 
@@ -115,6 +115,24 @@ impl Shortcut {
     ) -> Option<Result<(), Code>> {
         registry::push_site(self.client, StreamId(self.stream), severity, id, values)
             .map(outcome_of)
+    }
+
+    /// Like [`Shortcut::log_registered`], which declines while the thread has a context scope.
+    #[inline(always)]
+    pub fn log_registered_in_scope(
+        self,
+        severity: Severity,
+        id: SiteId,
+        values: impl Values,
+    ) -> Option<Result<(), Code>> {
+        let head = (StreamId(self.stream), severity);
+        let is_open = registry::scope::with_context(
+            Fields::default(),
+            false,
+            #[inline(always)]
+            |context| registry::push_site_in_context(self.client, head, context, id, values),
+        );
+        is_open.map(outcome_of)
     }
 }
 

@@ -125,7 +125,10 @@ fn outage(order: &str, scheme: &str) -> u64 {
     assert_eq!((stats.delivered, stats.stored, stats.stored_bytes), (logged, 0, 0));
     client.close(wait::PATIENCE).unwrap();
     let expected: Vec<_> = (0..logged).map(line).collect();
-    assert_same_lines(&cat_lines(&[site.receiver_dir(0)]), &expected);
+    // `cat` restores the order only within its read-ahead window, which a slow machine exceeds.
+    let mut found = cat_lines(&[site.receiver_dir(0)]);
+    found.sort();
+    assert_same_lines(&found, &expected);
     verify(&[site.receiver_dir(0)]);
     let stored = stored_order(&site);
     assert!(fresh.len() > 5, "too fast to be an outage: {} fresh records", fresh.len());

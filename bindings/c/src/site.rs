@@ -139,6 +139,7 @@ pub unsafe extern "C" fn logdrive_log_registered(
         {
             return outcome;
         }
+        std::hint::cold_path();
         // SAFETY: promised by the caller.
         unsafe { log_registered_slowly(logger, severity, id, values) }
     })
@@ -146,13 +147,22 @@ pub unsafe extern "C" fn logdrive_log_registered(
 
 /// # Safety
 /// As for [`logdrive_log_registered`].
-#[cold]
+#[inline(never)]
 unsafe fn log_registered_slowly(
     handle: *mut LoggerHandle,
     severity: i32,
     id: u64,
     values: *const Raw,
 ) -> Result<(), Code> {
+    if let Some(id) = SiteId::from_bits(id)
+        && (!id.has_decimal_point() || format::has_default_decimal_point())
+        && let Some((shortcut, severity)) = handles::shortcut(handle, severity)
+        // SAFETY: promised by the caller.
+        && let Some(values) = unsafe { RawValues::new(values, id.count()) }
+        && let Some(outcome) = shortcut.log_registered_in_scope(severity, id, values)
+    {
+        return outcome;
+    }
     handles::log(handle, severity, |logger, severity| {
         let id = SiteId::from_bits(id).ok_or(Code::InvalidArgument)?;
         // SAFETY: promised by the caller.

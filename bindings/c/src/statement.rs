@@ -156,6 +156,14 @@ impl Registers {
 #[cold]
 fn log_slowly(statement: &Statement, registers: &Registers) -> Result<(), Code> {
     let Statement { logger, severity, places, id } = *statement;
+    if let Some(id) = SiteId::from_bits(id).filter(|id| id.count() <= PLACES)
+        && (!id.has_decimal_point() || format::has_default_decimal_point())
+        && let Some((shortcut, severity)) = handles::shortcut(logger, severity)
+        && let arguments = (Arguments { registers, places, count: id.count() })
+        && let Some(outcome) = shortcut.log_registered_in_scope(severity, id, arguments)
+    {
+        return outcome;
+    }
     handles::log(logger, severity, |logger, severity| {
         let id = SiteId::from_bits(id).filter(|id| id.count() <= PLACES);
         let id = id.ok_or(Code::InvalidArgument)?;

@@ -41,7 +41,7 @@ pub(super) struct SecretMessage(pub(super) Zeroizing<Vec<u8>>);
 
 impl std::fmt::Debug for SecretMessage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Secretly(..)")
+        f.write_str("SecretMessage(..)")
     }
 }
 
