@@ -264,9 +264,11 @@ impl Builder {
     /// `out`, and resets the builder. An empty `out` may be swapped with the builder's own buffer
     /// to avoid a copy.
     ///
-    /// `identity.record_count` is the number of records up to the next identity header, or to the
-    /// end of the batch. The result may exceed [`crate::batch::BATCH_BYTES_MAX_HARD`]; such a batch
-    /// must be split before it is sent.
+    /// `identity` gives the instance and the record numbers, by which readers detect gaps and
+    /// duplicates. If a later record has an identity header of its own, `identity.record_count`
+    /// covers only the records before it.
+    ///
+    /// A batch that exceeds [`crate::batch::BATCH_BYTES_MAX_HARD`] must be split before it is sent.
     pub fn seal(
         &mut self,
         identity: &BatchIdentity,

@@ -342,7 +342,8 @@ impl Encoder {
         self.encode_with(slice, ticket, self.settings.batch.redact.is_none(), Reader::read)
     }
 
-    /// Encodes a placeholder for each record of `slice`, after normal encoding has failed.
+    /// Encodes an error record in place of each record of `slice`, after normal encoding has
+    /// failed. The replacements use the record numbers that `ticket` assigned to the originals.
     pub(crate) fn encode_lost(
         &mut self,
         slice: &Slice,

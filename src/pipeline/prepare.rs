@@ -51,8 +51,8 @@ const SEGMENT_BYTES_LEAST: u64 = 4 * MIB;
 /// The default limit on the memory that the spool uses when it cannot write its files. The limit is
 /// raised to two segments if that is more.
 const MEMORY_MODE_BYTES: u64 = 16 * MIB;
-/// If the process has a memory limit, the spool's memory fallback defaults to at most that limit
-/// divided by this.
+/// If the process has a memory limit, the default size of the spool's memory fallback is capped at
+/// that limit divided by this. The fallback always has room for two segments, even above the cap.
 const MEMORY_MODE_DIVISOR: u64 = 16;
 
 /// Returns the description of a destination that is stored in the arena.

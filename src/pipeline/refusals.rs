@@ -170,9 +170,11 @@ impl Reporter {
         self.checked_at = Some(now);
     }
 
-    /// Notes that the records below `next_record` are committed, and returns how many of the newly
-    /// committed records are refusal reports. Reports that the spool holds only in memory are not
-    /// marked in the arena, so they are repeated after a crash.
+    /// Notes that the records below `next_record` are now in the spool, and returns how many of the
+    /// newly stored ones are reports of refused log calls.
+    ///
+    /// `is_in_file` returns false if the spool holds them only in memory. The arena then does not
+    /// count those refusals as reported, so they are reported again after a crash.
     pub(super) fn on_committed(&mut self, next_record: u64, is_in_file: impl Fn() -> bool) -> u64 {
         let count = self.uncommitted.partition_point(|(number, ..)| *number < next_record);
         for (_, reason, total) in self.uncommitted.drain(..count).filter(|_| is_in_file()) {

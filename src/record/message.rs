@@ -115,7 +115,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// A parsed format.
+/// A format string that is parsed into constant text and placeholders for its arguments.
 #[derive(Debug)]
 pub(super) struct Message {
     constants: Vec<u8>,

@@ -370,8 +370,9 @@ impl ConnectionPool {
         }
     }
 
-    /// Whether the lane is checking that its server closed the connection normally. If so, every
-    /// socket event must go to [`ConnectionPool::read`], even if the socket is not readable.
+    /// Whether the lane is opening a second connection, to find out whether its server closed the
+    /// first one normally or died. If so, every socket event must go to [`ConnectionPool::read`],
+    /// even if the socket is not readable.
     pub(crate) fn is_checking_close(&self, lane: LaneId) -> bool {
         self.connection(lane).is_some_and(Connection::is_checking_close)
     }

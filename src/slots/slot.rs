@@ -33,7 +33,8 @@ pub(crate) struct Slot {
     /// The destination of the slot's records. `None` if it is unknown, as for a slot of the first
     /// release.
     pub(super) destination: Option<Destination>,
-    /// The client's name, if it has several destinations.
+    /// The client's name, which is set only if the client has several destinations. It names a
+    /// marker file by which a later run finds the slots of a destination that was removed.
     pub(super) client: Option<String>,
     pub(super) ring_dir: PathBuf,
     pub(super) spool_dir: PathBuf,

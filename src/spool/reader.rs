@@ -75,7 +75,8 @@ pub struct Reader {
     ended_before: ResolvedWatermark,
     /// Losses that the spool's previous owner may not have reported before it died.
     adopted_losses: LostRanges,
-    /// Losses of other instances, which are reported with those of an adopted spool.
+    /// The losses of other orphaned spools that were removed to save space. They are reported
+    /// together with this adopted spool's own losses.
     inherited_losses: Vec<Loss>,
 }
 
@@ -191,7 +192,8 @@ impl Reader {
         std::mem::take(&mut self.adopted_losses).into_iter().chain(inherited)
     }
 
-    /// Adds losses of other instances to [`Reader::take_adopted_losses`].
+    /// Sets the losses of other, removed spools, which [`Reader::take_adopted_losses`] also
+    /// returns.
     pub(crate) fn inherit_losses(&mut self, losses: Vec<Loss>) {
         self.inherited_losses = losses;
     }

@@ -1,5 +1,5 @@
 //! The send log: the records and sequence numbers of every unacknowledged Kafka batch, so that the
-//! same batch can be resent after a crash (invariant I4).
+//! same batch can be resent after a crash (invariant I4 in docs/design.md).
 //!
 //! A Kafka batch takes records from many frames, and a frame of mixed keys feeds many batches, so a
 //! frame's own send state cannot describe it. The log is a table of checksummed entries after the
@@ -39,13 +39,14 @@ const PASSED: u16 = 1 << 6;
 /// have appended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Evidence {
-    /// The error alone proves nothing. The broker would recognize the batch only if it were its
-    /// producer's last.
+    /// The error alone proves nothing. The batch was not split, and no later batch is known to be
+    /// stored.
     #[default]
     Whole = 0,
-    /// The batch is stored: it was split off a batch that the broker recognizes only as a whole.
+    /// The error proves that the batch is stored: it was split off a batch that the broker
+    /// recognizes only as a whole.
     Part = 1,
-    /// The batch is stored: a later batch was appended after it.
+    /// The error proves that the batch is stored: a later batch was appended after it.
     Passed = 2,
     /// The error proves nothing: a later batch was appended, but possibly by a broker that had
     /// forgotten the producer.

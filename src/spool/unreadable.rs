@@ -35,8 +35,8 @@ impl ResolvedWatermark {
 /// The records that could not be read back and are not yet reported as lost.
 #[derive(Debug, Default)]
 pub(crate) struct UnreadableRanges {
-    /// The number of the segment whose read failed last, until it is known which records that
-    /// failure affected.
+    /// The number of the segment with the latest failed read. It is cleared once the reader knows
+    /// which records are missing as a result.
     failed_segment: Option<u64>,
     /// The unreported records and their segment, with at most one entry per segment.
     unreported: VecDeque<(u64, Range<u64>)>,

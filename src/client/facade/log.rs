@@ -85,8 +85,9 @@ pub struct Bridge {
     /// Prefixes of targets with their levels, longest first.
     targets: Vec<(String, LevelFilter)>,
     flush_deadline: Option<Duration>,
-    /// The number of delivered and unconfirmed records when a flush last gave up. Later flushes
-    /// give up early while that number is unchanged.
+    /// The sum of the `delivered` and `unconfirmed` counters when a flush last gave up for lack of
+    /// progress. While the sum is unchanged, delivery is still stuck, so later flushes give up
+    /// early.
     stalled_at: Arc<AtomicU64>,
 }
 

@@ -17,7 +17,7 @@ use crate::sys::set_once::SetOnce;
 const RULE_SETS_MAX: usize = 1024;
 const CACHE_ENTRIES: usize = 4096;
 /// The bits of a cache entry that hold the level. The other bits hold a hash of the record's origin
-/// and of `Levels::state`.
+/// (logger name, module and source file) and of `Levels::state`.
 const LEVEL_BITS: u64 = 7;
 
 /// Set in the upper 32 bits of `Levels::state` while a `logdrive level` override is in effect.
@@ -90,8 +90,8 @@ pub(crate) struct Levels {
     rate_max: AtomicU32,
     /// Every distinct set of rules that has been used, as directives without a default level.
     rule_sets: Box<[SetOnce<Directives>]>,
-    /// The cached levels of recently seen origins. The cache is allocated before the first rule
-    /// takes effect.
+    /// The cached level for each recently seen origin (logger name, module and source file). The
+    /// cache is allocated before the first rule takes effect.
     cache: SetOnce<Box<[AtomicU64]>>,
     watchers: SetOnce<Watcher>,
 }

@@ -40,8 +40,8 @@ pub(super) struct Attributes {
     pub(super) span_id: Option<[u8; 8]>,
     pub(super) is_relayed: bool,
     pub(super) has_id: bool,
-    /// Whether the record's message text must not be sent as the body, because a relayed body is
-    /// already in `own` or the relayed record had none.
+    /// Whether the record arrived over OTLP with a body that differs from its message, or with no
+    /// body. The message is then not sent as the body. The original body, if any, is in `own`.
     pub(super) replaces_body: bool,
 }
 

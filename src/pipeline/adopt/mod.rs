@@ -208,8 +208,9 @@ pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
 
 /// The numbers of the next group and the next record.
 type Next = (u64, u64);
-/// The result of `open_spool`: the spool if there is one, its committed source positions, and the
-/// next group and record numbers unless damage hides them.
+/// The result of `open_spool`: the spool if there is one, how far each ring or other source has
+/// been copied into it, and the numbers with which to continue writing. The numbers are `None` if
+/// there is no spool or its end is corrupt.
 type OpenedSpool = (Option<(spool::Writer, spool::Reader)>, Vec<SourcePosition>, Option<Next>);
 
 fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, AdoptError> {

@@ -85,8 +85,8 @@ pub(crate) struct Batcher {
     flush: Option<Flush>,
     served: u64,
     reported_at: Option<Moment>,
-    /// The ticket number of the group that holds the latest loss report, until that group is
-    /// committed.
+    /// The `Ticket::number` of the slice of records that holds the latest loss report. It is
+    /// cleared once that slice is committed to the spool.
     report: Option<u64>,
     /// Whether the group with the latest loss report also has other records of severity ERROR or
     /// above.

@@ -22,7 +22,7 @@ pub(super) enum Step {
     Value(EncodedKey),
     /// A built-in field of type string.
     String(EncodedKey),
-    /// A trace or span id given as bytes.
+    /// A trace or span ID whose bytes are written as a hexadecimal string under this key.
     Hexadecimal(EncodedKey),
     /// A built-in field of type integer. The first key is used for integers, and the second for any
     /// other value.

@@ -99,7 +99,8 @@ fn scan(names: &Names, parent: &[u8], text: &[u8], depth: usize) -> Vec<Edit> {
     edits
 }
 
-/// Scans the decoded contents of a string, and maps the results back to `text`.
+/// Finds the values to redact inside the quoted string at `text[contents]`, such as embedded JSON.
+/// The string is unescaped for the scan, but the returned edits have offsets into `text`.
 fn scan_string(
     names: &Names,
     path: &[u8],

@@ -132,8 +132,9 @@ const QUIET_CHUNKS: u32 = 1;
 /// For each chunk of backlog beyond `QUIET_CHUNKS`, a ring must leave this many more chunks free,
 /// up to the headroom that `Arena::floor` computes.
 const HEADROOM_PER_CHUNK: u32 = 8;
-/// A busy ring leaves one in this many of the arena's chunks free for quiet rings. It also leaves
-/// the same fraction of its own backlog free for rings with a smaller backlog.
+/// Sets how many chunks a busy ring must leave free, so that one thread cannot starve the others.
+/// `Arena::floor` divides both the arena's chunk count and the ring's backlog by this, and adds the
+/// results to the number of chunks that must stay free.
 const HEADROOM_DIVISOR: u32 = 32;
 
 /// A clock calibration as stored in the header: ticks, Unix nanoseconds, and nanoseconds per tick

@@ -638,8 +638,12 @@ fn form_keyed(cx: &Context, topic: &mut Topic, index: i32, lane: LaneId) -> (usi
     (topic.partition(index).push(batch), unpacked)
 }
 
-/// Builds the payload of a partition's batch. A batch without sequence numbers is first split until
-/// it fits the topic's size limit. Returns `None` if the partition must try again later.
+/// Builds the payload of the partition's batch at `index`. `unpacked` holds the spool frames that
+/// are already decompressed, in the order of the batch's record ranges.
+///
+/// A batch without sequence numbers is first split until it fits the topic's size limit or cannot
+/// be split further. Returns `None` if the records cannot be read, in which case they are either
+/// tried again later or dropped.
 fn build(
     cx: &mut Context,
     partition: &mut Partition,

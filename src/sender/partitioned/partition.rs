@@ -2,17 +2,18 @@
 //!
 //! A broker appends a batch only if it has the producer's next sequence number, and recognizes an
 //! exact repeat of a recent one. A batch is *in doubt* if an attempt may have been appended without
-//! an acknowledgement. These rules keep a retry from duplicating or losing it (I4):
+//! an acknowledgement. These rules keep a retry from duplicating or losing it (invariant I4 in
+//! docs/design.md):
 //!
 //! 1. A batch is saved with its sequence numbers before it is sent. Within an epoch, a sequence
 //!    number always belongs to the same record. When numbers are abandoned, the next batch starts a
-//!    new epoch.
+//!    new epoch. If saving fails, the batch is still sent, and a crash can then duplicate it.
 //! 2. A broker that does not know the producer accepts any sequence, so a refused batch could be
 //!    overtaken. Batches are therefore pipelined only on one connection, shortly after it has
 //!    acknowledged recent records. Otherwise, and for every retry, only one batch is in flight.
 //!    Pipelined batches are all from one spool, so a process that recovers one has the others too.
-//! 3. A batch is split, rewritten, renumbered or dropped only after it has failed as the only batch
-//!    in flight.
+//! 3. A batch that has sequence numbers is split, rewritten, renumbered or dropped only after it
+//!    has failed as the only batch in flight.
 //! 4. A batch counts as delivered only if the broker acknowledges it or its responses prove that it
 //!    is stored; see [`Evidence`]. Otherwise its records are sent again under new numbers, which
 //!    duplicates them if the batch was stored after all.

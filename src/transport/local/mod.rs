@@ -92,9 +92,10 @@ impl Sink {
         }
     }
 
-    /// Tells the sink that a batch is written up to the record `end`, so that its receipt in the
-    /// file's journal may be reused. The spool must have stored those records' outcome before the
-    /// next write.
+    /// Tells the sink that a batch is completely written. `end` is the ID after its last record.
+    ///
+    /// A log file's journal remembers the batch, so that it is not written twice after a crash. The
+    /// next write may overwrite that entry, so the spool must store the batch's outcome first.
     pub(crate) fn finish_batch(&mut self, end: RecordId) {
         self.file.finish_batch(end);
     }
