@@ -437,5 +437,6 @@ impl Dumps {
     }
 }
 
-#[cfg(all(test, not(any(loom, miri))))]
+#[cfg(test)]
+#[cfg(not(any(loom, miri)))]
 mod tests;
