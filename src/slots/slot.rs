@@ -189,7 +189,16 @@ impl Slot {
     /// Returns the losses that this slot has taken over from removed orphans. They are reported
     /// together with its own.
     pub(crate) fn inherited_losses(&self) -> io::Result<Vec<Loss>> {
-        inherited::read(&self.spool_dir)
+        let mut losses = inherited::read(&self.spool_dir)?;
+        if self.ring_dir != self.spool_dir {
+            losses.extend(inherited::read(&self.ring_dir)?);
+        }
+        Ok(losses)
+    }
+
+    /// Stores losses of this slot in its ring directory, because its spool's disk is full.
+    pub(crate) fn keep_losses_beside_rings(&self, losses: &[Loss]) -> io::Result<()> {
+        if losses.is_empty() { Ok(()) } else { inherited::append(&self.ring_dir, losses, false) }
     }
 
     /// Stores in this slot the unreported losses of another orphan that is about to be removed.
@@ -215,6 +224,7 @@ impl Slot {
         self.remove_arena()?;
         remove_if_exists(&self.ring_dir.join(POSITIONS_FILE))?;
         if self.ring_dir != self.spool_dir && self.ring_dir.is_dir() {
+            remove_if_exists(&self.ring_dir.join(LOSSES_FILE))?;
             remove_if_exists(&self.ring_dir.join(SPOOL_DIR_FILE))?;
             remove_empty(&self.ring_dir)?;
         }

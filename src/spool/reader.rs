@@ -205,11 +205,14 @@ impl Reader {
 
     /// Declares that the spool's previous owner had assigned all record numbers below `record`. Any
     /// of those records that are missing count as damaged, and nothing more may then be committed.
-    /// The ledger stores the loss for the next process.
-    pub fn expect_records_through(&mut self, record: u64) {
+    ///
+    /// The ledger stores the loss for the next process. If that fails, the lost ranges are
+    /// returned, and the caller must store them elsewhere.
+    pub fn expect_records_through(&mut self, record: u64) -> Vec<Loss> {
         let end = self.recovered_end.unwrap_or(self.position);
+        let mut unstored = Vec::new();
         if record <= end.record {
-            return;
+            return unstored;
         }
         let mut ledger = self.log.ledger.clone();
         let (_, lost) = self.ended_before.split(end.record..record);
@@ -217,9 +220,11 @@ impl Reader {
             let lost = Loss { instance: ledger.instance, records, cause: Cause::Damaged };
             // An earlier recovery may have stored this loss. Indexing will report the gap.
             self.adopted_losses.forget(&lost);
+            unstored.push(lost.clone());
             ledger.lost.add(lost);
         }
         let stored = self.log.store_ledger(&ledger);
+        unstored.retain(|_| stored.is_err());
         self.log.record_error("store the ledger in", stored);
         self.log.ledger = ledger;
         self.recovered_end = Some(LogPosition { record, ..end });
@@ -229,6 +234,7 @@ impl Reader {
             let number = last.unwrap_or(self.log.ledger.released_through) + 1;
             self.log.tracked.push_back(SegmentState::new(number, Content::Gone));
         }
+        unstored
     }
 
     /// Declares which records had an outcome when the spool's previous owner died. If any of those

@@ -90,7 +90,8 @@ fn an_heir_needs_no_room_on_the_disk() {
     row.finish("all delivered while it was full", &tally);
 }
 
-/// The disk fills while a slot is being created, after each of its files in turn.
+/// The disk fills while a slot is being created, after each of its files in turn. The process dies
+/// with batches in memory, and so does the one that recovers it.
 #[test]
 fn a_partly_created_slot_is_recovered_on_a_full_disk() {
     const QUOTA: &str = "spool.bytes_max=16MiB";
@@ -105,14 +106,25 @@ fn a_partly_created_slot_is_recovered_on_a_full_disk() {
         fs::remove_file(&reserve).unwrap();
         let mut application = Application::start(0, &url, &site.memory_file("witness"), None);
         application.wait_for(100);
-        let accepted = application.kill();
+        let arena = site.slots(&site.ring_dir()).remove(0).join("arena");
+        // The arena's header counts the records that were committed.
+        wait::until("a commit", || fs::read(&arena).unwrap()[448..456] != [0; 8]);
+        let mut accepted = vec![application.kill()];
         fill(&mount.dir().join("second filler"));
+        let mut successor = Application::start(1, &url, &site.memory_file("witness"), None);
+        successor.wait_for(1);
+        wait::until("the arena is recovered", || !arena.exists());
+        accepted.push(successor.kill());
+        fill(&mount.dir().join("third filler"));
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
         site.drain(&url);
         let delivered = Delivered::read(&dirs, "full");
         let (named, left) = (delivered.named(), site.slots_left(&dir));
         let case = format!("{free_blocks} free blocks, left behind: {left:?}");
-        delivered.judge(&[accepted], named).assert_clean(&case);
+        let mut verdict = delivered.judge(&accepted, named);
+        // The successor's reports are records too, and may be lost with the rest.
+        verdict.named = verdict.named.min(verdict.missing);
+        verdict.assert_clean(&case);
         assert!(left.is_empty(), "{case}");
     }
 }

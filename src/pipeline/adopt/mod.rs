@@ -120,7 +120,10 @@ impl OpenOrphan {
         if let Some((_, reader)) = &mut spool {
             reader.expect_ended(rings.ended.clone());
             if !rings.is_copy {
-                reader.expect_records_through(rings.numbered.min(COUNT_MAX));
+                let unstored = reader.expect_records_through(rings.numbered.min(COUNT_MAX));
+                // The arena is about to go, and this process may die before it reports the loss. A
+                // failure must not hold up the recovery of the remaining records.
+                let _only_in_memory = slot.keep_losses_beside_rings(&unstored);
             }
         }
         // If the arena is a copy, the process that owns the original may have kept running and used
