@@ -75,7 +75,8 @@ SERVERS = {
     "gunicorn-preload": gunicorn("--preload"),
     "gunicorn-threads": gunicorn("--preload", "--threads", "4"),
     "uwsgi": uwsgi(),
-    "uwsgi-lazy": uwsgi("--lazy-apps"),
+    # A respawned worker ignores a SIGTERM that arrives while it loads the application.
+    "uwsgi-lazy": uwsgi("--lazy-apps", "--worker-reload-mercy", "10"),
     "uwsgi-threads": uwsgi("--enable-threads", "--threads", "4"),
 }
 

@@ -15,15 +15,14 @@ class CodeTest {
   void everyCodeOfTheHeaderHasItsName() throws Exception {
     String header = Files.readString(Path.of("../../include/logdrive.h"));
     // The codes stand in front of the severities.
-    String codes = header.substring(0, header.indexOf("#define LOGDRIVE_SEVERITY_TRACE"));
+    int first = header.indexOf("#define LOGDRIVE_OK");
+    String codes = header.substring(first, header.indexOf("#define LOGDRIVE_SEVERITY_TRACE"));
     var found = Pattern.compile("#define LOGDRIVE_(\\w+) (\\d+)").matcher(codes);
     List<String> expected = new ArrayList<>();
     List<String> actual = new ArrayList<>();
     while (found.find()) {
-      if (!found.group(1).equals("ABI_VERSION")) {
-        expected.add(found.group(1) + " " + found.group(2));
-        actual.add(Code.of(Long.parseLong(found.group(2))) + " " + found.group(2));
-      }
+      expected.add(found.group(1) + " " + found.group(2));
+      actual.add(Code.of(Long.parseLong(found.group(2))) + " " + found.group(2));
     }
     assertEquals(expected, actual);
     assertEquals(Code.values().length - 1, actual.size());
