@@ -63,10 +63,7 @@ impl Plans {
         table: &mut Table,
         compile: impl FnOnce(&mut Table) -> Option<Plan>,
     ) -> Option<(&Plan, u64)> {
-        let index = usize::from(call.index);
-        if self.sites.get(index).is_none_or(Option::is_none) {
-            self.add_site(index, table.layout(call.index)?);
-        }
+        let index = self.ensure_site(call, table)?;
         let site = self.sites[index].as_deref_mut()?;
         let plan = site.variants.get(variant, &mut self.budget, || compile(table))?;
         (site.layout.0 == call.words.len()).then_some((plan, site.layout.1))
@@ -81,10 +78,7 @@ impl Plans {
         table: &mut Table,
         compile: impl FnOnce(&mut Table) -> Option<Plan>,
     ) -> Option<(&Plan, u64)> {
-        let index = usize::from(call.index);
-        if self.sites.get(index).is_none_or(Option::is_none) {
-            self.add_site(index, table.layout(call.index)?);
-        }
+        let index = self.ensure_site(call, table)?;
         let (count, variable) = self.sites[index].as_ref()?.layout;
         if count != call.words.len() {
             return None;
@@ -94,6 +88,17 @@ impl Plans {
         let site = [a, b, c, d, e, f, low, high];
         let variants = self.shapes.get(&[Fields::parse(&site)?, context], Variants::default);
         Some((variants.get(variant, &mut self.budget, || compile(table))?, variable))
+    }
+
+    /// Returns the position of the call's site in `sites`, after adding it if it is new. Returns
+    /// `None` if `table` has no descriptor for it.
+    #[inline(always)]
+    fn ensure_site(&mut self, call: &Call<'_>, table: &mut Table) -> Option<usize> {
+        let index = usize::from(call.index);
+        if self.sites.get(index).is_none_or(Option::is_none) {
+            self.add_site(index, table.layout(call.index)?);
+        }
+        Some(index)
     }
 
     #[cold]
