@@ -31,15 +31,16 @@ add_legal() {
     python packaging/legal.py "$(sbom_of "$3" "$2")" "$@"
 }
 
-# Usage: sbom_of MANIFEST TARGET
 # cargo-cyclonedx writes a file beside each manifest of the workspace, so it runs in a copy.
+copy_sources() {
+    mkdir "$work/sources"
+    git ls-files -z | xargs -0 cp --parents --target-directory "$work/sources"
+}
+
+# Usage: sbom_of MANIFEST TARGET
 sbom_of() {
     local copy=$work/sources sbom
     sbom=$copy/$(dirname "$1")/$2.json
-    if [ ! -d "$copy" ]; then
-        mkdir "$copy"
-        git ls-files -z | xargs -0 cp --parents --target-directory "$copy"
-    fi
     [ -f "$sbom" ] || cargo cyclonedx --quiet --manifest-path "$copy/$1" --all-features --target "$2" \
         --format json --spec-version 1.5 --override-filename "$2" >&2
     sed -i "s|$copy|/logdrive|g" "$sbom"
