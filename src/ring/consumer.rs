@@ -23,34 +23,37 @@ use crate::ring::slice::{Damaged, Slice};
 const PAYLOAD: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
 /// The number of bytes that are drained from one ring before the consumer moves on to the next.
 const TURN_BYTES: usize = 256 * 1024;
-/// A replaced arena's memory is returned to the system after this many consecutive empty polls,
-/// which take longer than any log call.
+/// The free memory of a replaced arena is returned to the system after this many consecutive drains
+/// have found no record in it. That takes longer than any log call that could still be writing
+/// there.
 const IDLE_POLLS: u32 = 1_000;
 
 /// How far one ring was read.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReadState {
     position: u64,
-    /// The index and ordinal of the chunk last read, or `None` before the first read.
+    /// The chunk that was read last, as its index in the arena and its sequence number within the
+    /// ring. It is `None` if the search must start from the ring's oldest chunk.
     chunk: Option<(u32, u64)>,
-    /// The value of `position` at the last `Consumer::seal`, which adds it to a slice.
+    /// The last `position` that `Consumer::seal` has passed on to be committed to the spool.
     sealed: u64,
 }
 
-/// A count of one ring's published but undrained records.
+/// A count of one ring's records that are published but not yet drained.
 ///
-/// These records are accepted, so the statistics must include them while a full spool keeps them in
-/// the ring (I2). Counting resumes where it stopped, so each ring frame is visited once.
+/// The statistics must account for every accepted record, including those that a full spool keeps
+/// waiting in the ring. Counting resumes where it stopped, so each ring frame is visited once.
 #[derive(Clone, Copy, Debug, Default)]
 struct BacklogCount {
-    /// The read position from which `records` were counted.
+    /// The ring's read position when counting began. The count restarts once that position changes.
     from: u64,
     /// The position and chunk at which counting resumes.
     next: ReadState,
     records: u64,
 }
 
-/// A replaced arena. New log calls do not use it, but calls in progress may.
+/// An arena that was replaced after its file was deleted. It is still drained, because log calls
+/// that were in progress may publish records to it.
 struct ReplacedArena {
     consumer: Consumer,
     idle_polls: u32,
@@ -60,31 +63,39 @@ struct ReplacedArena {
 #[derive(Clone, Default)]
 struct Reader {
     reads: Vec<ReadState>,
-    /// The count of undrained records in each ring.
+    /// For each ring, the cached count of records that are published but not yet read.
     ahead: Vec<BacklogCount>,
     /// The ring that is drained first next time.
     turn: u32,
-    /// The tail of each ring at the last [`Consumer::mark`].
+    /// How far each ring had been written at the last [`Consumer::mark`]. A flush waits until the
+    /// rings are read up to these positions.
     mark: Vec<u64>,
     dumps: Dumps,
 }
 
-/// Reads all rings of an arena, on behalf of the destination that `select` chose last.
+/// Reads the records from all rings of an arena, and frees their space once they are committed to
+/// the spool.
+///
+/// Each destination has its own read positions. The methods act for the destination that was last
+/// passed to `select`.
 pub struct Consumer {
     arena: Arc<Arena>,
     destination: usize,
-    /// The read state of the selected destination.
+    /// How far the current destination, which `select` chooses, has read each ring.
     reader: Reader,
     /// The state of the other destinations, by index.
     others: Vec<Reader>,
-    /// False during recovery, which always starts draining at the first ring. Each slice then
-    /// depends only on the read positions, so a restarted recovery gives each record the same
-    /// number again.
+    /// Whether the arena belongs to this process, rather than being recovered.
+    ///
+    /// A live consumer resumes draining at the ring where it stopped, for fairness. Recovery always
+    /// starts at the first ring, so the order of records depends only on the read positions. If
+    /// recovery is interrupted and repeated, each record then gets the same number again.
     is_live: bool,
     /// Replaced arenas that calls in progress may still write to.
     replaced: Vec<ReplacedArena>,
-    /// The highest position that a spool may have stored for the flight recorder of any replaced
-    /// arena.
+    /// The position at which the flight recorder buffers of a replacement arena start. It is the
+    /// highest position read from the buffers of any earlier arena, so that recovery does not
+    /// mistake new records for committed ones.
     recorder_start: u64,
 }
 
@@ -105,10 +116,10 @@ impl Consumer {
     }
 
     /// Creates a consumer that recovers a dead process's arena. `committed` holds the ring
-    /// positions that are stored in its spool.
+    /// positions that the process had committed to its spool.
     ///
-    /// Records below these positions are already in the spool and are skipped, even if the ring has
-    /// not released them (I3).
+    /// Records below these positions are skipped, even if the process died before it freed their
+    /// ring space. Reading them again would duplicate them.
     pub fn adopt(arena: Arc<Arena>, committed: &[SourcePosition]) -> Self {
         Self::adopt_for(arena, 0, committed)
     }
@@ -150,8 +161,8 @@ impl Consumer {
         std::iter::once(&mut self.reader).chain(&mut self.others)
     }
 
-    /// Returns the selected destination's filter, or `None` if the arena has only one destination,
-    /// which gets every record.
+    /// Returns the current destination's settings, whose level decides which records it gets.
+    /// Returns `None` if the arena has only one destination, which gets every record.
     fn filter(&self) -> Option<&DestinationInfo> {
         self.arena.destination_infos().get(self.destination).filter(|_| self.arena.is_shared())
     }
@@ -173,7 +184,8 @@ impl Consumer {
             || self.drain_below(slice, limits, tails.as_deref())
     }
 
-    /// Like [`Consumer::drain`], but reads each ring only up to its entry in `tails`.
+    /// Drains the current arena's rings like [`Consumer::drain`]. If `tails` is given, it holds for
+    /// each ring the position at which to stop.
     fn drain_below(&mut self, slice: &mut Slice, limits: Limits, tails: Option<&[u64]>) -> bool {
         self.grow();
         let rings = self.reader.reads.len() as u32;
@@ -229,8 +241,9 @@ impl Consumer {
         }
     }
 
-    /// Adds to `slice` the read positions that have advanced since the last call. They are
-    /// committed together with its records.
+    /// Adds to `slice` the read position of each ring that has advanced since the last call. The
+    /// positions are committed to the spool together with the slice's records, so that recovery
+    /// knows where to resume.
     pub fn seal(&mut self, slice: &mut Slice) {
         self.reader.dumps.seal(slice);
         for (index, read) in self.reader.reads.iter_mut().enumerate() {
@@ -249,8 +262,8 @@ impl Consumer {
         self.release(read.positions());
     }
 
-    /// Notes that the selected destination has committed `positions` to its spool, and frees the
-    /// chunks that no destination needs any more.
+    /// Notes that the current destination has committed the records below `positions` to its spool.
+    /// Frees the ring chunks whose records every destination has committed.
     pub fn release(&mut self, positions: &[SourcePosition]) {
         self.arena.recorder().release(self.destination, positions);
         for (ring, mut position) in SourcePosition::of_source(positions, SourceId::RINGS) {
@@ -296,7 +309,8 @@ impl Consumer {
         }
     }
 
-    /// Saves the current tail of each ring for [`Consumer::has_reached_mark`].
+    /// Remembers how far each ring has been written. [`Consumer::has_reached_mark`] then tells when
+    /// all records up to that point have been drained, which a flush waits for.
     pub fn mark(&mut self) {
         self.reader.mark = self.tails();
         self.reader.dumps.mark(self.arena.recorder());
@@ -331,7 +345,7 @@ impl Consumer {
                 ahead = BacklogCount { from: read.position, next: read, records: 0 };
             }
             // Damage only ends the count here. It is reported when the ring is drained.
-            let _ends_there = self.count_on(RingId(index as u32), &mut ahead);
+            let _ends_there = self.count_backlog(RingId(index as u32), &mut ahead);
             self.reader.ahead[index] = ahead;
             waiting += ahead.records;
         }
@@ -358,7 +372,8 @@ impl Consumer {
 
     /// Switches to the empty arena `next` after the current arena's file was deleted.
     ///
-    /// The old mapping is intact, so every drain empties it before reading from `next`.
+    /// The old mapping is still intact and log calls in progress may write to it, so every drain
+    /// empties it before reading from `next`.
     pub fn replace_nameless_arena(&mut self, next: Arena) {
         self.grow();
         // The next drain releases everything already read, and the record numbers are reset. If the
@@ -368,7 +383,7 @@ impl Consumer {
         let mut consumer = Self { destination, reader, others, ..Self::new(self.arena.clone()) };
         consumer.readers().flat_map(|reader| &mut reader.reads).for_each(|read| read.sealed = 0);
         self.arena.all_progress().for_each(|progress| progress.store_numbered(0));
-        next.count_refused_as(&self.arena);
+        next.copy_refusal_counts(&self.arena);
         self.replace_lost_arena(next);
         self.replaced.push(ReplacedArena { consumer, idle_polls: 0 });
     }
@@ -504,7 +519,7 @@ impl Consumer {
             if found.1 == ordinal {
                 return Ok(found);
             }
-            found = self.chunk_behind(ring, found)?;
+            found = self.chunk_after(ring, found)?;
         }
         Err(Damaged)
     }
@@ -516,8 +531,9 @@ impl Consumer {
         self.checked_chunk(ring, if head == 0 { first.load_acquire() } else { head })
     }
 
-    /// Returns the next chunk in the ring. Ordinals must increase by one, which rules out cycles.
-    fn chunk_behind(
+    /// Returns the index and sequence number of the chunk that follows `chunk` in the ring. Its
+    /// sequence number must be `ordinal + 1`, which rules out cycles in a corrupt arena.
+    fn chunk_after(
         &self,
         ring: RingId,
         (chunk, ordinal): (u32, u64),
@@ -527,8 +543,8 @@ impl Consumer {
         if ordinal.checked_add(1) == Some(behind.1) { Ok(behind) } else { Err(Damaged) }
     }
 
-    /// Validates that `link` (index + 1) is a chunk of this ring, and returns its index and
-    /// ordinal.
+    /// Checks that `link`, a chunk index plus 1, refers to a chunk that `ring` owns. Returns the
+    /// chunk's index and its sequence number within the ring.
     fn checked_chunk(&self, ring: RingId, link: u64) -> Result<(u32, u64), Damaged> {
         let index =
             link.checked_sub(1).and_then(|index| u32::try_from(index).ok()).ok_or(Damaged)?;
@@ -540,7 +556,7 @@ impl Consumer {
         if owner == u64::from(ring.0) { Ok((index, ordinal)) } else { Err(Damaged) }
     }
 
-    fn count_on(&self, ring: RingId, ahead: &mut BacklogCount) -> Result<(), Damaged> {
+    fn count_backlog(&self, ring: RingId, ahead: &mut BacklogCount) -> Result<(), Damaged> {
         let tail = self.arena.ring_word(ring, layout::RING_TAIL_AT).load_acquire();
         while ahead.next.position < tail {
             let position = ahead.next.position;
@@ -579,7 +595,7 @@ impl Consumer {
         // A link does not prove that the producer has left a chunk, since it may link ahead. Nor
         // does a position at the chunk's very end. Only a position inside a later chunk does.
         while position.div_ceil(PAYLOAD) > first.1.saturating_add(1)
-            && let Ok(next) = self.chunk_behind(ring, first)
+            && let Ok(next) = self.chunk_after(ring, first)
         {
             for read in self.readers().filter_map(|it| it.reads.get_mut(ring.0 as usize)) {
                 read.chunk.take_if(|chunk| *chunk == first);
@@ -598,7 +614,7 @@ impl Consumer {
         let word = |at| self.arena.ring_word(ring, at);
         let mut first = self.first_chunk(ring);
         while let Ok(chunk) = first {
-            first = self.chunk_behind(ring, chunk);
+            first = self.chunk_after(ring, chunk);
             self.arena.pool().give(chunk.0);
         }
         let position = tail.next_multiple_of(PAYLOAD);
@@ -642,7 +658,8 @@ impl ReplacedArena {
     }
 }
 
-/// Returns the position up to which `ring` may be drained.
+/// Returns the position at which draining `ring` must stop: its entry in `tails`, or 0 if it has
+/// none. Without `tails` there is no limit.
 fn bound_of(ring: RingId, tails: Option<&[u64]>) -> u64 {
     tails.map_or(u64::MAX, |tails| tails.get(ring.0 as usize).copied().unwrap_or(0))
 }
@@ -672,7 +689,7 @@ mod tests {
     const ALL: Limits = Limits { bytes: usize::MAX, records: u32::MAX };
 
     #[test]
-    fn what_calls_under_way_publish_in_an_arena_that_was_left_is_drained() {
+    fn records_published_late_to_a_replaced_arena_are_drained() {
         let first = Arc::new(arena());
         first.count_refused_without_ring(Refusal::Invalid);
         let mut consumer = Consumer::new(first.clone());

@@ -13,13 +13,13 @@ use crate::primitives::names::TOPIC_BYTES_MAX;
 use crate::record::site::TABLE_BYTES_MAX;
 use crate::sys::file_id::FileId;
 
-/// The first eight bytes of an arena. A release that does not recognize them sets the arena aside
-/// unchanged.
+/// The first eight bytes of an arena, which identify its format. A release that does not recognize
+/// them leaves the file's content unchanged and does not recover it.
 pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"LDRING04");
 /// The magic number of the previous format, whose records have no context sections.
 pub(crate) const PREVIOUS_MAGIC: u64 = u64::from_le_bytes(*b"LDRING03");
-/// The magic numbers of earlier formats, which have neither call-site descriptors nor typed
-/// attributes. Both are read the same way.
+/// The magic numbers of the first two arena formats, which have neither call-site descriptors nor
+/// typed attributes. Recovery does not distinguish between the two.
 pub(crate) const OLDER_MAGICS: [u64; 2] =
     [u64::from_le_bytes(*b"LDRING01"), u64::from_le_bytes(*b"LDRING02")];
 /// Version of this layout.
@@ -42,8 +42,8 @@ pub(crate) const CALIBRATION_WORDS: usize = 4;
 /// Offset of the counters of records refused to threads without a ring, one per reason. Any thread
 /// adds to them atomically.
 pub(crate) const REFUSED_WITHOUT_RING_AT: usize = 256;
-/// Offset of the counts of refused records that need no further loss report, one per reason. They
-/// are zero in arenas of earlier versions.
+/// Offset of one counter per refusal reason: how many of the refused records are already covered by
+/// a loss report, or need none. The counters are zero in arenas of earlier versions.
 pub(crate) const REPORTED_REFUSALS_AT: usize = 320;
 /// Offset of the number of streams, which is stored with release ordering after a new stream's
 /// name.
@@ -60,9 +60,11 @@ pub(crate) const ENDED_AT: usize = 512;
 /// Offset of two words: the start and end of the range of records that the sender could not read
 /// from disk. Both are zero if there is no such range.
 pub(crate) const DOUBTFUL_AT: usize = 520;
-/// Offset of the number of allocated bytes at the start of the ring directory, which is 0 if all
-/// are allocated. Reading a hole through a mapping allocates it, so recovery on a full tmpfs must
-/// not read further.
+/// Offset of the header word that says how many bytes of the ring directory are backed by memory.
+/// The value 0 means all of them.
+///
+/// Recovery must not read beyond that length. Reading a hole through a mapping allocates memory,
+/// which raises SIGBUS if tmpfs is full.
 pub(crate) const RINGS_ALLOCATED_AT: usize = 1984;
 /// Like [`RINGS_ALLOCATED_AT`], for the descriptor table.
 pub(crate) const SITES_ALLOCATED_AT: usize = 1992;
@@ -71,23 +73,25 @@ pub(crate) const SITES_ALLOCATED_AT: usize = 1992;
 pub(crate) const REDACT_AT: usize = 2048;
 const _: () = assert!(REDACT_AT + crate::record::redact::LIST_BYTES_MAX <= HEADER_BYTES);
 
-/// Offset of the instance ID in a destination's section.
+/// Offset of the instance ID in a section, the part of the arena that holds one destination's state
+/// if there are several destinations.
 ///
-/// A section starts with a page that is laid out like the arena's header, and uses the offsets
-/// [`REPORTED_REFUSALS_AT`], [`NUMBERED_AT`] to [`DOUBTFUL_AT`], and [`REDACT_AT`].
+/// A section's first page mirrors the arena's header: the fields at [`REPORTED_REFUSALS_AT`],
+/// [`NUMBERED_AT`] to [`DOUBTFUL_AT`], and [`REDACT_AT`] have the same offsets in both.
 pub(crate) const SECTION_INSTANCE_AT: usize = 0;
-/// Offset in a section of one byte: the destination's level plus 1, or 0 if the destination follows
-/// the client's level.
+/// Offset of a destination's minimum severity, within that destination's part of the arena. It is
+/// one byte: the severity plus 1, or 0 if the destination uses the client's level.
 pub(crate) const SECTION_LEVEL_AT: usize = 16;
-/// Offset in a section of the name under which the destination's slot directories are stored,
-/// padded with zeros.
+/// Offset of the name under which a destination's slot directories are stored, within that
+/// destination's part of the arena. The name is padded with zeros.
 pub(crate) const SECTION_NAME_AT: usize = 1024;
 /// Offset in a section of the topic of the destination's first stream, padded with zeros.
 pub(crate) const SECTION_TOPIC_AT: usize = 1280;
-/// The size of the name field and of the topic field in a destination's section.
+/// The size in bytes of each of the two text fields that the arena stores per destination: its name
+/// and its topic.
 pub(crate) const SECTION_TEXT_BYTES: usize = 256;
-/// Offset in a section of one word per ring: the position below which the destination has committed
-/// that ring's records.
+/// Offset of an array in the part of the arena that belongs to one destination. It has a `u64` per
+/// ring: the position below which that ring's records are committed to the destination's spool.
 pub(crate) const SECTION_COMMITTED_AT: usize = HEADER_BYTES;
 
 /// The size of an entry in the stream directory, which holds a u64 length and the topic name.
@@ -131,17 +135,22 @@ pub(crate) mod state {
     pub(crate) const CLOSED: u64 = 2;
 }
 
-/// The layout of the flight recorder. Each buffer starts with an entry like a ring's, followed by
-/// blocks of [`CHUNK_PAYLOAD_BYTES`]. It is padded to the size of one chunk per block.
+/// The layout of the flight recorder, which keeps each thread's recent verbose records in a
+/// circular buffer and delivers them only after an error, a crash or a request.
+///
+/// A buffer starts with control words laid out like a ring's directory entry, followed by blocks of
+/// [`CHUNK_PAYLOAD_BYTES`]. Padding makes its size `CHUNK_BYTES` times the number of blocks.
 pub(crate) mod recorder {
     /// Header offset of the number of buffers, which is 0 without a flight recorder.
     pub(crate) const BUFFERS_AT: usize = 640;
-    /// Header offset of the number of blocks per buffer.
+    /// Offset in the arena's header of the number of blocks in each flight recorder buffer. A block
+    /// is the unit in which old records are overwritten.
     pub(crate) const BLOCKS_AT: usize = 648;
     /// Header offset of the number of buffers whose memory is allocated.
     pub(crate) const USED_AT: usize = 656;
-    /// Header offset of the position at which buffers start. It is 0 unless the arena has replaced
-    /// another.
+    /// Offset in the arena's header of the initial write position of every flight recorder buffer.
+    /// It is 0, except in a replacement arena, whose positions must continue after those already
+    /// committed to the spool.
     pub(crate) const START_AT: usize = 664;
     /// Header offset of the ID of the logging process. The ID is set from the first record until
     /// the process ends normally, so recovery can detect a crash.
@@ -149,16 +158,19 @@ pub(crate) mod recorder {
     /// Header offset of the time at which a batcher last ran, in clock ticks.
     pub(crate) const ALIVE_AT: usize = 680;
 
-    /// Offset in a buffer's entry of the position below which records may be overwritten.
+    /// Offset in a flight recorder buffer of the position of its oldest valid record. The data
+    /// below that position may have been overwritten.
     pub(crate) const FLOOR_AT: usize = 8;
     /// Offset in a buffer's entry of one word per destination: the position below which that
     /// destination has committed the buffer's records.
     pub(crate) const COMMITTED_AT: usize = 128;
-    /// The state of a buffer that its thread has given up so that its records are delivered. The
-    /// other states are `FREE` and `LIVE`, as for a ring.
+    /// The state of a flight recorder buffer that its thread has passed to the batcher for
+    /// delivery. The other states are `FREE` and `LIVE`, as for a ring.
     pub(crate) const HANDED_OVER: u64 = 2;
 
-    /// The fewest blocks per buffer. With fewer, the padding would be too small for the entry.
+    /// The minimum number of blocks in a flight recorder buffer. Each block leaves
+    /// `CHUNK_HEADER_BYTES` unused, and together these bytes must hold the buffer's control words,
+    /// which take `RING_BYTES`.
     pub(crate) const BLOCKS_MIN: usize = super::RING_BYTES / super::CHUNK_HEADER_BYTES;
 }
 
@@ -174,7 +186,8 @@ pub(crate) const CHUNK_HEADER_BYTES: usize = 64;
 pub(crate) const CHUNK_RING_AT: usize = 0;
 /// Offset in a chunk of its ordinal, which is its sequence number within the ring.
 pub(crate) const CHUNK_ORDINAL_AT: usize = 8;
-/// Offset of the next chunk's index + 1.
+/// Offset in a chunk's header of the link to the ring's next chunk. The link is that chunk's index
+/// plus 1, or 0 if there is none.
 pub(crate) const CHUNK_NEXT_AT: usize = 16;
 /// The number of bytes in a chunk that are available for ring frames.
 pub(crate) const CHUNK_PAYLOAD_BYTES: usize = CHUNK_BYTES - CHUNK_HEADER_BYTES;
@@ -226,10 +239,14 @@ pub(crate) struct Description {
     pub ring_count: u32,
     /// The number of chunks.
     pub chunk_count: u32,
-    /// The identity of the original file, which reveals whether a file is a copy.
+    /// The identity of the file in which the arena was created. Recovery compares it with the file
+    /// that it has opened, to detect a copy.
     pub file: FileId,
-    /// The number of destinations, or 0 if there is only one. It is stored in the upper half of the
-    /// version field, so that a release that supports only one destination sets the arena aside.
+    /// The number of per-destination sections in the arena: one for each destination, or 0 if there
+    /// is only one destination.
+    ///
+    /// It is stored in the upper half of the version field. A release without support for several
+    /// destinations therefore sees an unknown version, and does not try to recover the arena.
     pub sections: u16,
 }
 
@@ -285,18 +302,20 @@ impl Description {
         (rings_end + 4095) & !4095
     }
 
-    /// Offset of the descriptor table, which is where older formats end.
+    /// Returns the offset of the table of call-site descriptors, which follows the last chunk.
+    /// Arenas in the formats without that table end here.
     pub(crate) const fn sites_at(&self) -> usize {
         self.chunk_at(self.chunk_count)
     }
 
-    /// Bytes of the descriptor table.
+    /// Returns the size in bytes of the arena's table of call-site descriptors.
     pub(crate) fn sites_bytes(&self) -> usize {
         let bytes = self.chunk_count as usize * SITE_BYTES_PER_CHUNK;
         bytes.next_multiple_of(4096).min(TABLE_BYTES_MAX)
     }
 
-    /// Offset of a destination's section, or of the header if there are no sections.
+    /// Returns the offset at which the state of the destination with this index is stored. With
+    /// only one destination this is 0, because its state is in the arena's header.
     pub(crate) fn section_at(&self, destination: usize) -> usize {
         if self.sections == 0 { 0 } else { self.end_of_sections(destination) }
     }

@@ -43,7 +43,8 @@ impl Top {
         (self.0 >> COUNT_BITS & COUNT_MASK) as u32
     }
 
-    /// Returns the next head, with `link` (index + 1) on top, `free` chunks and a new tag.
+    /// Returns the value that replaces this one after a push or pop. `link` is the new top chunk's
+    /// index plus 1, and `free` is the new stack length. The ABA tag is incremented.
     fn followed_by(self, link: u32, free: u32) -> Self {
         let tag = (self.0 >> (2 * COUNT_BITS)).wrapping_add(1);
         Self(tag << (2 * COUNT_BITS) | u64::from(free) << COUNT_BITS | u64::from(link))
@@ -125,7 +126,8 @@ impl ChunkPool {
         Some(chunk)
     }
 
-    /// Takes an unallocated chunk and passes it to `allocate`. If that fails, the pool hands out no
+    /// Takes a free chunk that has no memory yet, unless fewer than `floor` such chunks would
+    /// remain, and calls `allocate` with its index. If that returns `false`, the pool hands out no
     /// more unallocated chunks until `set_exhausted(false)` is called.
     #[cold]
     pub(crate) fn take_cold(&self, floor: u32, allocate: impl FnOnce(u32) -> bool) -> Option<u32> {

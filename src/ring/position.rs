@@ -7,7 +7,8 @@ use std::sync::atomic;
 #[cfg(all(test, loom))]
 use crate::primitives::sync;
 
-/// An atomic `u64`, from std in a mapping or from loom in tests.
+/// An atomic `u64` that only one thread writes at a time. It is a trait so that tests can
+/// substitute loom's atomics for those of the standard library.
 pub(crate) trait SingleWriterAtomic {
     /// Loads with acquire ordering.
     fn load_acquire(&self) -> u64;
@@ -53,7 +54,7 @@ mod loom_tests {
     use loom::sync::Arc;
     use loom::thread;
 
-    /// Two slots of one byte each: the smallest arena in which space must be released to be reused.
+    /// A ring with two slots, the smallest in which space must be released to be reused.
     struct Ring {
         bytes: [UnsafeCell<u64>; 2],
         tail: sync::AtomicU64,

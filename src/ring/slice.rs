@@ -38,7 +38,8 @@ pub(super) struct Walked {
     pub starts_fragments: bool,
 }
 
-/// Records that were drained together, and the source positions that they cover.
+/// A buffer of encoded records on their way to the batcher. It also holds the positions up to which
+/// their sources (rings or files) were read, which are committed to the spool with them.
 #[derive(Debug, Default)]
 pub struct Slice {
     pub(super) bytes: Vec<u8>,
@@ -62,8 +63,9 @@ impl Slice {
         self.damaged_bytes = 0;
     }
 
-    /// Starts a run of frames from `ring`. Returns the current size and record count, for
-    /// [`Slice::truncate`].
+    /// Notes that the records appended next come from `ring`, or from no ring if it is `None`.
+    /// Returns the slice's current size in bytes and its record count, to which [`Slice::truncate`]
+    /// can roll back.
     pub(super) fn begin_run(&mut self, ring: Option<RingId>) -> (usize, u32) {
         // An empty previous run is dropped.
         self.runs.pop_if(|(start, _)| *start == self.bytes.len());
@@ -73,8 +75,8 @@ impl Slice {
         (self.bytes.len(), self.records)
     }
 
-    /// Removes the frames appended since [`Slice::begin_run`] returned this size and count.
-    /// Positions are kept.
+    /// Rolls the slice back to a size in bytes and a record count, such as [`Slice::begin_run`]
+    /// returns. The source read positions in the slice are not changed.
     pub(super) fn truncate(&mut self, (bytes, records): (usize, u32)) {
         self.bytes.truncate(bytes);
         self.runs.retain(|(start, _)| *start < bytes);
@@ -84,8 +86,9 @@ impl Slice {
         }
     }
 
-    /// Filters the records appended since the slice had the size and record count `known`. Keeps
-    /// those that `destination_info` selects, and clears their [`StreamId::BELOW_LEVEL`] flag.
+    /// Removes the newly appended records that the destination's level excludes. `known` is the
+    /// slice's size in bytes and record count before they were appended. Also clears the internal
+    /// [`StreamId::BELOW_LEVEL`] flag in the remaining records.
     pub(super) fn select(&mut self, known: (usize, u32), destination_info: &DestinationInfo) {
         let (mut at, mut end, mut records) = (known.0, known.0, known.1);
         while let Some(head) = self.bytes[at..].first_chunk() {
@@ -108,10 +111,11 @@ impl Slice {
         self.truncate((end, records));
     }
 
-    /// Validates the frames copied to `bytes[start..]`. It keeps whole records up to `limits` and
-    /// removes the rest.
+    /// Validates and counts the ring frames that were just copied to `self.bytes[start..]`. Keeps
+    /// complete records until `limits` is reached or a frame holds padding or part of a record, and
+    /// removes the remaining bytes.
     ///
-    /// The bytes are untrusted, and a frame that does not fit counts as damage.
+    /// The bytes are untrusted. A frame that is cut off or has an unexpected kind is `Damaged`.
     pub(super) fn walk(&mut self, start: usize, limits: Limits) -> Result<Walked, Damaged> {
         let mut at = start;
         loop {
@@ -207,9 +211,11 @@ impl Slice {
         self.oldest_ticks.get_or_insert(record.ticks);
     }
 
-    /// Appends a record from an external source, with `wall_nanos` as its Unix time if known.
+    /// Appends a record that the sidecar has read from its input. `wall_nanos` is the record's own
+    /// timestamp in Unix nanoseconds, if known.
     ///
-    /// The record's `ticks` say when it was read, which is when its linger starts.
+    /// `record.ticks` must be the time at which it was read. The batching delay (`linger`) counts
+    /// from then.
     pub fn push_read(&mut self, record: &Record<'_, impl record::Body>, wall_nanos: Option<u64>) {
         let start = self.bytes.len() + layout::FRAME_HEAD_BYTES;
         self.push(record);
@@ -218,7 +224,8 @@ impl Slice {
         }
     }
 
-    /// Appends the records of `other`, which must not come from rings. They were read at `ticks`.
+    /// Appends the records of `other`, which must not come from rings. `ticks` is the clock time at
+    /// which they were read, and becomes `oldest_ticks` if the slice has none yet.
     pub fn append(&mut self, other: &Slice, ticks: u64) {
         self.begin_run(None);
         self.bytes.extend_from_slice(&other.bytes);
@@ -226,7 +233,8 @@ impl Slice {
         self.oldest_ticks.get_or_insert(ticks);
     }
 
-    /// Adds a source position, to be committed with this slice's records.
+    /// Adds a position up to which a record source, such as a ring or a file, has been read. The
+    /// spool stores it in the same commit as this slice's records.
     pub fn note(&mut self, position: SourcePosition) {
         self.positions.push(position);
     }
@@ -251,8 +259,8 @@ impl Slice {
         self.oldest_ticks
     }
 
-    /// Returns the source positions that the slice's records cover. Their space is released after
-    /// the slice is committed to the spool.
+    /// Returns the positions up to which the sources of these records, such as rings or files, were
+    /// read. Once the slice is committed to the spool, the sources may discard the data below them.
     pub fn positions(&self) -> &[SourcePosition] {
         &self.positions
     }
@@ -265,11 +273,11 @@ impl Slice {
     /// Iterates over the encoded records in timestamp order, preserving the order within each ring.
     pub fn encoded_records(&self) -> impl Iterator<Item = &[u8]> {
         // A single run needs no merge. That is the usual case under load, so it must be cheap.
-        let mut as_they_lie = records_in(&self.bytes);
+        let mut unmerged = records_in(&self.bytes);
         let mut merged = (self.runs.len() > 1).then(|| self.merged_records());
         std::iter::from_fn(move || match &mut merged {
             Some(merged) => merged.next(),
-            None => as_they_lie.next(),
+            None => unmerged.next(),
         })
     }
 
@@ -284,7 +292,7 @@ impl Slice {
         let mut rings: Vec<_> =
             rings.map(|runs| runs.into_iter().flat_map(records_in).peekable()).collect();
         let firsts = rings.iter_mut().enumerate();
-        let firsts = firsts.filter_map(|(ring, records)| Some((turn_of(records.peek()?), ring)));
+        let firsts = firsts.filter_map(|(ring, records)| Some((merge_key(records.peek()?), ring)));
         let mut next: BinaryHeap<_> = firsts.map(Reverse).collect();
         std::iter::from_fn(move || {
             let mut soonest = next.peek_mut()?;
@@ -292,7 +300,7 @@ impl Slice {
             let records = &mut rings[*ring];
             let record = records.next();
             match records.peek() {
-                Some(following) => *turn = turn_of(following),
+                Some(following) => *turn = merge_key(following),
                 None => drop(PeekMut::pop(soonest)),
             }
             record
@@ -320,9 +328,10 @@ fn records_in(mut frames: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Returns the key by which records of different rings are merged: the timestamp, then the record's
-/// address in the slice. The address preserves a thread's order if it has changed rings.
-fn turn_of(record: &&[u8]) -> (u64, usize) {
+/// Returns the sort key for merging the records of different rings: the timestamp, then the
+/// record's address in the slice. The address breaks ties in the order of reading, which keeps a
+/// thread's records in order if it has moved to another ring.
+fn merge_key(record: &&[u8]) -> (u64, usize) {
     (ticks_of(record).unwrap_or_default(), record.as_ptr().addr())
 }
 

@@ -1,4 +1,5 @@
-//! The rings against a plain list: what was accepted comes out once, in order, whatever the sizes.
+//! Compares the rings with a list model: every accepted record is drained once and in order,
+//! whatever its size.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 use std::collections::BTreeMap;
@@ -42,7 +43,7 @@ pub(super) fn drain_all(consumer: &mut Consumer) -> (Vec<Vec<u8>>, Vec<SourcePos
     (bodies, slice.positions().to_vec())
 }
 
-/// A body that says who wrote it and is `bytes` long (at least 16).
+/// Returns a body of `bytes` bytes (at least 16) that identifies its writer and sequence number.
 fn body(writer: u64, sequence: u64, bytes: usize) -> Vec<u8> {
     let mut body = vec![sequence as u8; bytes.max(16)];
     body[..8].copy_from_slice(&writer.to_le_bytes());
@@ -51,8 +52,8 @@ fn body(writer: u64, sequence: u64, bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn the_limit_of_threads_takes_nothing_from_the_room_for_records() {
-    // The heads of 4,096 rings are as large as this whole arena.
+fn the_thread_limit_does_not_reduce_the_space_for_records() {
+    // The directory entries of 4,096 rings take as much space as all chunks of this arena.
     let arena = arena(1 << 20, 4096, 0);
     let mut producer = Producer::claim(arena.clone()).unwrap();
     let body = [b'x'; 200];
@@ -86,14 +87,14 @@ fn a_claim_over_two_calls_is_one_record_and_shuts_out_others_meanwhile() {
     assert_eq!(producer.finish(room.wrapping_add(1), Some(6)), Err(Refusal::Invalid));
     assert_eq!(producer.finish(room, Some(101)), Err(Refusal::Invalid));
     assert_eq!(drain_all(&mut consumer).0, [b"before"]);
-    // Nobody wrote into it, so it is as zero as a fresh arena.
+    // The claimed space was never written, so the record's body is all zeros.
     producer.finish(room, Some(6)).unwrap();
     assert_eq!(producer.finish(room, Some(6)), Err(Refusal::Invalid));
     let forgotten = producer.begin(&info(b""), 100).unwrap();
     producer.finish(forgotten, None).unwrap();
     producer.push(&info(b"after")).unwrap();
     assert_eq!(drain_all(&mut consumer).0, [vec![0; 6], b"after".to_vec()]);
-    // Claims that fill chunk after chunk to the brim.
+    // Each of these claims nearly fills a chunk.
     for _ in 0..40 {
         let room = producer.begin(&info(b""), 16_000).unwrap();
         producer.finish(room, Some(16_000)).unwrap();
@@ -190,7 +191,7 @@ fn chunk_filler() -> Vec<u8> {
 }
 
 #[test]
-fn a_chunk_that_is_full_to_its_last_byte_is_not_freed_before_its_producer_has_left() {
+fn a_full_chunk_is_not_freed_before_its_producer_moves_to_the_next() {
     let arena = arena(512 << 10, 4, 0);
     let mut producer = Producer::claim(arena.clone()).unwrap();
     let mut consumer = Consumer::new(arena.clone());
@@ -221,7 +222,7 @@ fn a_link_ahead_does_not_free_the_chunk_that_is_still_written() {
     let mut consumer = Consumer::new(arena.clone());
     producer.push(&info(&chunk_filler())).unwrap();
     let free = arena.free_chunks();
-    // What a producer has done between linking the next chunk and entering it.
+    // Simulates a producer that has linked the next chunk but not yet entered it.
     let next = arena.take_chunk(0).unwrap();
     arena.chunk_word(next, layout::CHUNK_RING_AT).store_release(0);
     arena.chunk_word(next, layout::CHUNK_ORDINAL_AT).store_release(1);
@@ -237,7 +238,7 @@ fn a_link_ahead_does_not_free_the_chunk_that_is_still_written() {
 }
 
 #[test]
-fn threads_that_are_gone_give_their_rings_back() {
+fn the_rings_of_exited_threads_are_freed() {
     let arena = arena(1 << 20, 2, 0);
     let mut consumer = Consumer::new(arena.clone());
     for round in 0..50u64 {
@@ -276,7 +277,7 @@ fn an_uncommitted_claim_logs_nothing_and_a_committed_one_its_bytes() {
 }
 
 #[test]
-fn what_moves_from_thread_to_thread_comes_out_by_time_and_each_threads_in_its_order() {
+fn rings_are_merged_by_timestamp_and_each_keeps_its_order() {
     let arena = arena(1 << 20, 4, 0);
     let mut producers = [0; 3].map(|_| Producer::claim(arena.clone()).unwrap());
     let mut consumer = Consumer::new(arena);
@@ -288,7 +289,7 @@ fn what_moves_from_thread_to_thread_comes_out_by_time_and_each_threads_in_its_or
             consumer.drain(&mut slice, LIMITS);
         }
     }
-    // A clock that goes back.
+    // This timestamp is earlier than the previous one.
     producers[1].push(&Record { ticks: 5, ..info(b"last") }).unwrap();
     consumer.drain(&mut slice, LIMITS);
     slice.push(&Record { ticks: 300, ..info(b"our own") });
@@ -346,7 +347,7 @@ fn adoption_starts_at_the_higher_of_released_and_committed() {
 }
 
 #[test]
-fn an_interrupted_adoption_takes_the_records_in_the_order_of_one_that_was_not() {
+fn interrupting_an_adoption_does_not_change_the_record_order() {
     let arena = arena(4 << 20, 8, 0);
     for writer in 0..3 {
         let mut producer = Producer::claim(arena.clone()).unwrap();
@@ -401,11 +402,11 @@ fn damage_in_one_ring_is_counted_and_the_others_are_read() {
 }
 
 #[test]
-fn with_a_large_reserve_every_thread_moves_on_too() {
+fn every_thread_makes_progress_with_a_large_reserve() {
     const THREADS: usize = 20;
-    // 16 KiB and more of each.
+    // Enough for each thread to write more than one chunk of 16 KiB.
     const RECORDS: usize = 30;
-    // Seven chunks beside the reserve.
+    // Only seven chunks are outside the reserve.
     let arena = arena(1 << 20, 4096, 90);
     let registry = Registry::new(arena.clone());
     let mut consumer = Consumer::new(arena);
@@ -435,7 +436,7 @@ fn with_a_large_reserve_every_thread_moves_on_too() {
 }
 
 #[test]
-fn a_chain_that_leads_back_is_not_followed_for_ever() {
+fn a_cycle_in_the_chunk_links_does_not_hang_the_consumer() {
     use crate::ring::layout;
     use crate::ring::position::SingleWriterAtomic;
     let arena = arena(1 << 20, 2, 0);
@@ -444,7 +445,7 @@ fn a_chain_that_leads_back_is_not_followed_for_ever() {
     let mut consumer = Consumer::adopt(arena.clone(), &[]);
     let (found, positions) = drain_all(&mut consumer);
     assert_eq!(found.len(), 10);
-    // From the fourth chunk to the first.
+    // Links the fourth chunk back to the first.
     arena.chunk_word(3, layout::CHUNK_NEXT_AT).store_release(1);
     consumer.release(&positions);
     assert_eq!(arena.free_chunks(), 64 - 10 + 3, "those before");

@@ -38,7 +38,8 @@ impl DestinationInfo {
         Self { instance, name: String::new(), topic: String::new(), level: None, redact: None }
     }
 
-    /// Whether the destination gets the record that starts with the little-endian word `head`.
+    /// Returns whether a record passes this destination's level. `head` is the record's first eight
+    /// bytes as a little-endian integer, which include its severity and stream.
     #[inline]
     pub(in crate::ring) fn selects(&self, head: u64) -> bool {
         match self.level {
@@ -126,7 +127,8 @@ impl<'a> Progress<'a> {
         self.word(layout::SECTION_COMMITTED_AT + ring.0 as usize * 8)
     }
 
-    /// Returns how many of the records refused for `reason` need no further loss report.
+    /// Returns how many of the records refused for `reason` are already covered by a loss report.
+    /// It is `u64::MAX` if such refusals are never reported.
     pub(crate) fn reported_refusals(self, reason: Refusal) -> u64 {
         self.word(layout::REPORTED_REFUSALS_AT + reason as usize * 8).load_acquire()
     }
@@ -156,16 +158,20 @@ impl<'a> Progress<'a> {
         self.word(layout::NUMBERED_AT).store_release(next_record);
     }
 
-    /// Returns the record number below which all records are delivered or reported as lost, and a
-    /// range of possible exceptions: the records that the sender could not read from disk.
+    /// Returns the record number below which every record is either delivered or reported as lost.
+    ///
+    /// Also returns a range of record numbers for which that may not hold, because the sender could
+    /// not read some of them from the spool. The range is usually empty.
     pub(crate) fn ended(self) -> (u64, Range<u64>) {
         let word = |at| self.word(at).load_acquire();
         let before = word(layout::ENDED_AT);
         (before, word(layout::DOUBTFUL_AT)..word(layout::DOUBTFUL_AT + 8))
     }
 
-    /// Stores the values that [`Progress::ended`] returns. Only the sender calls it, and `doubtful`
-    /// may only grow.
+    /// Stores that every record numbered below `record` is delivered or reported as lost, except
+    /// possibly those in `doubtful`, which the sender could not read from the spool.
+    ///
+    /// Only the sender calls this. Each call's range must include the previous one.
     pub(crate) fn store_ended(self, record: u64, doubtful: Range<u64>) {
         // The range is stored first, so that a crash never leaves an unreadable record below
         // `record` outside the range.

@@ -14,8 +14,9 @@ use crate::ring::position::SingleWriterAtomic;
 
 /// The ring directory and the descriptor table are allocated in multiples of this size.
 const PREFIX_STEP_BYTES: usize = 4096;
-/// The chunks needed in addition to the one that each private ring holds: one for the shared ring,
-/// one so that a ring can move to its next chunk, and one for rounding the WARN reserve.
+/// How many chunks a growing arena allocates in addition to one for each thread's ring. One is for
+/// the ring that the remaining threads share, one lets a ring continue when its chunk is full, and
+/// one covers rounding in the reserve for WARN and above.
 const EXTRA_CHUNKS: u32 = 3;
 /// The maximum number of chunks whose memory one `cool_down` call returns to the system. This
 /// bounds the consumer's pause to about 1 ms.
@@ -62,15 +63,15 @@ impl Arena {
         true
     }
 
-    /// Returns how many free chunks must be allocated so that `rings` rings can each take one
-    /// without using the chunks reserved for WARN and above.
+    /// Returns how many free chunks must be backed by memory so that each of `rings` rings can hold
+    /// a chunk, without using those reserved for WARN and above.
     fn spare_for_rings(&self, rings: u32) -> u32 {
         let allocated = (rings + EXTRA_CHUNKS) * 200 / (200 - self.reserve_percent);
         allocated.saturating_sub(self.pool.used())
     }
 
-    /// Returns the offset of the header word that holds the table's allocated length, followed by
-    /// the table's offset and full size.
+    /// Returns three values for the table that `prefix` selects: the offset of the header word that
+    /// stores how much of it is allocated, the table's own offset, and its full size in bytes.
     fn locate(&self, prefix: Prefix) -> (usize, usize, usize) {
         let description = &self.description;
         match prefix {
@@ -87,7 +88,8 @@ impl Arena {
         }
     }
 
-    /// Returns how many bytes at the start of the table are allocated and may be accessed.
+    /// Returns how many bytes at the start of the table that `prefix` selects are backed by memory.
+    /// Only those bytes may be accessed.
     pub(in crate::ring) fn allocated(&self, prefix: Prefix) -> usize {
         let (word, _, bytes) = self.locate(prefix);
         match self.memory.word(word).load_acquire() {
@@ -115,8 +117,9 @@ impl Arena {
         Ok(())
     }
 
-    /// Allocates a range outside the chunks, the ring directory and the descriptor table. Fails if
-    /// the arena may not grow.
+    /// Backs `bytes` bytes at offset `at` with memory, for parts of the arena that have no
+    /// allocation method of their own, such as flight recorder buffers. Fails if the arena may not
+    /// grow or tmpfs is full.
     pub(in crate::ring) fn allocate_more(&self, at: usize, bytes: usize) -> io::Result<()> {
         match (self.is_sparse(), self.pool.is_exhausted()) {
             (false, _) => Ok(()),

@@ -38,7 +38,8 @@ pub(crate) use crate::ring::arena::streams::{StreamSet, Streams};
 /// The size and limits of an arena.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// The space for records, rounded down to whole chunks. The directories are additional.
+    /// The space for records in bytes, rounded down to whole chunks. The arena's header and its
+    /// tables of streams and rings are added to this.
     pub bytes: usize,
     /// The number of threads that may hold a ring at the same time.
     pub threads_max: u32,
@@ -69,10 +70,12 @@ pub enum OpenError {
 /// The fields that every call reads come first. They share a cache line and rarely change.
 #[repr(C, align(64))]
 pub struct Arena {
-    /// Records longer than this take the slow path. The value is `record_bytes_max`, or 0 while any
-    /// stream admits only urgent records.
+    /// The maximum encoded size of a record on the fast path. It equals `record_bytes_max`, but is
+    /// 0 while any stream refuses low severities, which sends all records through the checks of the
+    /// slow path.
     unchecked_bytes_max: AtomicUsize,
-    /// Longer statements are formatted in the log call. A value of 0 disables deferred formatting.
+    /// The maximum encoded size of a statement that the fast path stores unformatted. Longer ones
+    /// take the slow path. It is 0 while all statements must do so.
     statement_bytes_max: AtomicUsize,
     is_closed: AtomicBool,
     memory: Memory,
@@ -120,21 +123,24 @@ struct Released {
 /// The minimum number of chunks in an arena. A chunk is freed only after its ring has moved to the
 /// next, so a single chunk could never be reused.
 const CHUNKS_MIN: u32 = 2;
-/// The limit on private rings leaves one in this many chunks over, so that rings can advance even
-/// if every idle thread holds a chunk.
-const MOVING_CHUNKS: u32 = 8;
-/// Producers may take chunks on the fast path while less than one in this many is in use.
+/// The number of per-thread rings is limited so that `1 / SPARE_CHUNKS_DIVISOR` of the chunks
+/// remain even if every thread holds one. A ring needs such a spare chunk to continue when its own
+/// is full.
+const SPARE_CHUNKS_DIVISOR: u32 = 8;
+/// A producer may take a new chunk without any admission check while less than
+/// `1 / PLENTY_USED_DIVISOR` of all chunks are in use.
 const PLENTY_USED_DIVISOR: u32 = 4;
 
 /// A ring with at most this many unreleased chunks counts as quiet, and may use the free chunks
 /// that busy rings must leave.
 const QUIET_CHUNKS: u32 = 1;
-/// For each chunk of backlog beyond `QUIET_CHUNKS`, a ring must leave this many more chunks free,
-/// up to the headroom that `Arena::floor` computes.
+/// How quickly a busy ring loses access to the last free chunks. For each uncommitted chunk that it
+/// holds beyond `QUIET_CHUNKS`, it must leave this many more chunks free for other rings.
+/// `Arena::floor` caps the total.
 const HEADROOM_PER_CHUNK: u32 = 8;
-/// Sets how many chunks a busy ring must leave free, so that one thread cannot starve the others.
-/// `Arena::floor` divides both the arena's chunk count and the ring's backlog by this, and adds the
-/// results to the number of chunks that must stay free.
+/// Keeps one busy thread from starving the others. A busy ring must leave free an additional
+/// `1 / HEADROOM_DIVISOR` of the arena's chunks, plus the same fraction of its own uncommitted
+/// chunks. See `Arena::floor`.
 const HEADROOM_DIVISOR: u32 = 32;
 
 /// A clock calibration as stored in the header: ticks, Unix nanoseconds, and nanoseconds per tick
@@ -144,8 +150,8 @@ pub(crate) type TimeAnchor = [u64; 3];
 impl Arena {
     /// Creates the arena of `instance`. `map` must return zeroed memory of the requested size.
     ///
-    /// The directories are added to `options.bytes`, so a high thread limit does not reduce the
-    /// space for records.
+    /// The requested size exceeds `options.bytes` by the arena's header and tables, so a high
+    /// thread limit does not reduce the space for records.
     pub fn create(
         instance: InstanceId,
         options: &Options,
@@ -348,12 +354,12 @@ impl Arena {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Announces whether the consumer is about to sleep. Producers wake it once the arena is half
-    /// full.
+    /// Announces that the consumer is about to sleep, or with `sleeps` false that it is awake.
+    /// Producers wake a sleeping consumer once the arena is half full.
     ///
-    /// Returns false if the consumer should stay awake, because the arena is half full and has
-    /// fewer than `free_before` free chunks. Being half full is not enough, since each idle thread
-    /// holds a chunk.
+    /// `free_before` is the number of free chunks before the last drain. Returns `false` if the
+    /// consumer should stay awake, because the arena is half full and fewer chunks are free now.
+    /// Being half full is no reason on its own, since each idle thread holds a chunk.
     pub fn set_consumer_sleeps(&self, sleeps: bool, free_before: u32) -> bool {
         // Relaxed: ordered by the fence.
         self.consumer_sleeps.store(sleeps, Ordering::Relaxed);
@@ -407,13 +413,14 @@ impl Arena {
         self.pool.free() < self.pool.count() / 2
     }
 
-    /// Returns whether so many chunks are free that any ring may take one, whatever its backlog.
+    /// Returns whether so many chunks are free that any ring may take one, however many it already
+    /// holds.
     pub(super) fn is_roomy(&self) -> bool {
         self.pool.free() > self.floor(Severity::Info, self.pool.count())
     }
 
-    /// Takes an already allocated chunk, but only while so many are free that the caller's backlog
-    /// and severity need no check.
+    /// Takes a free chunk that is already backed by memory, and returns its index. Returns `None`
+    /// unless so many are free that any ring may take one for a record of any severity.
     #[inline(always)]
     pub(super) fn take_plentiful_chunk(&self) -> Option<u32> {
         self.pool.take_warm(self.plenty_chunks)
@@ -444,11 +451,12 @@ impl Arena {
         self.pool.count() * self.reserve_percent / 100
     }
 
-    /// Returns how many chunks must stay free when a ring with `backlog` unreleased chunks takes
-    /// one for a record of `severity`.
+    /// Returns how many chunks must stay free when a ring takes one for a record of `severity`.
+    /// `backlog` is the number of that ring's chunks whose records are not yet committed.
     ///
-    /// The floor rises with the backlog, so the ring that overloads the arena is refused first. As
-    /// chunks run out, records are refused in this order:
+    /// The result rises with the backlog, so a busy ring, which overloads the arena, is refused
+    /// before a quiet one. As chunks run out, records are refused in this order, where the reserve
+    /// is the share of chunks set aside for WARN and above:
     ///
     /// * below WARN from a busy ring,
     /// * WARN and above from a busy ring, after using half of the reserve,
@@ -467,8 +475,9 @@ impl Arena {
         self.record_bytes_max
     }
 
-    /// Makes the streams in `limited` admit only the severity `from` and above. Other streams admit
-    /// every severity. Log calls in progress may not notice the change.
+    /// Applies backpressure while a spool is nearly full: the streams in `limited` refuse records
+    /// below the severity `from`. Other streams admit every severity. Log calls in progress may not
+    /// notice the change.
     pub(crate) fn admit_only_urgent(&self, limited: StreamSet, from: Severity) {
         let bytes_max = if limited == StreamSet::NONE { self.record_bytes_max } else { 0 };
         // Every log call loads this cache line, so a redundant store would cost each a cache miss.
@@ -481,14 +490,18 @@ impl Arena {
         }
     }
 
-    /// Returns the size up to which a record needs no further admission check.
+    /// Returns the maximum encoded size of a record on the fast path. It is 0 while a nearly full
+    /// spool restricts any stream, so that all records take the slow path, which checks their
+    /// severity.
     #[inline(always)]
     pub(super) fn unchecked_bytes_max(&self) -> usize {
         // Relaxed: see `admit_only_urgent`.
         self.unchecked_bytes_max.load(Ordering::Relaxed)
     }
 
-    /// Turns the fast path for deferred formatting on or off. Calls in progress may not notice.
+    /// Sets whether statements may take the fast path, which does not check for backpressure. The
+    /// batcher turns this off while a spool is nearly full. Calls in progress may not notice the
+    /// change.
     pub fn accept_statements(&self, accepts: bool) {
         let accepts = accepts && self.may_defer(statement::RECORD_BYTES_MAX);
         let bytes_max = if accepts { statement::RECORD_BYTES_MAX } else { 0 };
@@ -499,7 +512,9 @@ impl Arena {
         }
     }
 
-    /// Whether a deferred record of this size is sure to respect `record.bytes_max` when expanded.
+    /// Returns whether a statement of `bytes` encoded bytes is certain to stay within
+    /// `record.bytes_max` once it is formatted. Only then may its formatting be left to the
+    /// batcher.
     pub(super) fn may_defer(&self, bytes: usize) -> bool {
         site::expanded_bytes_max(bytes) <= self.record_bytes_max
     }
@@ -545,12 +560,13 @@ impl Arena {
         self.rings_used.load(Ordering::Acquire)
     }
 
-    /// Returns the maximum number of private rings, which belong to one thread each. Each holds a
-    /// chunk even while idle, and some chunks must remain for rings to advance into.
-    fn kept_rings_max(&self) -> u32 {
+    /// Returns how many threads may have a ring of their own. Each such ring holds a chunk even
+    /// while idle, and some chunks must stay free so that a ring can continue when its chunk is
+    /// full.
+    fn private_rings_max(&self) -> u32 {
         let chunks = self.pool.count().saturating_sub(self.reserve_chunks());
         // A sparse arena is sized so that idle threads leave half of it for bursts.
-        let divisor = if self.is_sparse() { 2 } else { MOVING_CHUNKS };
+        let divisor = if self.is_sparse() { 2 } else { SPARE_CHUNKS_DIVISOR };
         // At least one chunk is for the shared ring and one for a ring that advances.
         let moving = (chunks / divisor).max(2);
         chunks.saturating_sub(moving).clamp(1, self.description.ring_count)
@@ -576,14 +592,14 @@ impl Arena {
         self.rings_freed.fetch_add(1, Ordering::Release);
     }
 
-    /// Claims a free directory entry, for a private ring if `is_kept` and otherwise for the shared
-    /// ring.
-    pub(super) fn claim_ring(&self, is_kept: bool) -> Option<RingId> {
+    /// Claims a free directory entry, for one thread's own ring if `is_private_ring` is set and
+    /// otherwise for the ring that the remaining threads share.
+    pub(super) fn claim_ring(&self, is_private_ring: bool) -> Option<RingId> {
         // Relaxed: a count. It is raised first, so that concurrent claims each allocate enough
         // chunks for all of them.
         let rings = self.rings_held.fetch_add(1, Ordering::Relaxed) + 1;
-        let has_memory = !is_kept || self.allocate_for_rings(rings);
-        let ring = has_memory.then(|| self.claim_entry(is_kept)).flatten();
+        let has_memory = !is_private_ring || self.allocate_for_rings(rings);
+        let ring = has_memory.then(|| self.claim_entry(is_private_ring)).flatten();
         if ring.is_none() {
             // Relaxed: as above.
             self.rings_held.fetch_sub(1, Ordering::Relaxed);
@@ -591,13 +607,13 @@ impl Arena {
         ring
     }
 
-    fn claim_entry(&self, is_kept: bool) -> Option<RingId> {
+    fn claim_entry(&self, is_private_ring: bool) -> Option<RingId> {
         let (used, ring_count) = (self.rings_used(), self.description.ring_count);
-        for index in 0..if is_kept { self.kept_rings_max() } else { ring_count } {
+        for index in 0..if is_private_ring { self.private_rings_max() } else { ring_count } {
             if index >= used {
                 // One more entry is allocated, so that the shared ring is available even on a full
                 // tmpfs.
-                let entries = (index + 1 + u32::from(is_kept)).min(ring_count);
+                let entries = (index + 1 + u32::from(is_private_ring)).min(ring_count);
                 self.extend(Prefix::Rings, entries as usize * layout::RING_BYTES).ok()?;
             }
             let entry = self.ring_word(RingId(index), layout::RING_STATE_AT);
@@ -633,7 +649,8 @@ impl Arena {
         word(older, 0).store_release(generations[0].max(generations[1]) + 1);
     }
 
-    /// Returns the newest time anchor, or zeros if none was stored.
+    /// Returns the most recently stored clock calibration, which converts record timestamps to Unix
+    /// time. Returns zeros if none was stored.
     pub fn time_anchor(&self) -> TimeAnchor {
         let word = |slot: usize, index: usize| {
             self.memory

@@ -41,7 +41,8 @@ impl StreamSet {
 /// The topic of each stream.
 pub struct Streams {
     names: [SetOnce<String>; layout::STREAMS_MAX],
-    /// Serializes writes to the mapping with each other and with the switch to a new mapping.
+    /// Held while a topic name is written to the arena's file, and while all names are copied to a
+    /// replacement arena, so that the copy misses no new stream.
     writing: Mutex<()>,
 }
 
@@ -65,7 +66,8 @@ impl Streams {
         streams
     }
 
-    /// Writes all names to `memory`, then calls `publish`; no stream is added meanwhile.
+    /// Writes all topic names to `memory`, the mapping of a replacement arena, and then calls
+    /// `publish` to make that arena current. No stream can be added in between.
     pub(super) fn move_to(&self, memory: &Memory, publish: impl FnOnce()) {
         let _alone = self.writing.lock();
         self.names().enumerate().for_each(|(index, name)| write(memory, index, name));
@@ -105,7 +107,8 @@ impl Arena {
         self.streams.topics()
     }
 
-    /// Returns the stream directory, which stays valid even if the arena's file is lost.
+    /// Returns the table of each stream's topic. It is a copy in private memory, so it stays valid
+    /// even if the arena's file is truncated or deleted.
     pub fn directory(&self) -> &Arc<Streams> {
         &self.streams
     }

@@ -31,7 +31,7 @@ impl Arena {
     }
 
     /// Copies the refusal counts from `other`, which this arena is about to replace.
-    pub(in crate::ring) fn count_refused_as(&self, other: &Arena) {
+    pub(in crate::ring) fn copy_refusal_counts(&self, other: &Arena) {
         for reason in Refusal::ALL {
             let slot = layout::REFUSED_WITHOUT_RING_AT + reason as usize * 8;
             self.memory.word(slot).store_release(other.refused(reason));
@@ -58,10 +58,11 @@ impl Arena {
         }
     }
 
-    /// Installs the empty arena `next` as the successor.
+    /// Makes the empty arena `next` take this arena's place, and closes this one.
     ///
-    /// The rings of `next` start at `positions`, which must not be below any position stored in the
-    /// spool. Recovery skips everything below the stored positions as already committed (I3).
+    /// `positions` gives the starting position of each ring in `next`. None may be below the
+    /// position that the spool has stored for that ring, because recovery would skip the new
+    /// records as already committed.
     pub(in crate::ring) fn replace(
         &self,
         mut next: Arena,
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn threads_log_on_in_the_arena_that_took_the_place_of_a_lost_one() {
+    fn threads_keep_logging_after_a_lost_arena_is_replaced() {
         let registry = Registry::new(Arc::new(arena()));
         let mut consumer = Consumer::new(registry.arena().clone());
         assert_eq!(registry.arena().add_stream("first"), Some(StreamId(0)));
@@ -139,7 +140,7 @@ mod tests {
             let next = consumer.arena().clone();
             assert!(Arc::ptr_eq(registry.arena(), &next));
             log(&registry, b"kept").unwrap();
-            // The group that was on its way then is committed now.
+            // The records that were drained before the replacement are committed only now.
             consumer.release(committed.positions());
             let mut adopter = Consumer::adopt(next, committed.positions());
             assert_eq!(drain(&mut adopter).records(), 1, "{lost} lost before");
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ring_of_a_thread_that_ended_while_its_arena_was_lost_goes_on_behind_its_old_positions() {
+    fn a_ring_closed_in_a_lost_arena_resumes_after_its_old_positions() {
         guard::install();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("arena");
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn an_arena_is_lost_also_where_its_file_was_wiped() {
+    fn an_arena_whose_file_was_zeroed_is_lost() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("arena");
         let arena = arena_in(|bytes| Mapping::create(&path, bytes));

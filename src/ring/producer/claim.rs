@@ -17,9 +17,9 @@ use crate::ring::raw::{Cursor, Mark};
 /// The producer's own cursor is empty meanwhile, so the fast path needs no extra check. Other
 /// records take the slow path and are refused there.
 pub(super) struct OpenClaim {
-    /// The position of the ring frame's head.
+    /// The start of the reserved space, where `finish` writes the ring frame's header.
     start: Mark,
-    /// Points to the start of the body.
+    /// The write cursor, positioned where the application writes the record's message.
     cursor: Cursor,
     head_bytes: usize,
     body_bytes_max: usize,
@@ -56,7 +56,7 @@ impl Producer {
         let is_too_large =
             bytes_max > self.arena.record_bytes_max() || frame_bytes > layout::CHUNK_PAYLOAD_BYTES;
         // Application code fills a claim, and could deadlock while holding the shared ring's lock.
-        if is_too_large || !self.is_kept {
+        if is_too_large || !self.is_private_ring {
             return Err(Refusal::TooLarge);
         }
         if frame_bytes > self.cursor.remaining() {
@@ -65,9 +65,9 @@ impl Producer {
         Ok(())
     }
 
-    /// Claims room for `record`, and returns a pointer through which the caller writes a body of at
-    /// most `body_bytes_max`. Until [`Producer::finish`], the thread's other records are refused as
-    /// reentrant.
+    /// Reserves ring space for `record` plus a message of up to `body_bytes_max` bytes, and returns
+    /// the address at which the caller writes the message. Until [`Producer::finish`] is called,
+    /// the thread's other records are refused as reentrant.
     pub fn begin(
         &mut self,
         record: &Record<'_, impl Body>,
@@ -88,10 +88,11 @@ impl Producer {
         Ok(body)
     }
 
-    /// Ends the claim from [`Producer::begin`]. It publishes the first `body_bytes` of the body, or
-    /// discards the record if that is `None`.
+    /// Completes the record that [`Producer::begin`] has reserved space for. Publishes it with a
+    /// message of `body_bytes` bytes, or discards it if that is `None`.
     ///
-    /// Fails with `Invalid` if `body` is not the open claim or `body_bytes` exceeds it.
+    /// Fails with `Invalid` if `body` is not the pointer that `begin` returned, or if `body_bytes`
+    /// exceeds the reserved space.
     pub fn finish(&mut self, body: *const u8, body_bytes: Option<usize>) -> Result<(), Refusal> {
         let is_valid = |open: &OpenClaim| {
             open.cursor.as_ptr().addr() == body.addr()
@@ -125,7 +126,8 @@ impl Producer {
     }
 }
 
-/// Space in a chunk that is filled in place. Dropping it without [`Claim::commit`] logs nothing.
+/// Reserved ring space into which one record is written directly. Dropping it without
+/// [`Claim::commit`] logs nothing.
 #[must_use = "a claim that is not committed logs nothing"]
 pub struct Claim<'a> {
     producer: &'a mut Producer,

@@ -92,20 +92,23 @@ pub struct Producer {
     cursor: Cursor,
     /// The ring's entry in the directory.
     entry: Words,
-    /// The part of the arena's descriptor table that is known to be allocated.
+    /// The arena's table of call-site descriptors, as far as it was allocated when this producer
+    /// last checked. The fast path looks here to see whether a call site is already stored.
     sites: Words,
     /// The fork generation of the process that claimed the ring. A forked child has another
     /// generation and must not touch the ring.
     generation: u64,
-    /// The cursor's position in the ring. It exceeds the published tail by at most one padding
-    /// frame or aborted claim.
+    /// The position in the ring at which the next record is written. It can be ahead of the
+    /// position that is published to the consumer, by at most one padding frame or abandoned
+    /// reservation.
     position: u64,
     chunk: Option<u32>,
     open: Option<OpenClaim>,
     reserve: Reserve,
-    /// Whether the ring belongs to a single thread. Only such rings support claims that the
-    /// application fills.
-    is_kept: bool,
+    /// Whether the ring belongs to one thread, rather than being shared behind a lock. Only then
+    /// may application code write directly into the ring, since it could deadlock while holding
+    /// that lock.
+    is_private_ring: bool,
     pub(super) fast_path: Option<FastPathCache>,
     /// Set if this producer writes to a buffer of the flight recorder instead of a ring.
     recording: Option<Recording>,
@@ -120,17 +123,17 @@ impl Producer {
 
     /// Claims the ring that is shared by threads without a private one. Returns `None` if none is
     /// free.
-    pub(super) fn claim_for_calls(arena: Arc<Arena>) -> Option<Self> {
+    pub(super) fn claim_shared(arena: Arc<Arena>) -> Option<Self> {
         let ring = arena.claim_ring(false)?;
         Some(Self::over(arena, ring, false))
     }
 
-    fn over(arena: Arc<Arena>, ring: RingId, is_kept: bool) -> Self {
+    fn over(arena: Arc<Arena>, ring: RingId, is_private_ring: bool) -> Self {
         let entry = arena.memory().words(arena.description().ring_at(ring), layout::RING_BYTES);
-        Self::with_entry(arena, ring, entry, is_kept)
+        Self::with_entry(arena, ring, entry, is_private_ring)
     }
 
-    fn with_entry(arena: Arc<Arena>, ring: RingId, entry: Words, is_kept: bool) -> Self {
+    fn with_entry(arena: Arc<Arena>, ring: RingId, entry: Words, is_private_ring: bool) -> Self {
         let position = entry.as_slice()[layout::RING_TAIL_AT / 8].load_own();
         let generation = fork::generation();
         Self {
@@ -144,7 +147,7 @@ impl Producer {
             chunk: None,
             open: None,
             reserve: Reserve::default(),
-            is_kept,
+            is_private_ring,
             fast_path: None,
             recording: None,
         }
@@ -219,7 +222,8 @@ impl Producer {
         head.is_some_and(|head| head.load_acquire() == id.to_bits())
     }
 
-    /// The fast path of [`Producer::push_site`]. Returns `None` if it published nothing.
+    /// The fast path of [`Producer::push_site`]. `head` holds the record's severity, stream and
+    /// timestamp in clock ticks. Returns `None` without logging if the record needs the slow path.
     #[inline(always)]
     pub(super) fn push_site_at_once(
         &mut self,
@@ -284,8 +288,9 @@ impl Producer {
         fits
     }
 
-    /// Moves to a new chunk if a ring frame of `frame_bytes` fits one, and the chunks reserved for
-    /// WARN and above are not needed. Otherwise returns false without any change.
+    /// Moves to a new chunk to make room for a ring frame of `frame_bytes`. Returns `false` without
+    /// any change if the frame is larger than a chunk, or if no chunk is available outside the
+    /// reserve for WARN and above.
     #[inline(always)]
     fn begin_chunk(&mut self, frame_bytes: usize) -> bool {
         std::hint::cold_path();
@@ -309,10 +314,11 @@ impl Producer {
         reason
     }
 
-    /// Returns the result of a call that published its record while the original arena was being
-    /// closed.
+    /// Decides the result of a log call that published its record and then found an arena closed.
+    /// Returns `Closed` if the client was closed, and `Ok` if the arena was only replaced by
+    /// another.
     #[cold]
-    pub(super) fn end_late(&mut self) -> Result<(), Refusal> {
+    pub(super) fn result_after_close(&mut self) -> Result<(), Refusal> {
         // If the arena was replaced, the record is treated like the earlier ones in it. Refusing it
         // could make the caller log a duplicate.
         let is_refused = self.arena.is_closed() && !self.arena.is_replaced();
@@ -528,8 +534,9 @@ impl Producer {
         self.position += rest as u64;
     }
 
-    /// Moves to the chunk linked after the current one. If the file was truncated, the link reads
-    /// as zero. The data is lost anyway then, so the current chunk is reused.
+    /// Moves to the next chunk, which `link_ahead` has already linked. If the arena's file was
+    /// truncated, the link reads as zero. The data is then lost anyway, so the current chunk is
+    /// reused.
     fn enter_linked_chunk(&mut self) {
         let chunk = self.chunk.expect("a record that spans chunks begins in one");
         let link = self.arena.chunk_word(chunk, layout::CHUNK_NEXT_AT).load_own() as u32;
@@ -549,9 +556,11 @@ impl Producer {
             .map_or(0, |chunk| self.arena.chunk_word(chunk, layout::CHUNK_ORDINAL_AT).load_own())
     }
 
-    /// Restores the cursor that [`Producer::close_reserve`] set aside. Fails if a record of
-    /// `severity` may not use the current chunk, which is reserved for WARN and above. The caller
-    /// must call [`Producer::close_reserve`] afterwards, even if the record is refused.
+    /// Makes the current chunk writable again if [`Producer::close_reserve`] has blocked it because
+    /// it is reserved for WARN and above. Fails with `RingFull` if a record of `severity` may not
+    /// use it.
+    ///
+    /// The caller must call [`Producer::close_reserve`] afterwards, even if the record is refused.
     fn open_reserve(&mut self, severity: Severity) -> Result<(), Refusal> {
         if self.reserve.cursor.is_none() {
             return Ok(());
@@ -583,8 +592,9 @@ impl Producer {
         }
     }
 
-    /// Returns the number of whole unreleased chunks in this ring, or 0 while the arena has ample
-    /// room.
+    /// Returns how many chunks this ring has filled with records that are not yet committed to the
+    /// spool. Returns 0 without checking while so many chunks are free that the number does not
+    /// matter.
     fn backlog(&self) -> u32 {
         // Reading the consumer's word costs a cache miss, so it is avoided unless chunks are
         // scarce.
@@ -622,24 +632,30 @@ impl Drop for Producer {
     }
 }
 
-/// Tracks which of a ring's chunks came from the reserve (`ring.reserve`) for WARN and above.
+/// Tracks which of a ring's chunks came from the reserve, the share of the arena (`ring.reserve`)
+/// that is set aside for WARN and above.
 ///
-/// Invariant: a record below WARN cannot use these chunks while fewer chunks are free than its
-/// floor (`Arena::floor`). Once that many are free, the reserve is complete again and they become
+/// Invariant: a record below WARN cannot use these chunks until as many chunks are free as
+/// `Arena::floor` requires for such a record. The reserve is then full again, and they become
 /// ordinary chunks.
 #[derive(Default)]
 struct Reserve {
-    /// The ordinal of the first reserve chunk. All later ones are reserve chunks too, because a
-    /// ring gets ordinary chunks only while the reserve is complete, which resets this field.
+    /// The sequence number, within the ring, of the first chunk that was taken from the reserve, or
+    /// `None` if there is none.
+    ///
+    /// All later chunks of the ring are from the reserve too, because taking an ordinary chunk
+    /// resets this field.
     from: Option<u64>,
-    /// The real cursor while the current chunk is from the reserve. The producer's own cursor is
-    /// empty meanwhile, so every record takes the slow path, which checks its severity.
+    /// Holds the producer's write cursor while its current chunk is reserved for WARN and above.
+    /// The producer has an empty cursor meanwhile, so every record takes the slow path, which
+    /// checks its severity.
     cursor: Option<Cursor>,
 }
 
 impl Reserve {
-    /// Takes a free chunk to become the ring's chunk number `ordinal`. The reserve is used only as
-    /// a last resort, and only for WARN and above.
+    /// Takes a free chunk, which gets the sequence number `ordinal` in the ring, and returns its
+    /// index. The chunks reserved for WARN and above are used only for such records, and only as a
+    /// last resort. `backlog` is the ring's number of uncommitted chunks.
     fn take_chunk(
         &mut self,
         arena: &Arena,
@@ -659,7 +675,9 @@ impl Reserve {
         Some(chunk)
     }
 
-    /// Returns whether a record of `severity` may be written to the ring's chunk with `ordinal`.
+    /// Returns whether a record of `severity` may be written to the ring's chunk with the sequence
+    /// number `ordinal`. A record below WARN may use a chunk from the reserve only once enough
+    /// chunks are free again. `backlog` is the ring's number of uncommitted chunks.
     fn admits(&mut self, arena: &Arena, backlog: u32, ordinal: u64, severity: Severity) -> bool {
         if arena.pool().free() >= arena.floor(Severity::Info, backlog) {
             self.from = None;

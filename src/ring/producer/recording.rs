@@ -33,9 +33,12 @@ impl Producer {
         Some(producer)
     }
 
-    /// Marks the buffer's records for delivery once this producer is dropped. Returns `false`,
-    /// having done nothing, if there are none, a claim is open, or the rate limit is reached. A
-    /// FATAL record is exempt from the limit, because it may be the last.
+    /// Arranges for the records in this producer's flight recorder buffer to be delivered when the
+    /// producer is dropped. `cause` is the severity of the record that triggers this.
+    ///
+    /// Returns `false` and does nothing if the buffer is empty, a record is still being written, or
+    /// such deliveries have reached their rate limit. FATAL is exempt from the limit, because it
+    /// may be the process's last record.
     pub(in crate::ring) fn dump_on_drop(&mut self, cause: Severity) -> bool {
         let (recorder, is_open) = (self.arena.recorder(), self.open.is_some());
         let Some(recording) = &mut self.recording else { return false };

@@ -4,8 +4,9 @@
 //! caches and the TLB, and each miss costs more than a whole call. So the switch is one short
 //! function, and the last calls in a chunk prefetch what it needs.
 //!
-//! Invariant: the switch takes only a chunk that the general path would take for any record,
-//! without reading the backlog or waking the consumer. No chunk is taken before it is needed.
+//! Invariant: `switch_chunk` takes a chunk only if the slow path, `pad_and_advance`, would take it
+//! for a record of any severity without checking the ring's backlog or waking the consumer. No
+//! chunk is taken before it is needed.
 
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
@@ -24,7 +25,9 @@ const CODE_LINES: usize = 12;
 const CHUNK_LINES: usize = 4;
 
 impl Producer {
-    /// Moves to a new chunk. Returns `false` without any change if the general path is needed.
+    /// Moves to a new chunk in the common case, when plenty are free and no admission check is
+    /// needed. Otherwise returns `false` without any change, and the caller must use
+    /// `pad_and_advance`.
     #[inline(never)]
     pub(super) fn switch_chunk(&mut self) -> bool {
         let is_plain = self.open.is_none() && self.reserve.from.is_none();

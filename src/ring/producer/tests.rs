@@ -8,7 +8,7 @@ use crate::ring::consumer::Limits;
 use crate::ring::tests::{arena, drain_all, info, record};
 use crate::ring::{Consumer, Producer, Refusal, Slice, layout};
 
-/// Of a MiB of 64 chunks.
+/// The reserved share of the test arena, which has 64 chunks (1 MiB).
 const RESERVE_PERCENT: u32 = 25;
 const RESERVE_CHUNKS: usize = 16;
 const LINE: [u8; 200] = [b'x'; 200];
@@ -18,7 +18,7 @@ fn fill_with_info(producer: &mut Producer) -> usize {
 }
 
 #[test]
-fn a_flood_of_info_takes_nothing_of_the_reserve_once_a_warning_has_opened_it() {
+fn info_records_cannot_use_a_reserve_chunk_that_a_warning_has_taken() {
     let arena = arena(1 << 20, 4, RESERVE_PERCENT);
     let mut producer = Producer::claim(arena.clone()).unwrap();
     let before = fill_with_info(&mut producer);
@@ -54,7 +54,7 @@ const WAYS: [(&str, Write); 4] = [
 ];
 
 #[test]
-fn every_way_into_a_ring_keeps_the_reserve_and_gives_it_back() {
+fn every_write_method_respects_and_returns_the_reserve() {
     for (opener, open) in WAYS {
         for (follower, follow) in WAYS {
             let arena = arena(2 << 20, 4, RESERVE_PERCENT);
@@ -66,7 +66,7 @@ fn every_way_into_a_ring_keeps_the_reserve_and_gives_it_back() {
                 assert_eq!(open(&mut producer, Severity::Warn), Ok(()), "{names}");
                 let refused = follow(&mut producer, Severity::Info);
                 assert_eq!(refused, Err(Refusal::RingFull), "{names}");
-                // What logs nothing does not open it either.
+                // An abandoned WARN claim does not open the reserve to INFO records either.
                 drop(producer.claim_in_place(StreamId(0), Severity::Warn, 100).unwrap());
                 let forgotten = producer.begin(&record(Severity::Warn, b""), 100).unwrap();
                 assert_eq!(follow(&mut producer, Severity::Info), Err(Refusal::Reentrant));
@@ -85,12 +85,12 @@ fn every_way_into_a_ring_keeps_the_reserve_and_gives_it_back() {
 }
 
 #[test]
-fn a_chunk_of_the_reserve_that_was_linked_ahead_is_for_warnings_too() {
+fn a_reserve_chunk_that_was_linked_ahead_refuses_info_records() {
     let arena = arena(1 << 20, 4, RESERVE_PERCENT);
     let mut producer = Producer::claim(arena.clone()).unwrap();
     fill_with_info(&mut producer);
-    // What an urgent record over several chunks leaves when other threads take the last of them
-    // meanwhile.
+    // Simulates a WARN record that spans chunks and has linked some of them when other threads take
+    // the rest.
     producer.link_ahead(Severity::Warn, 2 * layout::CHUNK_PAYLOAD_BYTES).unwrap();
     assert_eq!(producer.push(&info(&LINE)), Err(Refusal::RingFull));
     producer.push(&record(Severity::Warn, &LINE)).unwrap();
@@ -112,7 +112,7 @@ fn quiet_threads_lose_nothing_in_storms_of_any_severity() {
                 let case = format!("{severity:?} in {storms} of {storm:?} in {mib} MiB");
                 assert_eq!(quiet.push(&record(severity, &[1; 2000])), Ok(()), "{case}");
                 assert_eq!(claim().push(&record(severity, &LINE)), Ok(()), "{case}");
-                // The consumer has taken a turn at each ring when it has freed the quiet ones.
+                // The limit lets the consumer visit every ring once, so it frees the quiet ones.
                 let mut slice = Slice::default();
                 let limits = Limits { bytes: (storms + 1) * (256 << 10), records: u32::MAX };
                 consumer.drain(&mut slice, limits);
@@ -125,11 +125,11 @@ fn quiet_threads_lose_nothing_in_storms_of_any_severity() {
 }
 
 #[test]
-fn what_was_linked_in_vain_for_a_large_record_is_given_back() {
+fn chunks_linked_for_a_refused_large_record_are_freed() {
     let arena = arena(1 << 20, 4, 0);
     let mut producer = Producer::claim(arena.clone()).unwrap();
     producer.push(&info(b"first")).unwrap();
-    // Others take most chunks between the look at how many there are and the last of them.
+    // Simulates other threads taking most chunks after the producer has checked the free count.
     let taken: Vec<u32> = (0..60).map(|_| arena.take_chunk(0).unwrap()).collect();
     assert_eq!(producer.link_ahead(Severity::Info, 100_000), Err(Refusal::RingFull));
     assert_eq!(arena.free_chunks(), 3);

@@ -6,8 +6,8 @@
 //! never keeps a torn record.
 //!
 //! When a thread logs an error, it hands its buffer to the batcher for delivery (a *dump*) and
-//! takes another one. Like a ring, a buffer has a committed position for each destination, so each
-//! record is delivered once (I3).
+//! takes another one. Like a ring, a buffer has a committed position for each destination, so
+//! recovery does not deliver a record twice.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence};
 
@@ -44,14 +44,15 @@ pub(super) struct Buffers {
     dumps_left: AtomicU32,
     /// Set once the process is ending normally.
     has_ended: AtomicBool,
-    /// The number of requests so far to deliver all buffers.
+    /// The number of calls to `Recorder::request_dump` so far. The batchers poll it, and deliver
+    /// the records of all buffers when it changes.
     requests: AtomicU64,
     skipped: AtomicU64,
 }
 
 impl Buffers {
-    /// Lays out buffers of `bytes` each after the parts of the arena that `description` covers.
-    /// There are no buffers if `bytes` is 0.
+    /// Computes the layout of flight recorder buffers of `bytes` each. They go at the end of the
+    /// arena that `description` describes. There are no buffers if `bytes` is 0.
     pub(super) fn new(description: &layout::Description, bytes: usize) -> Self {
         let (at, blocks) = (description.arena_bytes(), bytes / layout::CHUNK_BYTES);
         let count = (description.chunk_count as usize / 2).checked_div(blocks);
@@ -146,8 +147,8 @@ impl<'a> Recorder<'a> {
         None
     }
 
-    /// Counts one buffer delivery caused by an ERROR record. Returns `false` if the rate limit is
-    /// reached.
+    /// Checks the rate limit on flight recorder deliveries that ERROR records trigger. Counts one
+    /// delivery and returns `true`, or returns `false` if the limit is reached.
     pub(super) fn take_dump(self) -> bool {
         let take = |left: u32| left.checked_sub(1);
         // Relaxed: a counter.
@@ -177,7 +178,8 @@ impl<'a> Recorder<'a> {
         self.buffers.skipped.load(Ordering::Relaxed)
     }
 
-    /// Frees the buffers that were handed over and that every destination has committed.
+    /// Frees each flight recorder buffer that was passed to the batcher for delivery, once every
+    /// destination has committed its records to the spool.
     pub(super) fn reclaim(self) {
         for buffer in (0..self.used()).map(|index| self.buffer(index)) {
             let is_committed = |index| buffer.committed(index).load_own() >= buffer.tail();
@@ -190,8 +192,9 @@ impl<'a> Recorder<'a> {
         }
     }
 
-    /// Takes over from `old`, the recorder of a replaced arena. Buffer positions continue from
-    /// `start`.
+    /// Initializes the flight recorder of a replacement arena from `old`, that of the replaced
+    /// arena. Copies the count of skipped records and moves crash detection to the new arena.
+    /// `start` becomes the initial write position of each buffer.
     pub(super) fn succeed(self, old: Recorder<'_>, start: u64) {
         self.word(START_AT).store_release(start);
         // Relaxed: the arena is not shared yet.
@@ -236,7 +239,8 @@ impl<'a> Recorder<'a> {
         (self.buffers.count > 0 && pid != 0).then(|| (pid, self.word(ALIVE_AT).load_acquire()))
     }
 
-    /// Notes that a destination has committed `positions`.
+    /// Stores, for each flight recorder buffer in `positions`, how far `destination` has committed
+    /// its records to the spool. `reclaim` frees a buffer once all destinations have committed it.
     pub(super) fn release(self, destination: usize, positions: &[SourcePosition]) {
         for (index, position) in SourcePosition::of_source(positions, SourceId::RECORDER) {
             if (index as usize) < self.used() {
@@ -287,8 +291,9 @@ impl<'a> Buffer<'a> {
         self.at + layout::RING_BYTES + (position % (self.blocks * BLOCK)) as usize
     }
 
-    /// Invalidates the records in the oldest block, and returns a cursor over that block for the
-    /// records from `position` on.
+    /// Starts overwriting the oldest block of this circular buffer. Marks that block's records as
+    /// invalid for readers, and returns a cursor over the block. `position` is the write position
+    /// of the next record.
     pub(super) fn enter_block(self, position: u64) -> Cursor {
         let floor = position.saturating_sub((self.blocks - 1) * BLOCK);
         self.word(FLOOR_AT).store_release(floor.max(self.floor()));
@@ -297,8 +302,9 @@ impl<'a> Buffer<'a> {
         self.memory.cursor(self.offset_of(position - position % BLOCK), BLOCK as usize)
     }
 
-    /// Ends the thread's use of this buffer. If `is_dumped`, the buffer is not reused until its
-    /// records are committed to the spool.
+    /// Ends the thread's use of this flight recorder buffer. If `is_dumped` is set, its records are
+    /// delivered, and it is reused only after they are committed to the spool. Otherwise it is free
+    /// at once.
     pub(super) fn leave(self, is_dumped: bool) {
         self.state().store_release(if is_dumped { HANDED_OVER } else { FREE });
     }
@@ -319,11 +325,12 @@ impl<'a> Buffer<'a> {
 #[derive(Clone, Copy, Default)]
 struct Read {
     position: u64,
-    /// The value of `position` at the last `Dumps::seal`, which adds it to a slice.
+    /// The last `position` that `Dumps::seal` has passed on to be committed to the spool.
     sealed: u64,
     /// Records below this position are to be delivered.
     end: u64,
-    /// The value of `end` when the last flush started.
+    /// The position up to which a flush waits for this buffer to be read: the value of `end` when
+    /// the last flush started.
     mark: u64,
     /// Why the records are delivered, such as "crash". Each record gets this as an attribute.
     cause: &'static str,
@@ -333,13 +340,16 @@ struct Read {
 #[derive(Clone, Default)]
 pub(super) struct Dumps {
     reads: Vec<Read>,
-    /// The value of `Buffers::requests` when it was last checked. A change means a new request.
+    /// How many requests to deliver all buffers this reader has seen. A new one is pending if
+    /// `Buffers::requests` differs from this.
     requests: u64,
 }
 
 impl Dumps {
-    /// Resumes reading a dead process's buffers after the positions `committed` in its spool. If
-    /// the process crashed, all buffers are delivered.
+    /// Creates the reader that recovers a dead process's flight recorder buffers. It skips the
+    /// records below `committed`, the positions stored in that process's spool. If the process
+    /// crashed, all buffers are delivered, and otherwise only those already handed over for
+    /// delivery.
     pub(super) fn adopt(
         recorder: Recorder<'_>,
         destination: usize,
@@ -384,7 +394,8 @@ impl Dumps {
         limits: Limits,
     ) -> bool {
         self.find_requested(recorder);
-        // A destination with a level of its own has had all the records that it wants.
+        // A destination with its own level has already received, through the rings, every record
+        // that passes that level.
         let is_wanted = recorder.arena.destination_infos()[destination].level.is_none();
         let mut frames = Vec::new();
         for (index, read) in self.reads.iter_mut().enumerate() {
@@ -412,7 +423,8 @@ impl Dumps {
         false
     }
 
-    /// Notes in `slice` how far each buffer was read since the last call.
+    /// Adds to `slice` the read position of each flight recorder buffer that has advanced since the
+    /// last call. The positions are committed to the spool together with the slice's records.
     pub(super) fn seal(&mut self, slice: &mut Slice) {
         for (index, read) in (0..).zip(&mut self.reads).filter(|(_, it)| it.position > it.sealed) {
             read.sealed = read.position;
@@ -431,7 +443,8 @@ impl Dumps {
         self.reads.iter().all(|read| read.position >= read.mark)
     }
 
-    /// The highest position that a spool may have stored for any buffer.
+    /// Returns the highest read position among the flight recorder buffers. No position committed
+    /// to this destination's spool can exceed it.
     pub(super) fn position_max(&self) -> u64 {
         self.reads.iter().map(|read| read.position).max().unwrap_or(0)
     }

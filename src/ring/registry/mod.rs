@@ -53,14 +53,16 @@ fn close_thread_rings() {
     });
 }
 
-/// The client data that [`with_bound`] needs, cached in the thread's producer.
+/// What the fast path of a log call needs to know about the client. It is cached in the thread's
+/// producer, so that one thread-local lookup finds it.
 pub(super) struct FastPathCache {
     client: u64,
     /// One bit for each stream that may use the fast path. The first call for a stream takes the
     /// slow path, which validates its handle.
     streams: u64,
-    /// Equal to `streams`, but 0 while the thread has a context scope. The fast path that writes no
-    /// context tests this field, and so needs no separate check for a scope.
+    /// A copy of the bit set `streams`, or 0 while the thread has an open context scope, whose
+    /// attributes must be added to each record. A fast path that cannot add them tests this copy,
+    /// and so needs no separate check for a scope.
     direct_streams: u64,
     clock: Clock,
 }
@@ -74,7 +76,11 @@ fn set_in_scope(thread_rings: &mut [(u64, ThreadRing)], is_in_scope: bool) {
     }
 }
 
-/// Logs a record without context through [`with_bound`]. The current time replaces `record.ticks`.
+/// Logs `record` on the fast path, with the current time in place of `record.ticks` and without
+/// context attributes.
+///
+/// Returns `None` if nothing was logged and the caller must take the slow path, and `Some(false)`
+/// if the client was closed during the call.
 #[inline(always)]
 pub(crate) fn push_record<B: Body>(client: u64, record: Record<'_, B>) -> Option<bool> {
     with_bound::<false>(
@@ -85,7 +91,11 @@ pub(crate) fn push_record<B: Body>(client: u64, record: Record<'_, B>) -> Option
     )
 }
 
-/// Logs the argument values of the registered call site `id` through [`with_bound`].
+/// Logs a statement on the fast path, as the call-site ID `id` and its unformatted argument
+/// `values`.
+///
+/// Returns `None` if nothing was logged and the caller must take the slow path, and `Some(false)`
+/// if the client was closed during the call.
 #[inline(always)]
 pub(crate) fn push_site(
     client: u64,
@@ -105,7 +115,8 @@ pub(crate) fn push_site(
     )
 }
 
-/// Like [`push_site`], with a context that includes the thread's scope.
+/// Like [`push_site`], but also writes the attributes in `context`. These must include the
+/// attributes of the thread's open context scopes.
 #[inline(always)]
 pub(crate) fn push_site_in_context(
     client: u64,
@@ -124,12 +135,15 @@ pub(crate) fn push_site_in_context(
     )
 }
 
-/// The fast path of a log call: calls `push` with this thread's producer for `client` and the
-/// current ticks. While the thread has a context scope, `push` is called only if `WRITES_CONTEXT`
-/// is set.
+/// The fast path of a log call. Finds the calling thread's producer for the client with the key
+/// `client`, and calls `push` with it and the current time in clock ticks. `push` returns whether
+/// it published a record.
 ///
-/// Returns `None` if nothing was published, and `Some(false)` if the client was closed during the
-/// call.
+/// `WRITES_CONTEXT` says whether `push` adds the attributes of the thread's context scopes. If it
+/// does not, it is not called while a scope is open.
+///
+/// Returns `Some(true)` if the record is accepted, `Some(false)` if the client was closed during
+/// the call, and `None` if nothing was published and the caller must take the slow path.
 #[inline(always)]
 pub(crate) fn with_bound<const WRITES_CONTEXT: bool>(
     client: u64,
@@ -159,7 +173,7 @@ pub(crate) fn with_bound<const WRITES_CONTEXT: bool>(
                 return None;
             }
             // See `Registry::end_call`.
-            Some(!producer.is_closed() || producer.end_late().is_ok())
+            Some(!producer.is_closed() || producer.result_after_close().is_ok())
         },
     )
 }
@@ -207,8 +221,9 @@ struct SharedRingUser {
 }
 
 impl SharedRingUser {
-    /// Creates the state of a thread that has no private ring. Call this before trying to claim a
-    /// ring, so that a ring that is freed meanwhile is noticed.
+    /// Creates the state of a thread that has no ring of its own. It saves the arena's count of
+    /// freed rings, so call it before trying to claim a ring. Otherwise a ring that is freed just
+    /// after a failed attempt would go unnoticed.
     fn of(arena: &Arena) -> Self {
         Self { position: 0, freed: arena.rings_freed() }
     }
@@ -217,7 +232,7 @@ impl SharedRingUser {
 /// The ring shared by threads without a private one, behind a lock.
 ///
 /// Each private ring holds a chunk even while idle, so their number is limited
-/// (`Arena::kept_rings_max`). Further threads log here until a ring is freed.
+/// (`Arena::private_rings_max`). Further threads log here until a ring is freed.
 ///
 /// Invariant: a thread's records stay in order. A thread moves to a private ring only once its
 /// records in the shared ring are committed, so a thread that logs continuously does not move.
@@ -227,7 +242,8 @@ struct SharedRing(Mutex<Option<Producer>>);
 /// Starts the background threads. Returns false if that is not possible now.
 pub(crate) type Starter = Box<dyn Fn() -> bool + Send + Sync + UnwindSafe + RefUnwindSafe>;
 
-/// Hands each thread its producer.
+/// Assigns one client's rings to threads, and gives each log call the producer of its thread's
+/// ring.
 pub(crate) struct Registry {
     id: u64,
     /// The original arena. Use [`Arena::current`], since it may have been replaced.
@@ -305,9 +321,11 @@ impl Registry {
         }
     }
 
-    /// Ends the current window of the rate limit, and logs a summary for each call site with
-    /// suppressed calls. A summary that does not fit the rings is retried later, or counted as
-    /// refused if `is_last` is set.
+    /// Ends the current window of the rate limit. For each call site with suppressed calls, logs a
+    /// summary record with their number.
+    ///
+    /// If a summary cannot be logged, its count carries over to the next window. Set `is_last` if
+    /// there will be none; the summary is then counted as refused.
     pub(crate) fn summarize_suppressed(&self, is_last: bool) {
         let Some((limiter, clock)) = self.rate_limiter.get() else { return };
         if self.arena().is_closed() {
@@ -323,8 +341,9 @@ impl Registry {
         });
     }
 
-    /// Enables the fast path, [`with_bound`], for this client and stream on the calling thread.
-    /// Does nothing unless the thread has a private ring.
+    /// Lets the calling thread's later log calls to `stream` take the fast path, [`with_bound`].
+    /// `client` is the key by which those calls identify the client. Does nothing if the thread has
+    /// no ring of its own.
     pub(crate) fn bind(&self, client: u64, stream: StreamId, clock: Clock) {
         let (id, client) = (stream.key(self.id), stream.key(client));
         THREAD_RINGS.with(|thread_rings| {
@@ -340,8 +359,8 @@ impl Registry {
         });
     }
 
-    /// Discards the thread's open claim at `room` after the client was closed, so that the arena
-    /// can be freed.
+    /// Discards the space at `room` that this thread reserved for a record before the client was
+    /// closed. An open reservation would keep the arena mapped.
     #[cold]
     pub(crate) fn forget_claim(&self, room: *const u8) {
         THREAD_RINGS.with(|thread_rings| {
@@ -401,8 +420,9 @@ impl Registry {
             .unwrap_or_else(|| self.refuse(Refusal::TooManyThreads))
     }
 
-    /// Fails if the client is closed. If the arena was only replaced, drops the thread's old ring
-    /// so that it claims a new one.
+    /// Handles a log call that found the client's original arena closed. Fails if the client itself
+    /// is closed. If the arena was only replaced, drops the thread's ring in the old arena, so that
+    /// the thread claims one in the new arena.
     #[cold]
     fn leave_closed_ring(&self) -> Result<(), Refusal> {
         if self.arena().is_closed() {
@@ -489,11 +509,12 @@ impl Registry {
     /// refused. Its record may still be delivered.
     #[inline(always)]
     fn end_call(&self, producer: &mut Producer) -> Result<(), Refusal> {
-        if self.arena.is_closed() { producer.end_late() } else { Ok(()) }
+        if self.arena.is_closed() { producer.result_after_close() } else { Ok(()) }
     }
 }
 
-/// Adapts `call` to [`Call`], so that the rare paths are compiled once instead of per closure type.
+/// Wraps a `FnOnce` in a `FnMut` that runs it at most once. The result can be passed as a `dyn`
+/// [`Call`], so rarely used paths are compiled once instead of per closure type.
 fn once(
     call: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
 ) -> impl FnMut(&mut Producer) -> Result<(), Refusal> {
@@ -502,8 +523,11 @@ fn once(
 }
 
 impl SharedRing {
-    /// Tries to claim a private ring for `user`. A ring must have been freed, and the thread's
-    /// records in the shared ring must be committed, so that later ones cannot overtake them.
+    /// Tries to move a thread from the shared ring to a ring of its own, and returns the new
+    /// producer.
+    ///
+    /// This requires that a ring was freed since the thread's last attempt. Its records in the
+    /// shared ring must also be committed to the spool, so that later ones cannot overtake them.
     fn leave(&self, arena: &Arc<Arena>, user: &mut SharedRingUser) -> Option<Producer> {
         // Waiting for a contended lock can set errno.
         let _errno = errno::save();
@@ -516,7 +540,8 @@ impl SharedRing {
         Producer::claim(arena.clone())
     }
 
-    /// Runs `call` with the shared ring of `arena`. Returns `None` if that ring cannot be claimed.
+    /// Locks the ring that threads without their own share, and runs `call` with its producer. The
+    /// ring is claimed from `arena` on first use; returns `None` if that fails.
     fn with(
         &self,
         arena: &Arc<Arena>,
@@ -526,7 +551,7 @@ impl SharedRing {
         let _errno = errno::save();
         let mut shared = self.0.lock();
         if shared.as_ref().is_none_or(Producer::is_closed) {
-            *shared = Producer::claim_for_calls(arena.clone());
+            *shared = Producer::claim_shared(arena.clone());
         }
         let ring = shared.as_mut()?;
         let outcome = call(ring);

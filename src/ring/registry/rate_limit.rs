@@ -15,11 +15,11 @@ use crate::sys::intern::Interner;
 /// The size of the table of call sites. A site holds a bucket until a whole window passes without a
 /// call. Sites that find no free bucket are not limited.
 const BUCKETS: usize = 8192;
-/// The `Bucket::name` of a call site that has not exceeded the limit. Names are stored only after
-/// that, so that one-off templates do not fill the name table.
+/// The value of `Bucket::name` until the call site first exceeds the rate limit. Its name is stored
+/// only then, so that message templates that occur once do not fill the name table.
 const UNNAMED: u32 = 0;
-/// The `Bucket::name` for calls that have neither a location nor a template. They are never
-/// suppressed.
+/// The value of `Bucket::name` for calls with neither a source location nor a message template.
+/// Their call sites cannot be told apart, so the rate limit never suppresses them.
 const UNLIMITED: u32 = u32::MAX;
 const WINDOW_NANOS: u64 = 1_000_000_000;
 const PROBES_MAX: usize = 32;
@@ -59,7 +59,9 @@ impl RateLimiter {
         Self { buckets, reported: AtomicU64::new(0), window_end }
     }
 
-    /// Returns `true` once for each window that has ended. A late call does not shift the schedule.
+    /// Returns whether the current one-second window has ended, and if so schedules the end of the
+    /// next, so that only one caller gets `true`. Windows end at fixed intervals, however late this
+    /// is called.
     pub(super) fn is_due(&self, now: Moment) -> bool {
         let next = |end: u64| Some(now.0 - now.0.checked_sub(end)? % WINDOW_NANOS + WINDOW_NANOS);
         // Relaxed: it only elects one thread.
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn one_off_sites_make_way_for_a_busy_one() {
+    fn buckets_of_idle_call_sites_are_freed_for_a_busy_one() {
         let limiter = RateLimiter::new(Moment(0));
         let label = || Label { template: b"late", ..Label::default() };
         let rng = &mut fastrand::Rng::with_seed(1);

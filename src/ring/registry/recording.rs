@@ -44,8 +44,9 @@ impl Registry {
         })
     }
 
-    /// Ends the claim at `room` as [`Producer::finish`] does. Returns `false` unless the claim is
-    /// in the calling thread's flight recorder buffer and was ended.
+    /// Like [`Producer::finish`], for space at `room` that was reserved in the calling thread's
+    /// flight recorder buffer. Returns `false` if the buffer has no such reservation or `bytes`
+    /// exceeds it.
     pub(crate) fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
         self.with_buffer(&mut |producer| producer.finish(room, bytes).is_ok(), false)
     }
@@ -57,9 +58,9 @@ impl Registry {
         self.with_buffer(&mut |producer| producer.dump_on_drop(cause), true);
     }
 
-    /// Runs `call` on the thread's flight recorder buffer and returns its result, or `false` if the
-    /// thread has no buffer. If `leaves` is set and `call` returns `true`, the thread gives up the
-    /// buffer.
+    /// Runs `call` with the producer of the thread's flight recorder buffer and returns its result,
+    /// or `false` if the thread has no buffer. If `leaves` is set and `call` returns `true`, the
+    /// producer is then dropped, which gives up the buffer.
     fn with_buffer(&self, call: &mut dyn FnMut(&mut Producer) -> bool, leaves: bool) -> bool {
         THREAD_RINGS.with(|thread_rings| {
             let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return false };

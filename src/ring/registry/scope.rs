@@ -31,8 +31,9 @@ struct ThreadContext {
     scopes: Vec<(u64, ContextBuf)>,
     depth: usize,
     last_token: u64,
-    /// The fork generation in which the thread's ID and name were read (0 if never), and those two
-    /// attributes.
+    /// The process's fork generation when the thread's ID and name were cached, or 0 if they never
+    /// were, and the cached attributes `thread.id` and `thread.name`. A fork changes the
+    /// generation, so the child reads them again.
     identity: (u64, ContextBuf),
 }
 
@@ -83,8 +84,8 @@ fn innermost(scopes: &[(u64, ContextBuf)], depth: usize) -> Fields<'_> {
     scopes.get(depth.wrapping_sub(1)).map(|(_, buffer)| buffer.fields()).unwrap_or_default()
 }
 
-/// Applies `change` to the thread's context. Returns `None` without calling it if the thread is
-/// inside a log call or another update.
+/// Applies `change` to the thread's context scopes and returns its result. Returns `None` without
+/// calling it if the thread is inside a log call or another update, as in a signal handler.
 fn update<T>(change: impl FnOnce(&mut ThreadContext) -> Option<T>) -> Option<T> {
     CONTEXT.with(|context| {
         THREAD_RINGS.with(|thread_rings| {
@@ -119,8 +120,8 @@ pub(crate) fn exit(token: u64) -> bool {
     .is_some()
 }
 
-/// Calls `then` with a record's context: its logger's fields `bound`, the thread's scopes and, if
-/// `sends_thread` is set, the thread's ID and name.
+/// Calls `then` with the attributes to add to a record: those of its logger (`bound`), those of the
+/// thread's open scopes and, if `sends_thread` is set, the thread's ID and name.
 ///
 /// Returns `None` in a signal handler that has interrupted an update of the thread's context.
 #[inline(always)]

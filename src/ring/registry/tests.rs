@@ -1,4 +1,4 @@
-//! Threads and who has which ring.
+//! Tests the assignment of rings to threads.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 use std::cell::RefCell;
@@ -14,7 +14,7 @@ use crate::ring::consumer::Limits;
 use crate::ring::tests::{arena, drain_all, info, record};
 use crate::ring::{Consumer, Refusal, Registry, Slice};
 
-/// What the batcher does with the rings.
+/// Drains and releases all rings, as the batcher does, and returns the record bodies.
 fn commit_all(consumer: &mut Consumer) -> Vec<Vec<u8>> {
     let (found, positions) = drain_all(consumer);
     consumer.release(&positions);
@@ -22,7 +22,7 @@ fn commit_all(consumer: &mut Consumer) -> Vec<Vec<u8>> {
     found
 }
 
-/// The ring that the calling thread's record went to.
+/// Logs `body`, and returns the ring that it was written to.
 fn log(registry: &Registry, body: &[u8]) -> Result<RingId, Refusal> {
     let mut ring = None;
     registry.with(|producer| {
@@ -33,7 +33,7 @@ fn log(registry: &Registry, body: &[u8]) -> Result<RingId, Refusal> {
 }
 
 #[test]
-fn more_threads_than_chunks_log_on_while_all_of_them_live() {
+fn all_threads_can_log_when_they_outnumber_the_chunks() {
     const THREADS: usize = 300;
     const RECORDS: usize = 100;
     // 64 chunks, so none for most of the threads, each of which fills more than one.
@@ -49,7 +49,7 @@ fn more_threads_than_chunks_log_on_while_all_of_them_live() {
                     let mut body = [b'x'; 200];
                     body[..4].copy_from_slice(&thread.to_le_bytes());
                     body[4..8].copy_from_slice(&number.to_le_bytes());
-                    // Ten seconds for the consumer to come by.
+                    // Retries for up to ten seconds, until the consumer has freed space.
                     let is_logged = (0..10_000).any(|_| {
                         let refused = log(registry, &body).is_err();
                         if refused {
@@ -61,7 +61,7 @@ fn more_threads_than_chunks_log_on_while_all_of_them_live() {
                         break;
                     }
                 }
-                // Release: partner is the load below, behind which one more look finds every
+                // Release: pairs with the load below, after which one more drain finds every
                 // record.
                 done.fetch_add(1, Ordering::Release);
                 all_logged.wait();
@@ -85,8 +85,8 @@ fn more_threads_than_chunks_log_on_while_all_of_them_live() {
 }
 
 #[test]
-fn a_guest_gets_a_ring_when_there_is_one_and_what_it_logged_is_committed() {
-    // Two chunks: one ring to keep, and the shared one.
+fn a_thread_leaves_the_shared_ring_once_a_ring_is_free_and_its_records_are_committed() {
+    // Two chunks allow one private ring and the shared ring.
     let arena = arena(1, 4, 0);
     let registry = Registry::new(arena.clone());
     let mut consumer = Consumer::new(arena);
@@ -101,7 +101,8 @@ fn a_guest_gets_a_ring_when_there_is_one_and_what_it_logged_is_committed() {
         let own = first.recv().unwrap().unwrap();
         let shared = log(registry, b"guest 1").unwrap();
         assert_ne!(shared, own);
-        // The application may take its time with a claim, or wait for another guest.
+        // The shared ring refuses claims, because the application could block while it holds the
+        // ring's lock.
         let claimed = registry.with(|producer| {
             assert_eq!(producer.begin(&info(b""), 10), Err(Refusal::TooLarge));
             assert!(matches!(
@@ -113,7 +114,8 @@ fn a_guest_gets_a_ring_when_there_is_one_and_what_it_logged_is_committed() {
         assert_eq!(claimed, Ok(()));
         ended.send(()).unwrap();
         holder.join().unwrap();
-        // The holder's ring is free, but the guest's record is not committed yet.
+        // A private ring is free now, but this thread's record in the shared ring is not committed
+        // yet.
         let mut slice = Slice::default();
         consumer.drain(&mut slice, Limits { bytes: usize::MAX, records: 1 });
         consumer.seal(&mut slice);
@@ -127,7 +129,7 @@ fn a_guest_gets_a_ring_when_there_is_one_and_what_it_logged_is_committed() {
 }
 
 #[test]
-fn a_claim_that_ends_behind_the_close_keeps_no_arena() {
+fn a_claim_that_ends_after_close_does_not_keep_the_arena_alive() {
     let fresh = || arena(1 << 20, 4, 0);
     let lost = fresh();
     let gone = Arc::downgrade(&lost);
@@ -164,7 +166,7 @@ thread_local! {
 
 #[allow(clippy::disallowed_methods, reason = "a thread of the host's, whose end is waited for")]
 #[test]
-fn what_destructors_log_goes_behind_what_their_thread_had_logged() {
+fn records_from_thread_local_destructors_follow_the_threads_earlier_records() {
     let arena = arena(1 << 20, 8, 0);
     let registry = Arc::new(Registry::new(arena.clone()));
     let mut consumer = Consumer::new(arena);
