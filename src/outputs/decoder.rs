@@ -19,7 +19,7 @@ pub(crate) struct Decoder {
     /// The encoded headers that `resource` was decoded from. Consecutive records usually have the
     /// same resource, which then need not be decoded again.
     resource_headers: Vec<u8>,
-    /// The top-level members of a record whose value is already a JSON document.
+    /// Holds the parsed top-level members if the record's message is itself a JSON document.
     document: FieldsBuf,
 }
 
@@ -31,7 +31,9 @@ impl Default for Decoder {
 }
 
 impl Decoder {
-    /// Decodes a record of any version or producer. Its key becomes the attribute `key`.
+    /// Decodes a stored record into its time, severity, message, attributes and resource. It may
+    /// come from any logdrive version or another Kafka producer. Its key becomes the attribute
+    /// `key`.
     pub(crate) fn decode<'a>(&'a mut self, record: &RecordView<'a>) -> Entry<'a> {
         self.fields.clear();
         if let Some(key) = record.key {
@@ -84,8 +86,9 @@ fn read_section(out: &mut FieldsBuf, letters: &[u8], headers: &mut Headers<'_>) 
     }
 }
 
-/// A JSON document that a client with a JSON `format` sent to a relay. It is parsed back into a
-/// record, so that the output does not encode it twice.
+/// A record that a client has already formatted as JSON (the `format` option) and sent to this
+/// relay. The JSON is parsed back into fields, so that the relay's output does not nest it as a
+/// string inside another document.
 struct Relayed<'a> {
     schema: Schema,
     nanos: u64,
@@ -94,8 +97,10 @@ struct Relayed<'a> {
 }
 
 impl<'a> Relayed<'a> {
-    /// Parses `json` if logdrive's encoder produced it: the built-in fields must be in the
-    /// encoder's order, and the severity must equal `severity`. Returns `None` otherwise.
+    /// Parses `json` into `buffer` if it looks like the output of logdrive's JSON encoder. It must
+    /// start with the time, severity and message in the order in which that encoder writes them,
+    /// and its severity must equal `severity`, the record's severity header. Returns `None`
+    /// otherwise.
     fn parse(buffer: &'a mut FieldsBuf, json: &[u8], severity: Option<&[u8]>) -> Option<Self> {
         let (start, severity) = (json.strip_prefix(b"{\"")?, severity?);
         let mut schemas = [Schema::Plain, Schema::Otel, Schema::Ecs].into_iter();
@@ -181,7 +186,7 @@ mod tests {
                 let relayed = decode(&sent, &[("severity", "WARN")], |it| document(to, &it));
                 assert_eq!(relayed, document(to, &entry));
             }
-            // The same text as the message of a typed record is the user's.
+            // If the record has a resource header, the same JSON is an ordinary message.
             let typed = [("severity", "WARN"), (RESOURCE_NAME, "")];
             decode(&sent, &typed, |it| assert_eq!(it.text, sent.as_bytes()));
         }

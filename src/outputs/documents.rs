@@ -12,17 +12,20 @@ use crate::record::json::{Schema, Style};
 /// The unique ID of a record: its instance ID and record number, in URL-safe base64.
 pub(crate) type Id = [u8; 32];
 
-/// Derives the ID of each record of a batch from its identity headers.
+/// Derives a unique ID for each record of a batch, as the records are read in order. The first of a
+/// range of records has a `logdrive.id` header, which gives the instance ID, the first record
+/// number and the record count of that range.
 #[derive(Default)]
 pub(crate) struct Ids {
-    /// The previous record's instance ID and number, and the end of the range of record numbers
-    /// that the last identity header covers.
+    /// The previous record's instance ID and record number, and the exclusive end of the range of
+    /// record numbers that it belongs to. `None` if that record had no ID, or before the first.
     last: Option<(InstanceId, u64, u64)>,
 }
 
 impl Ids {
-    /// Returns the ID of the batch's next record. Returns `None` if no identity header covers the
-    /// record, in which case the server assigns an ID.
+    /// Returns the ID of `record`, which must be the next record of the batch. Returns `None` if
+    /// the record is outside every range that a `logdrive.id` header describes, as when another
+    /// Kafka producer wrote it.
     pub(crate) fn next(&mut self, record: &RecordView<'_>) -> Option<Id> {
         let following = self.last.map(|(instance, number, end)| (instance, number + 1, end));
         self.last = match batch::identity(record) {
@@ -58,7 +61,7 @@ mod tests {
     use crate::primitives::names::SEVERITY_HEADER;
     use std::collections::BTreeSet;
 
-    /// Records of a batch, sealed as by another producer where there is no identity.
+    /// Builds a batch of `records` records, numbered from 41. Returns its header and body.
     fn sealed(records: u32) -> (Header, Vec<u8>) {
         let mut builder = Builder::default();
         for _ in 0..records {
@@ -86,7 +89,7 @@ mod tests {
         let expected = [41_u64, 42, 43]
             .map(|number| URL_SAFE_NO_PAD.encode([&[7; 16][..], &number.to_be_bytes()].concat()));
         assert_eq!(found, BTreeSet::from(expected));
-        // Behind them stand those of somebody else, in a batch that a relay joined.
+        // A record beyond the range has no ID. In a merged batch, it comes from another producer.
         assert_eq!(ids.next(&records[1]), None);
     }
 }

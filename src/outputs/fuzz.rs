@@ -10,8 +10,9 @@ use crate::primitives::ids::{BatchIdentity, InstanceId, Moment};
 const NOW: Moment = Moment(1);
 const RECORDS: u32 = 2;
 
-/// Checks that a batch gets at most one outcome, however the response is split into reads. `input`
-/// is tried both as a whole response and as the body of a successful one.
+/// Feeds `input` to the HTTP outputs as a server's response. Checks that the batch in flight gets
+/// at most one outcome, regardless of how the response is split into reads. `input` is tried both
+/// as a whole response and as the body of a 200 response.
 pub fn http_response(input: &[u8]) {
     let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", input.len());
     let wrapped = [head.as_bytes(), input].concat();

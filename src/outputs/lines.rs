@@ -15,8 +15,8 @@ use crate::record::json::{Encoder, Style};
 const PAGE_TAGS: [&str; 6] = ["<!doctype html", "<html", "<head>", "<form ", "<meta ", "<script"];
 const PAGE_START_BYTES: usize = 1024;
 
-/// The scheme of the generic HTTP output. Any host accepts any batch, and the URL's path is the
-/// topic.
+/// The `http://` scheme, which posts newline-delimited JSON. A batch can go to any of the URL's
+/// hosts. The URL's path serves as the topic.
 pub(crate) const HTTP: Scheme = Scheme {
     name: "http",
     protocol: "HTTP",
@@ -56,9 +56,10 @@ impl Service for Lines {
         Some(out)
     }
 
-    /// Classifies a response by its status, except that a successful one with a sign-in form is a
-    /// failure. Any other web page only causes a warning, because some servers store the records
-    /// and respond with a page, and retries would duplicate those records without end.
+    /// Returns each batch's outcome according to the HTTP status, with two exceptions for a 2xx
+    /// response that is a web page. A page with a password field is a sign-in form, and counts as a
+    /// failure. Any other page counts as success with a warning: some servers store the records and
+    /// respond with a page, so retries would duplicate those records without end.
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {
         let mut answers = reply.by_status();
         if reply.response.is_success() && is_page(&reply.response.body) {

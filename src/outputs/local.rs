@@ -46,13 +46,15 @@ pub(crate) struct Renderer {
     document: Vec<u8>,
 }
 
-/// The cached text before and after a line's message: the timestamp and severity, and the
-/// attributes. Consecutive records often share this text, or at least the timestamp.
+/// A cache of the text around the message in a plain-text line. `before` holds the timestamp and
+/// severity, and `after` the attributes. Consecutive records often share both, or at least the
+/// timestamp.
 #[derive(Default)]
 struct Surroundings {
     before: String,
     after: String,
-    /// The encoded headers that `before` and `after` were rendered from.
+    /// The encoded headers of the record that `before` and `after` were rendered from. They are
+    /// compared with the next record's headers to decide whether that text can be reused.
     headers: Vec<u8>,
     has_key: bool,
     timestamp_ms: Option<i64>,
@@ -97,8 +99,11 @@ impl Renderer {
         Self { json, has_colour, surroundings: Surroundings::default(), fields, document }
     }
 
-    /// Appends `record` to `out` as one line. `is_own` means that the record is known to be stored
-    /// in this renderer's format; otherwise it is converted if necessary.
+    /// Appends `record` to `out` as one line.
+    ///
+    /// `is_own` matters only for JSON output. If it is true, the record's value is known to be a
+    /// JSON document in this renderer's style, and is not parsed. Otherwise the value is checked,
+    /// and the record is encoded as JSON if necessary.
     pub(crate) fn append(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();
         match &mut self.json {
@@ -143,9 +148,11 @@ impl Renderer {
 
 type Attribute<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// Returns a record's severity, its time in nanoseconds if it has one, and its key and attributes.
-/// The severity and time headers are recognized only at the start, so an attribute may have the
-/// same name.
+/// Splits a record into its severity, its Unix time in nanoseconds if it has a time header, and its
+/// attributes, which include its key.
+///
+/// Only leading headers count as the severity and time. A later header with one of those names is
+/// an ordinary attribute.
 fn parts<'a>(
     record: &RecordView<'a>,
 ) -> (Option<&'a [u8]>, Option<u64>, impl Iterator<Item = Attribute<'a>>) {
@@ -174,7 +181,8 @@ fn colour(severity: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// Whether a value is a JSON object that `style` could have produced.
+/// Whether `value` is a JSON object that can be written unchanged. It must have the timestamp field
+/// of `style`, unless `style.passthrough` is set. `members` is a scratch buffer.
 fn is_document(value: &[u8], style: Style, members: &mut FieldsBuf) -> bool {
     members.clear();
     members.push_json_members(value)

@@ -21,7 +21,8 @@ pub(crate) fn header<'a>(record: &RecordView<'a>, name: &[u8]) -> Option<&'a [u8
     record.headers().find(|(own, _)| *own == name).and_then(|(_, value)| value)
 }
 
-/// Returns a record's key and attributes, without logdrive's own headers.
+/// Returns a record's attributes as pairs of name and value. The record's key, if any, comes first
+/// under the name `key`. The headers for severity, time and logdrive's metadata are omitted.
 pub(crate) fn attributes<'a>(
     record: &RecordView<'a>,
 ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone {

@@ -11,7 +11,7 @@ pub struct HttpOptions {
     pub path: Option<String>,
     /// Percent-encoded parameters that are added to the protocol's own query.
     pub query: String,
-    /// The credentials in `query`, which must not appear in messages.
+    /// The credentials in `query`, which are redacted from error messages.
     pub secrets: Vec<Secret>,
     /// Whether connections use TLS.
     pub is_tls: bool,
@@ -24,13 +24,13 @@ impl fmt::Debug for HttpOptions {
     }
 }
 
-/// A custom request header with its current value.
+/// An HTTP request header that the user has configured, with its current value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CustomHeader {
     /// The header's name, which must be a valid HTTP field name.
     pub name: String,
     /// The value, without control characters.
     pub value: Secret,
-    /// The parts of `value` that must not appear in messages.
+    /// The confidential parts of `value`, which are redacted from error messages.
     pub secrets: Vec<Secret>,
 }

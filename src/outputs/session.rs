@@ -35,19 +35,21 @@ pub struct Scheme {
     pub is_numbered: bool,
     /// The default of the `acknowledgement.deadline` option.
     pub acknowledgement_deadline: Duration,
-    /// Whether a connection carries one request at a time, so that concurrent requests need more
-    /// connections.
+    /// Whether a connection carries one request at a time, as in HTTP/1.1. Concurrent requests then
+    /// need more connections.
     pub is_serial: bool,
     /// Whether records are sent as structured documents with typed values.
     pub makes_documents: bool,
-    /// The option name and value that a [`DATED`] suffix on the URL's topic stands for, or `None`
-    /// if the scheme does not support that suffix.
+    /// The option name and value to set if the URL's topic ends in `-{date}` ([`DATED`]), such as
+    /// `elasticsearch.index` and `daily`. `None` if the scheme does not support that suffix.
     pub dated: Option<(&'static str, &'static str)>,
-    /// Returns the function that creates a client's sessions.
+    /// Takes a client's options, and returns the factory that creates a session (the protocol
+    /// state) for each of the client's connections.
     pub connect: fn(Options) -> Connect,
 }
 
-/// The topic suffix that stands for the date of each record.
+/// The suffix of a URL's topic, as in `logs-{date}`, that selects one index per day. The date comes
+/// from each record's timestamp.
 pub(crate) const DATED: &str = "-{date}";
 
 /// Creates the session of a newly established connection.
@@ -73,12 +75,13 @@ pub struct Options {
     pub request_timeout: Duration,
     /// How long the sender waits for the outcome of a batch.
     pub acknowledgement_deadline: Duration,
-    /// The limit on the total stored size of the batches in one request. A single batch may exceed
-    /// it.
+    /// The limit on the total size of the batches in one request, counted in bytes as they are
+    /// stored in the spool. A single batch may exceed it.
     pub request_bytes_max: usize,
     /// This machine's host name, if it has one.
     pub host: Option<String>,
-    /// The names and text values of protocol-specific options, as in the option table.
+    /// The name and text value of each option that a protocol can look up by name, such as
+    /// `("syslog.format", "rfc3164")`.
     pub by_name: Vec<(&'static str, String)>,
     /// The request path and query of HTTP outputs.
     pub http: HttpOptions,
@@ -92,7 +95,7 @@ impl Options {
     }
 }
 
-/// The parameters of a new session.
+/// The details of a newly established connection that are needed to create its `Session`.
 #[derive(Clone, Copy)]
 pub struct Opening<'a> {
     pub now: Moment,
@@ -115,14 +118,16 @@ pub struct Outgoing<'a> {
     pub partition: i32,
     /// Identifies this attempt to send the batch among all attempts in flight.
     pub token: u64,
-    /// The batch's header, including its producer fields.
+    /// The Kafka record batch header, including the producer ID, epoch and base sequence number.
     pub header: [u8; HEADER_BYTES],
     /// The length of the batch's compressed records in bytes.
     pub body_bytes: u32,
-    /// The maximum number of batches in the request that carries this batch; see
-    /// [`Offer::batches_max`].
+    /// The maximum number of batches, including this one, in the request that carries this batch.
+    /// It has the same purpose as [`Offer::batches_max`]: to isolate a batch that the server
+    /// rejects.
     pub batches_max: usize,
-    /// Whether to put each record's attributes into one string field; see [`ItemFault::Mapping`].
+    /// Whether to put each record's attributes into one string field. It is set to retry records
+    /// whose fields did not fit the Elasticsearch index mapping ([`ItemFault::Mapping`]).
     pub flattens: bool,
 }
 
@@ -134,12 +139,13 @@ pub struct Offer<'a> {
     pub partition: i32,
     /// The stored size of the batch in bytes, including its header.
     pub bytes: usize,
-    /// The maximum number of batches in the request that carries this batch. It applies to
-    /// protocols with one status per request, where it helps to isolate a rejected batch.
+    /// The maximum number of batches, including this one, in the request that carries this batch.
+    /// If a protocol has only one status per request, the sender lowers this limit to find out
+    /// which batch the server rejects.
     pub batches_max: usize,
 }
 
-/// Whether a session accepts an [`Offer`].
+/// Whether a session can accept the batch that an [`Offer`] describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
     /// The batch fits in a request that is about to be sent, so this session should be preferred.
@@ -167,7 +173,8 @@ pub trait Session: Send {
     /// has ended.
     fn send(&mut self, now: Moment, batch: Outgoing<'_>) -> bool;
 
-    /// Adds `_extra` to the protocol's own timeout, if it has one, for the requests that follow.
+    /// Adds `_extra` to the protocol's request timeout, if it has one, so that a batch can get
+    /// through a slow link. It applies to later requests, and replaces the previous `_extra`.
     fn extend_timeout(&mut self, _extra: Duration) {}
 
     /// Queues a heartbeat, whose response arrives as [`Event::Alive`]. Returns false if the session
@@ -183,14 +190,18 @@ pub trait Session: Send {
     /// Handles the timers that are due. Extra calls are harmless.
     fn handle_timeout(&mut self, now: Moment) -> Result<(), Broken>;
 
-    /// Reports that the connection has closed or failed. `_is_clean_close` means that the peer had
-    /// received every byte. Returns true if the protocol counts that as a clean close.
+    /// Reports that the connection has closed or failed. `_is_clean_close` is true if the peer
+    /// closed it after receiving every byte that we sent.
+    ///
+    /// Returns true if this end is normal for the protocol, as when an HTTP server closes an idle
+    /// connection. Returns false if it is a connection failure.
     fn handle_end(&mut self, _now: Moment, _is_clean_close: bool) -> bool {
         false
     }
 
-    /// Reports that no more batches follow. Returns true if the write half must be shut down now,
-    /// because the protocol confirms batches only by closing the connection.
+    /// Reports that no more batches will be sent on this connection. Returns true if the caller
+    /// must now shut down the socket's write half. Syslog needs that, because its only
+    /// acknowledgement is that the server then closes the connection too.
     fn finish(&mut self, _now: Moment) -> bool {
         false
     }
@@ -198,20 +209,22 @@ pub trait Session: Send {
     /// Returns the next bytes to write, or `None` if there are none or the server is throttling.
     fn poll_transmit(&mut self) -> Option<Transmit>;
 
-    /// Re-encodes a batch's records for the protocol, or returns `None` to send the stored bytes.
+    /// Converts a batch to the protocol's wire format just before it is written. `_body` holds the
+    /// batch's compressed records. Returns `None` if the batch is to be sent as it is stored.
     fn encode(&mut self, _batch: &TransmitBatch, _body: &[u8]) -> Option<Vec<u8>> {
         None
     }
 
-    /// Returns the encoding work that the last [`Session::encode`] deferred because the request is
-    /// large. The job produces the rest of that request, and nothing should be written until it has
-    /// finished.
+    /// Returns the encoding work that the last [`Session::encode`] call deferred because the
+    /// request is large, so that it can run on another thread. The job produces the remaining bytes
+    /// of that request, and nothing should be written to the connection until it has finished.
     fn poll_job(&mut self) -> Option<Job> {
         None
     }
 
-    /// Reports that the job from `poll_job` has finished, and passes its per-batch
-    /// [`records`](crate::outputs::transmit::Encoded::records) counts.
+    /// Reports that the encoding job from `poll_job` has finished. `_records` is the job's
+    /// [`records`](crate::outputs::transmit::Encoded::records): the record count of each batch that
+    /// fit in the request, or `None` for an unreadable batch.
     fn handle_encoded(&mut self, _records: &[Option<u32>]) {}
 
     /// Returns the oldest pending event.
@@ -255,7 +268,8 @@ pub trait ClusterSession {
     /// Requests a producer ID. The response arrives as [`Event::Producer`].
     fn request_producer_id(&mut self, now: Moment) -> bool;
 
-    /// Returns the reason if the server does not support producer IDs.
+    /// Returns an error message if the server does not support producer IDs. Returns `None` if it
+    /// does, or if the handshake is not complete.
     fn lacks_producers(&self) -> Option<String>;
 }
 
@@ -271,19 +285,22 @@ pub enum Event {
     Ready,
     /// The server has answered a heartbeat.
     Alive,
-    /// The connection should be replaced soon.
+    /// The sender should drain this connection and open another, for example because its SASL
+    /// session expires or the HTTP server is closing it.
     Expiring,
     /// An attempt to send a batch has an outcome.
     Answered {
         /// The attempt's [`Outgoing::token`].
         token: u64,
         answer: Answer,
-        /// How long the server throttles the connection. The session enforces this itself.
+        /// The throttle time in the server's response, or zero. The session pauses its own output
+        /// if the protocol requires that, so the sender need not.
         throttle: Duration,
     },
     /// The response to a metadata request.
     Metadata(Cluster),
-    /// A new producer ID, or the reason why the server denies one.
+    /// The response to a request for a producer ID: the new ID, or the error message if the client
+    /// is not authorized to get one.
     Producer(Result<Producer, String>),
 }
 
@@ -304,11 +321,12 @@ pub enum Answer {
     /// The server has stored every record of the batch except the listed ones, which are in
     /// ascending order of index.
     Itemized(Vec<ItemError>),
-    /// The server has stored the batch except for records that it does not name, and forbids a
-    /// retry.
+    /// The server has accepted the request, but reports that it has rejected some records without
+    /// saying which, as in an OTLP partial success. The batch must not be retried.
     Partial {
-        /// The number of rejected records that is attributed to this batch, or 0 if the server only
-        /// sent a warning.
+        /// The number of rejected records to count against this batch. The server reports one total
+        /// per request, which is divided among the request's batches. 0 if the server only sent a
+        /// warning.
         rejected: u32,
         /// The server's reason.
         reason: String,
@@ -319,8 +337,8 @@ pub enum Answer {
     Rejected(Rejected),
     /// The server does not accept the batch's sequence numbers.
     Renumber(SequenceError),
-    /// The batch was not stored, but is not known to be at fault. Retry it at once, in a request
-    /// with at most the given number of batches.
+    /// The batch was not stored, for a reason that may lie in the request as a whole, such as its
+    /// size. Retry the batch at once, in a request with at most the given number of batches.
     Regroup(usize),
 }
 
@@ -348,18 +366,21 @@ pub struct ItemError {
     pub reason: String,
 }
 
-/// Classes of per-record errors, from the narrowest cause to the widest.
+/// Why Elasticsearch has not stored a record. The variants are ordered by the scope of the cause,
+/// from the record itself to the whole server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ItemFault {
-    /// The record's fields do not fit the index. It may fit with its attributes in one string.
+    /// The record's fields conflict with the index mapping. The record may be accepted if its
+    /// attributes are sent as one string field.
     Mapping,
-    /// The index accepts no new fields, which is not the record's fault.
+    /// The index has reached its limit on the number of fields, so it rejects any record that would
+    /// add one.
     FieldLimit,
-    /// The record or the index may be the cause.
+    /// The error does not show whether the record or the index is the cause.
     Unknown,
-    /// The index accepts no records at present.
+    /// The index currently accepts no records at all, for example because it is closed or blocked.
     Unavailable,
-    /// The server asks for less load.
+    /// The server is overloaded, and asks the client to slow down.
     Overloaded,
 }
 
@@ -381,7 +402,7 @@ pub enum RetryAfter {
     UnixTime(Duration),
 }
 
-/// The details of a temporary error.
+/// The details of a temporary error, after which the batch is sent again unchanged.
 #[derive(Debug)]
 pub struct Retriable {
     /// How to retry.
@@ -392,7 +413,7 @@ pub struct Retriable {
     pub reason: String,
     /// The partition's current leader, if the response names one.
     pub leader: Option<Leader>,
-    /// What the error applies to.
+    /// Whether the error affects one topic or the whole server.
     pub scope: Scope,
     /// The pause that the server asks for.
     pub retry_after: Option<RetryAfter>,
@@ -415,12 +436,13 @@ pub enum RetryHint {
     RefreshMetadata,
     /// The server is overloaded: retry indefinitely, with a longer backoff.
     Throttled,
-    /// The cause is unknown. Retry after a backoff, and treat the batch itself as the likely cause
-    /// if other batches succeed meanwhile.
+    /// The error does not show whether the server or the batch is the cause. Retry after a backoff,
+    /// and suspect the batch if other batches succeed meanwhile.
     Unknown,
     /// Retry on a new connection.
     Reconnect,
-    /// Only a configuration change can help: keep the batch, and probe occasionally.
+    /// The error lasts until the configuration or permissions change. Keep the batch, and retry
+    /// occasionally to find out whether they have.
     Denied,
 }
 
@@ -439,7 +461,8 @@ pub struct Rejected {
 pub enum Fault {
     /// Some of the batch's records are invalid.
     Records,
-    /// The request that carried the batch is invalid, and the protocol forbids a retry.
+    /// The server has rejected the whole request that carried the batch, and the protocol forbids
+    /// sending it again, as OTLP does after HTTP status 400.
     Unretriable,
     /// The batch is too large.
     Size,
@@ -454,15 +477,16 @@ pub enum Fault {
 /// Why a batch's sequence numbers were refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SequenceError {
-    /// The sequence is neither the next one nor a recent duplicate.
+    /// The batch's sequence number is not the one that the server expects next, and is not that of
+    /// a recent batch either.
     OutOfOrder,
-    /// The server has no state for the producer.
+    /// The server does not know the producer ID, for example because its state has expired.
     Forgotten,
-    /// The producer ID is invalid or fenced.
+    /// The producer ID or its epoch is no longer valid, so the client needs a new ID.
     Producer,
     /// The client is not authorized to use idempotence.
     Forbidden,
-    /// The topic's message format has no sequence numbers.
+    /// The topic uses an old Kafka message format, which has no sequence numbers.
     Topic,
 }
 

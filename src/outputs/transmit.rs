@@ -39,15 +39,17 @@ pub(crate) type Job = Box<dyn FnOnce() -> Encoded + Send>;
 
 /// The result of a [`Job`].
 pub struct Encoded {
-    /// The remaining bytes of the request, which follow those that the session has already
-    /// returned.
+    /// The rest of the HTTP request: the headers that describe the body, and the body. They are
+    /// written after the request line and other headers, which the session has already returned.
     pub bytes: Vec<u8>,
-    /// The record count of each encoded batch in order, or `None` for an unreadable batch. Batches
-    /// beyond the end of this list did not fit in the request.
+    /// One entry for each batch that the job has processed, in order: its record count, or `None`
+    /// if it is unreadable. The list is shorter than the job's input if the last batches did not
+    /// fit in the request.
     pub records: Vec<Option<u32>>,
 }
 
-/// A reference to a batch whose body the sender supplies.
+/// A batch within a `Transmit`. It holds only the header and the length of the body. The sender
+/// looks up the body by `token` when it writes the batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransmitBatch {
     /// Identifies this attempt to send the batch among all attempts in flight.

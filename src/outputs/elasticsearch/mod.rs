@@ -28,18 +28,20 @@ pub(crate) const ELASTICSEARCH: Scheme = Scheme {
 
 /// The option that selects daily, monthly or per-topic indices.
 const INDEX: &str = "elasticsearch.index";
-/// `filter_path` limits the response to the fields that we read.
+/// The request target of the bulk API. `filter_path` limits the response to the fields that we
+/// read.
 const PATH: &str = "/_bulk?filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason,\
      items.*.error.caused_by.reason";
-/// The length of the date in a daily index name, such as `2026-12-23`. A monthly name uses only
-/// `2026-12`.
+/// The length of the date in a daily index name, such as `2026.12.23`. A monthly name uses only
+/// `2026.12`.
 const DAY_CHARS: usize = 10;
 const MONTH_CHARS: usize = 7;
 const NANOS_PER_DAY: u64 = 86_400_000_000_000;
 
 /// Encodes bulk requests and classifies their responses.
 struct Bulk {
-    /// The length of the date in an index name; 0 for none.
+    /// The number of characters of the record's date that are appended to the index name: 10 for
+    /// daily indices, 7 for monthly ones, and 0 for no date.
     date_chars: usize,
     style: Style,
 }

@@ -48,8 +48,8 @@ pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>) -> E
     Encoded { bytes: body.unwrap_or(Body::new(false)).finish(), records: counts }
 }
 
-/// Returns `bytes` as an HTTP body, preceded by the headers that give its length and encoding. The
-/// body is gzipped unless `codec` is `None`.
+/// Returns the end of an HTTP request: the `Content-Encoding` and `Content-Length` headers, an
+/// empty line, and `bytes` as the body. The body is gzipped unless `codec` is `None`.
 #[cfg(feature = "cli")]
 pub(crate) fn framed(bytes: &[u8], codec: Codec) -> Vec<u8> {
     let mut body = Body::new(codec != Codec::None);

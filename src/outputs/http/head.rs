@@ -14,8 +14,9 @@ use crate::primitives::sort::Sort;
 /// The minimum length of a secret that is redacted. Shorter ones would match ordinary words and
 /// status codes.
 const REDACTED_BYTES_MIN: usize = 4;
-/// Alphanumeric parts of a secret with at least this length are redacted on their own, because a
-/// server may escape the punctuation between them.
+/// The minimum length of an alphanumeric substring of a secret that is redacted separately. A
+/// server that quotes a secret may escape its punctuation, and the whole secret would then not
+/// match.
 const RUN_BYTES_MIN: usize = 6;
 
 /// The parts of a request head that are constant for one connection.
@@ -63,7 +64,9 @@ impl Head {
         Ok(Self { options: options.clone(), lines: joined(&pieces), has_content_type, secrets })
     }
 
-    /// Applies the configured path and query to the protocol's default request target.
+    /// Returns the path and query for the request line. `default` is the output's own path and
+    /// query. A path that the user has configured replaces the former, and configured parameters
+    /// are added to the latter.
     pub(crate) fn target(&self, default: &str) -> String {
         let (path, query) = default.split_once('?').unwrap_or((default, ""));
         let path = self.options.path.as_deref().unwrap_or(path);

@@ -3,16 +3,19 @@
 //! A timeout, 413, 429 or 5xx may or may not be caused by size. So a failure halves the limit, but
 //! not below the size that has recently succeeded, and quick successes raise it again.
 
-/// The number of quick successes that must follow a failure before the size limit grows again.
+/// The number of requests that must succeed quickly after a failure before the request size limit
+/// may grow again.
 const COOLDOWN: u32 = 8;
 
-/// The adaptive limit on the stored bytes in one request, shared by all connections of a client.
+/// An adaptive limit on the total compressed size of the batches in one HTTP request. All
+/// connections of a client share it.
 pub(super) struct Limit {
     pub(super) bytes: usize,
     bytes_max: usize,
-    /// The size of the largest request that succeeded quickly, reduced by each failure since.
+    /// The largest request size that has recently succeeded quickly. A failure does not lower the
+    /// limit below this size, but reduces this value by at least a quarter.
     proven_bytes: usize,
-    /// Successes to wait for before the limit grows again.
+    /// The number of quick successes that are still needed before the limit may grow again.
     cooldown: u32,
 }
 
@@ -21,7 +24,8 @@ impl Limit {
         Self { bytes: bytes_max, bytes_max, proven_bytes: 0, cooldown: 0 }
     }
 
-    /// Lowers the limit after a request with several batches has failed.
+    /// Lowers the limit after a request of `bytes` with several batches has failed, in case its
+    /// size was the cause.
     pub(super) fn record_failure(&mut self, bytes: usize) {
         self.bytes = self.bytes.min(self.proven_bytes.max(bytes / 2));
         self.proven_bytes = self.proven_bytes.min(bytes) * 3 / 4;
@@ -60,13 +64,13 @@ mod tests {
     }
 
     #[test]
-    fn it_settles_below_the_servers_limit() {
+    fn the_limit_converges_on_the_size_that_the_server_accepts() {
         let (bytes, failures) = run(|_, bytes| bytes > 10_000);
         assert!((5_000..13_000).contains(&bytes) && failures < 30, "{bytes} {failures}");
     }
 
     #[test]
-    fn failures_that_size_does_not_cause_leave_it_high() {
+    fn failures_unrelated_to_size_leave_the_limit_high() {
         assert_eq!(run(|request, _| request % 3 == 2).0, 1_000_000);
         assert_eq!(run(|request, _| request < 10).0, 1_000_000);
     }

@@ -25,14 +25,14 @@ use crate::outputs::session::{
 use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
 
-/// A request with at most this many stored bytes is encoded on the calling thread, which avoids the
-/// latency of another thread.
+/// A request whose batches take at most this many bytes in the spool is encoded on the calling
+/// thread, which avoids the latency of a handover. A larger request is encoded by a `Job`.
 const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// The size limit of a response.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
-/// A server may close a connection that has never been used after this long. Closing it earlier
-/// counts as a failure.
+/// The time that a new connection must stay open before the server may close it as idle. If the
+/// server closes it earlier, without ever having responded, that counts as a connection failure.
 const IDLE_MIN: Duration = Duration::from_secs(1);
 
 /// The parts of an HTTP output that depend on the server's API.
@@ -42,7 +42,7 @@ pub(crate) trait Service: Send + Sync {
 
     fn content_type(&self) -> &'static str;
 
-    /// Returns the `Authorization` scheme for a token.
+    /// Returns the word that precedes a token in the `Authorization` header, such as `Bearer`.
     fn token_kind(&self) -> &'static str {
         "Bearer"
     }
@@ -51,8 +51,8 @@ pub(crate) trait Service: Send + Sync {
     /// is the concatenation of its encoded batches.
     fn encode(&self, topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>>;
 
-    /// Like [`Service::encode`], but may put each record's attributes into one string field. Used
-    /// for records that are retried after an [`ItemFault::Mapping`].
+    /// Like [`Service::encode`], but may put each record's attributes into one string field. It is
+    /// used to retry records whose fields conflict with the index mapping ([`ItemFault::Mapping`]).
     fn encode_flat(&self, topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
         self.encode(topic, header, records)
     }
@@ -63,7 +63,8 @@ pub(crate) trait Service: Send + Sync {
     }
 }
 
-/// Returns the function that creates a client's sessions.
+/// Returns the factory that creates an HTTP session for each connection of a client. The sessions
+/// share `service` and one adaptive limit on the request size.
 pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Connect {
     let limit = Arc::new(Mutex::new(Limit::new(options.request_bytes_max)));
     let quick = options.acknowledgement_deadline / 2;
@@ -91,7 +92,8 @@ struct HttpSession {
     service: Arc<dyn Service>,
     head: Head,
     limit: Arc<Mutex<Limit>>,
-    /// The request size limit grows only after responses that take less time than this.
+    /// A successful response counts as quick if it takes less than this, which is half of the
+    /// acknowledgement deadline. Only quick responses can raise the request size limit.
     quick: Duration,
     sent_at: Moment,
     request: Option<Request>,
@@ -109,19 +111,23 @@ struct HttpSession {
 struct Request {
     path: String,
     batches_max: usize,
-    /// The total size of the request's batches, as stored in the spool.
+    /// The total size of the compressed records of the request's batches, in bytes.
     bytes: usize,
-    /// The batches that are waiting to be encoded. Empty once the request is complete.
+    /// The batches that were added to the request. The list is emptied when the request body has
+    /// been encoded.
     pending: Vec<body::Batch>,
-    /// Whether the request's head has been returned for writing, after which no batch can be added.
+    /// Whether `poll_transmit` has returned the request line and headers. No batch can be added
+    /// after that.
     has_started: bool,
-    /// The number of `pending` batches whose stored bytes the sender has supplied.
+    /// The number of `pending` batches whose compressed records the sender has passed to `encode`.
     loaded: usize,
-    /// The batches that have been supplied so far, with their bytes, until all have been. The bytes
-    /// are copies, because the spool may evict the originals.
+    /// The batches that the sender has passed to `encode`, each with its compressed records. They
+    /// are collected here until the last one arrives, and are then encoded together. The records
+    /// are copied, because the spool may evict the originals meanwhile.
     stored: Vec<(body::Batch, Vec<u8>)>,
     job: Option<Job>,
-    /// Token and record count of each batch in the body.
+    /// The token (the sender's ID for the attempt) and the record count of each batch in the
+    /// encoded request body.
     encoded: Vec<(u64, u32)>,
 }
 
@@ -279,8 +285,11 @@ impl Session for HttpSession {
         Some(Transmit { head, batch, tail: &[] })
     }
 
-    /// Collects a batch's stored bytes. The request body is produced only after the last batch,
-    /// here or by a job, because the body's length must precede it.
+    /// Copies a batch's compressed records into the current request. The body is encoded only when
+    /// the last batch arrives, because its length must be sent first.
+    ///
+    /// Returns the rest of the request if this is the last batch and the request is small.
+    /// Otherwise returns no bytes; for a large request, `poll_job` then returns the encoding work.
     fn encode(&mut self, _batch: &TransmitBatch, stored: &[u8]) -> Option<Vec<u8>> {
         let request = self.request.as_mut()?;
         request.stored.push((request.pending.get(request.loaded)?.clone(), stored.to_vec()));
@@ -417,7 +426,7 @@ mod tests {
         );
     }
 
-    /// The request, if every batch has this body.
+    /// Returns the request that the session writes, with `body` as the content of every batch.
     fn write(session: &mut dyn Session, body: &[u8]) -> String {
         let mut bytes = Vec::new();
         while let Some(transmit) = session.poll_transmit() {
@@ -483,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn one_request_is_on_its_way_and_its_answer_may_come_in_any_cut() {
+    fn one_request_is_in_flight_and_its_response_may_be_split_anywhere() {
         let plain = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
         let chunked = "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n\
                        Transfer-Encoding: chunked\r\n\r\n1;a=b\r\no\r\n1\r\nk\r\n0\r\nA: b\r\n\r\n";
@@ -504,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_codes_mean() {
+    fn status_codes_map_to_batch_outcomes() {
         for (code, expected) in [
             (201, "delivered"),
             (400, "Records"),
@@ -525,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_ends_the_connection() {
+    fn malformed_or_unsolicited_responses_deliver_nothing() {
         for bytes in [
             "SSH-2.0-OpenSSH\r\n",
             "HTTP/1.1 200 OK\r\n\r\n",
@@ -544,7 +553,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_says_who_we_are() {
+    fn a_request_has_the_host_and_authorization_headers() {
         let (username, password) =
             ("elastic".to_owned(), Secret::new(Zeroizing::new(b"changeme".to_vec())));
         for (credentials, expected) in [

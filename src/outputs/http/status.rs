@@ -12,7 +12,7 @@ pub(crate) struct Reply<'a> {
     pub(crate) response: &'a Response,
     /// The record count of each batch of the request.
     pub(crate) records: &'a [u32],
-    /// Removes our secrets from a text.
+    /// Replaces the client's passwords and tokens in a server's text with `[REDACTED]`.
     pub(crate) redact: &'a dyn Fn(&str) -> String,
 }
 
@@ -30,8 +30,9 @@ impl Reply<'_> {
         self.records.iter().map(|_| answer()).collect()
     }
 
-    /// Returns a retriable configuration error for each batch, because the response is not in the
-    /// expected protocol. `expected` describes a valid response, for the error message.
+    /// Returns a retriable error for each batch, for a response that does not come from the
+    /// expected API, such as a sign-in page. The message says that the response is not `expected`
+    /// (for example "an OTLP response"), and advises checking the URL.
     pub(crate) fn foreign(&self, expected: &str) -> Vec<Answer> {
         let (status, body) = (self.response.status, String::from_utf8_lossy(&self.response.body));
         let colon = if body.trim().is_empty() { "" } else { ": " };
@@ -51,8 +52,9 @@ impl Reply<'_> {
         }
     }
 
-    /// Returns each batch's outcome for an error status. `invalid` is the fault that status 400 or
-    /// 422 means in this protocol.
+    /// Returns each batch's outcome for an HTTP error status, with `message` as the server's
+    /// reason. For status 400 or 422, whose meaning differs between APIs, the batches are rejected
+    /// with the fault `invalid`.
     pub(crate) fn error(&self, message: &str, invalid: Fault) -> Vec<Answer> {
         let Response { status, ref location, retry_after, .. } = *self.response;
         let reason = self.reason(&match (status, location) {

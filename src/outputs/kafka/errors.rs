@@ -147,37 +147,42 @@ pub enum Action {
     },
     /// Retry with a longer backoff, because the service is overloaded.
     Throttle,
-    /// Retry with a backoff. Either the broker or the batch is at fault, so the batch is dropped
-    /// only if the broker accepts others for minutes meanwhile.
+    /// Retry after a backoff. The error does not show whether the broker or the batch is the cause,
+    /// so the batch is dropped only if it keeps failing for minutes while others succeed.
     Suspect,
-    /// Verify the stored batch and send it once more. If that fails too, search for invalid
-    /// records.
+    /// The broker reports that the batch is corrupt. Verify the stored copy and send it once more.
+    /// If the broker rejects it again, treat it as a batch that contains invalid records.
     VerifyChecksum,
     /// Split the batch in two, and remember the lower size limit.
     Split,
     /// Rebuild the batch without the records that the response names.
     DropRecords,
-    /// Rebuild the batch with other timestamps.
+    /// The broker does not accept the records' timestamps. Rebuild the batch with timestamps that
+    /// are limited to or replaced by the current time, or as a last resort with none.
     ClampTimestamps,
-    /// Rebuild the batch with another codec, and remember that for the cluster.
+    /// The broker does not accept the compression codec. Rebuild the batch with another one, and
+    /// remember not to use the refused codec for this cluster.
     ReencodeCodec,
-    /// The sequence number is out of order. Whether this batch is stored depends on the producer's
-    /// batches whose outcome is still unknown.
+    /// The broker expected a different sequence number. An earlier batch may have failed, so what
+    /// to do with this batch depends on the outcomes of the producer's other batches in flight.
     ResolveOutOfOrder,
     /// The broker has forgotten the producer: start a new epoch, and give the batches new sequence
     /// numbers.
     BumpEpoch,
     /// The producer ID is invalid: request a new one, and give the batches new sequence numbers.
     NewProducerId,
-    /// Continue without idempotence, and request it again later.
+    /// The client is not authorized to use idempotence. Send batches without a producer ID, and
+    /// request a new ID later.
     DropIdempotence,
     /// Continue without idempotence for this topic.
     DropTopicIdempotence,
     /// Negotiate the API versions again, on a new connection.
     Renegotiate,
-    /// The topic cannot be written: keep its batches, probe occasionally and report the error.
+    /// The topic cannot be written until its configuration or permissions change. Report the error,
+    /// keep the topic's batches and retry occasionally.
     StopTopic,
-    /// The cluster cannot be written until the configuration changes: report the error.
+    /// No topic can be written until the configuration changes. Report the error, keep the batches
+    /// and retry occasionally.
     StopTarget,
 }
 
@@ -266,9 +271,11 @@ impl ErrorCode {
         Verdict { fate, action }
     }
 
-    /// Chooses what to change after a batch's format was refused. UNSUPPORTED_FOR_MESSAGE_FORMAT
-    /// means the codec on Azure Event Hubs, and the sequence numbers on a topic with Kafka's old
-    /// format.
+    /// Chooses the action after the broker has refused a batch's codec or message format.
+    ///
+    /// UNSUPPORTED_FOR_MESSAGE_FORMAT is ambiguous: Azure Event Hubs returns it for an unsupported
+    /// codec, and Kafka for sequence numbers on a topic with an old message format. So a compressed
+    /// batch changes its codec first, and only an uncompressed one gives up idempotence.
     const fn refused_format(self, context: ErrorContext) -> Action {
         if context.is_compressed {
             Action::ReencodeCodec
@@ -286,12 +293,13 @@ mod tests {
     use super::Fate::*;
     use super::*;
 
-    const CALM: ErrorContext =
+    const CONTEXT: ErrorContext =
         ErrorContext { is_compressed: true, is_numbered: true, log_start_offset: 0 };
     const SAME: Action = RetrySame { refresh_metadata: false };
     const SAME_REFRESHED: Action = RetrySame { refresh_metadata: true };
 
-    /// Row by row what the sources above do; the numbers are the protocol's.
+    /// The expected verdict for each error code number, according to the clients that the module
+    /// documentation cites.
     const TABLE: &[(i16, Fate, Action)] = &[
         (0, Appended, Acknowledge),
         (-1, PossiblyAppended, Suspect),
@@ -330,7 +338,7 @@ mod tests {
         (90, NotAppended, NewProducerId),
         (100, NotAppended, SAME_REFRESHED),
         (120, NotAppended, NewProducerId),
-        // Codes that no Produce response should have, and one that nobody knows.
+        // Codes that no Produce response should have, and an unassigned one.
         (14, PossiblyAppended, Suspect),
         (15, PossiblyAppended, Suspect),
         (16, PossiblyAppended, Suspect),
@@ -343,10 +351,10 @@ mod tests {
     ];
 
     #[test]
-    fn every_row_of_the_table_holds() {
+    fn each_error_code_has_the_expected_verdict() {
         for (number, fate, action) in TABLE {
             let code = ErrorCode::from(*number);
-            assert_eq!(code.verdict(CALM), Verdict { fate: *fate, action: *action }, "{code}");
+            assert_eq!(code.verdict(CONTEXT), Verdict { fate: *fate, action: *action }, "{code}");
         }
     }
 
@@ -362,28 +370,28 @@ mod tests {
 
     #[test]
     fn an_unknown_producer_without_a_log_start_is_only_a_retry() {
-        let unknown = ErrorContext { log_start_offset: -1, ..CALM };
+        let unknown = ErrorContext { log_start_offset: -1, ..CONTEXT };
         assert_eq!(ErrorCode::UnknownProducerId.verdict(unknown).action, SAME);
     }
 
     #[test]
-    fn a_format_that_is_refused_is_first_the_codec_then_the_numbers_then_the_topic() {
-        let plain = ErrorContext { is_compressed: false, ..CALM };
+    fn a_refused_format_changes_the_codec_then_drops_idempotence_then_stops_the_topic() {
+        let plain = ErrorContext { is_compressed: false, ..CONTEXT };
         let unnumbered = ErrorContext { is_numbered: false, ..plain };
         let code = ErrorCode::UnsupportedForMessageFormat;
-        let actions = [CALM, plain, unnumbered].map(|of| code.verdict(of).action);
+        let actions = [CONTEXT, plain, unnumbered].map(|of| code.verdict(of).action);
         assert_eq!(actions, [ReencodeCodec, DropTopicIdempotence, StopTopic]);
         // A batch without a codec cannot be refused for one.
         assert_eq!(ErrorCode::UnsupportedCompressionType.verdict(plain).action, StopTopic);
     }
 
     #[test]
-    fn only_a_batch_that_was_not_appended_is_bound_anew() {
+    fn only_a_batch_that_was_not_appended_gets_new_sequence_numbers() {
         for code in ErrorCode::NAMED {
-            let Verdict { fate, action } = code.verdict(CALM);
-            let same_binding =
+            let Verdict { fate, action } = code.verdict(CONTEXT);
+            let keeps_sequence =
                 matches!(action, Acknowledge | RetrySame { .. } | Throttle | Suspect);
-            assert!(same_binding || fate == NotAppended, "{code}");
+            assert!(keeps_sequence || fate == NotAppended, "{code}");
         }
     }
 }

@@ -23,8 +23,8 @@ use crate::outputs::session::{
 use crate::outputs::transmit::Transmit;
 use crate::primitives::ids::Moment;
 
-/// The `kafka://` scheme. The hosts are the bootstrap servers of one cluster. A lagging replica can
-/// legitimately delay an acknowledgement by 30 s.
+/// The `kafka://` scheme. The URL's hosts are the bootstrap servers of one cluster. The
+/// acknowledgement deadline is 30 s, because a lagging replica can delay a response that long.
 pub(crate) const KAFKA: Scheme = Scheme {
     name: "kafka",
     protocol: "Kafka's protocol",
@@ -38,8 +38,9 @@ pub(crate) const KAFKA: Scheme = Scheme {
     connect: |options| connect(options, BROKER_REQUESTS),
 };
 
-/// The `receivers://` scheme. The hosts are independent receivers, and any of them accepts any
-/// batch. They do not replicate, so the deadline is shorter than Kafka's.
+/// The `receivers://` scheme. The URL's hosts are independent receivers, and a batch can go to any
+/// of them. Receivers do not wait for replicas, so the acknowledgement deadline is shorter than for
+/// Kafka.
 pub(crate) const RECEIVERS: Scheme = Scheme {
     name: "receivers",
     routing: Routing::AnyLane,
@@ -48,23 +49,27 @@ pub(crate) const RECEIVERS: Scheme = Scheme {
     ..KAFKA
 };
 
-/// The limit on small requests in flight on a connection to a broker. A broker serves a
-/// connection's requests one by one, so further batches wait and then share a request.
+/// The number of Produce requests that may be in flight on a connection to a Kafka broker. More are
+/// allowed only if the requests are large. A broker serves a connection's requests one at a time,
+/// so it is better to let further batches wait and then send them in one request.
 const BROKER_REQUESTS: usize = 5;
 
-/// The limit on small requests in flight on a connection to a receiver, which serves them together.
-/// With this value, two connections stay within the 1,024 batches per topic in which a receiver
-/// detects duplicates.
+/// The number of Produce requests that may be in flight on a connection to a receiver. More are
+/// allowed only if the requests are large. A receiver serves pipelined requests together, so the
+/// limit is high. By default it detects duplicates only among a producer's last 1,024 batches per
+/// topic, and two connections at this limit stay below that.
 const RECEIVER_REQUESTS: usize = 480;
 
 /// Kafka's usual port.
 const PORT: u16 = 9092;
 /// The size limit of a response, which fits the metadata of many thousands of partitions.
 const RESPONSE_BYTES_MAX: u32 = 16 << 20;
-/// A SASL session is renewed after 85 to 95 % of its lifetime, as in Kafka's own clients.
+/// A connection is replaced at a random point between 85% and 95% of its SASL session's lifetime.
+/// Kafka's own clients re-authenticate in the same range.
 const RENEW_PERCENT_MIN: u32 = 85;
 const RENEW_PERCENT_SPAN: u32 = 11;
-/// ApiVersions is sent as version 0 once this many connections were closed without answering it.
+/// After the server has closed this many connections in a row without answering ApiVersions, the
+/// client falls back to version 0 of that request.
 const FAILED_HANDSHAKES_MAX: u32 = 2;
 
 /// The session of one Kafka connection.
@@ -75,13 +80,14 @@ struct KafkaSession {
     sent: HashMap<u64, Sent>,
 }
 
-/// What the connections of a client have learned about a server that only resembles Kafka.
+/// The deviations from Kafka's behaviour that a Kafka-compatible service has shown. All connections
+/// of a client share this state, so that new ones work around them too.
 #[derive(Default)]
 struct Quirks {
     /// The number of consecutive connections that the server closed without answering ApiVersions.
     failed_handshakes: AtomicU32,
-    /// Whether the broker has ever omitted a batch from a response. It then gets one batch per
-    /// request.
+    /// Whether a Produce response has ever lacked the result for one of its request's batches. From
+    /// then on, each request carries only one batch.
     omits_batches: AtomicBool,
 }
 

@@ -33,8 +33,9 @@ pub(crate) const SASL: [ApiRange; 2] =
 pub enum Request<'a> {
     /// Asks for the supported APIs. Respond with [`api_versions_response`].
     ApiVersions,
-    /// ApiVersions in a version that is too new, as current clients first send it. Respond with
-    /// [`api_versions_unsupported`], and they retry with a supported version.
+    /// An ApiVersions request in a newer version than the receiver supports, which is how current
+    /// clients start. Respond with [`api_versions_unsupported`]; the client then retries with a
+    /// supported version.
     ApiVersionsUnsupported,
     /// Asks for brokers, topics and partitions.
     Metadata(metadata::Request<'a>),
@@ -135,8 +136,9 @@ pub fn api_versions_response(has_sasl: bool) -> api_versions::Response {
     api_versions::Response { error: ErrorCode::None, apis, throttle_ms: 0 }
 }
 
-/// Returns the response to [`Request::ApiVersionsUnsupported`]: UNSUPPORTED_VERSION with this API's
-/// own range, which [`api_versions::Response::encode`] writes in the layout of version 0.
+/// Returns the response to [`Request::ApiVersionsUnsupported`]. It has the error
+/// UNSUPPORTED_VERSION, and lists the supported versions of ApiVersions itself.
+/// [`api_versions::Response::encode`] writes it as version 0, which every client can read.
 pub fn api_versions_unsupported() -> api_versions::Response {
     let own = ApiKey::ApiVersions.number();
     api_versions::Response {
@@ -167,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_flexible_opening_of_current_clients_is_understood_as_too_new() {
+    fn a_flexible_api_versions_request_is_decoded_as_unsupported() {
         let request =
             api_versions::Request { software_name: "apache-kafka-java", software_version: "4.1" };
         for version in [3, 4] {
@@ -205,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_advertised_is_refused_with_its_numbers() {
+    fn an_unadvertised_request_is_refused_with_its_api_key_and_version() {
         for (api_key, api_version) in [(0, 2), (0, 9), (3, 9), (71, 0), (36, 2), (22, -1)] {
             let frame = frame(api_key, api_version, |_| ());
             let refused = RequestError::Unsupported { api_key, api_version };

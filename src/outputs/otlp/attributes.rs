@@ -7,30 +7,36 @@ use crate::primitives::names::{HOST_NAME, ORIGIN};
 use crate::record::alias;
 use crate::record::value::{Fields, Value};
 
-/// The field numbers of the attributes in `Resource` and `LogRecord`.
+/// The protobuf field numbers of `Resource.attributes` and, below, `LogRecord.attributes`.
 pub(super) const OF_RESOURCE: Number = 1;
 pub(super) const OF_RECORD: Number = 6;
 
-/// The encoded fields of a `Resource` or `InstrumentationScope` (`inner`), and of the
-/// `ResourceLogs` or `ScopeLogs` message that contains it (`outer`).
+/// The encoded protobuf fields that describe an OTLP resource or scope. `inner` holds those of the
+/// `Resource` or `InstrumentationScope` message. `outer` holds those of the enclosing
+/// `ResourceLogs` or `ScopeLogs` message, such as its schema URL.
 #[derive(Default)]
 pub(super) struct Group {
     pub(super) inner: Vec<u8>,
     pub(super) outer: Vec<u8>,
 }
 
-/// The cached protobuf encoding of the most recent set of attributes, because consecutive records
-/// often have the same attributes.
+/// The attributes of one record or resource, encoded as protobuf and grouped by the OTLP message
+/// that each belongs in. Consecutive records often have the same attributes, and then reuse this
+/// encoding.
 #[derive(Default)]
 pub(super) struct Attributes {
     source: (Vec<u8>, Naming),
-    /// The encoded fields of the `LogRecord` or `Resource` message that the attributes belong to.
+    /// The encoded protobuf fields that go directly into the `LogRecord` message, or into the
+    /// `Resource` message if these are a resource's attributes.
     pub(super) own: Vec<u8>,
-    /// The encoded resource `KeyValue` for each attribute in [`ORIGIN`]. An entry is empty if that
-    /// attribute is not set.
+    /// The encoded `KeyValue` for each of `service.name`, `host.name` and `process.pid`
+    /// ([`ORIGIN`]), which always go into the OTLP resource. An entry is empty if that attribute is
+    /// not set.
     pub(super) origin: [Vec<u8>; ORIGIN.len()],
-    /// A `KeyValue` that sets `service.instance.id` to a resource's host name. Loki indexes it, and
-    /// would otherwise reject the backlog of a host whose peers have kept their stream current.
+    /// An encoded `KeyValue` that sets `service.instance.id` to the host name, for a resource
+    /// without that attribute. It gives each host its own stream in Grafana Loki. Loki rejects
+    /// records that are much older than the newest in their stream, so in a shared stream it would
+    /// reject the backlog of a host that has fallen behind.
     pub(super) default_instance: Vec<u8>,
     /// Whether the attributes include `service.instance.id`.
     pub(super) has_instance: bool,
@@ -40,8 +46,9 @@ pub(super) struct Attributes {
     pub(super) span_id: Option<[u8; 8]>,
     pub(super) is_relayed: bool,
     pub(super) has_id: bool,
-    /// Whether the record arrived over OTLP with a body that differs from its message, or with no
-    /// body. The message is then not sent as the body. The original body, if any, is in `own`.
+    /// Whether the record's message must not be sent as the OTLP body. That is the case if the
+    /// sidecar received the record over OTLP with a different body or none. The original body, if
+    /// any, is then already encoded in `own`.
     pub(super) replaces_body: bool,
 }
 
@@ -51,14 +58,15 @@ impl Attributes {
         self.source.1 == naming && self.source.0 == fields.as_bytes()
     }
 
-    /// Whether the attributes add to the resource.
+    /// Whether these attributes of a record change the OTLP resource that the record is sent under,
+    /// as its own `service.name` would.
     pub(super) fn affects_resource(&self) -> bool {
         let Group { inner, outer } = &self.resource;
         self.has_instance || self.origin.iter().chain([inner, outer]).any(|bytes| !bytes.is_empty())
     }
 
-    /// Encodes `fields`, replacing the cached encoding. `field` is the protobuf field number of the
-    /// attributes in their message.
+    /// Encodes the attributes `fields`, replacing the previous contents of `self`. `field` is the
+    /// protobuf field number to write them under: `OF_RECORD` or `OF_RESOURCE`.
     pub(super) fn encode(
         &mut self,
         plans: &mut Plans,
@@ -85,8 +93,8 @@ impl Attributes {
             }
             let is_mistyped = *is_integer && !matches!(value, Value::Signed(_));
             match (*place, value) {
-                (Place::Nowhere, _) if self.is_relayed => self.encode_relayed(name, value),
-                (Place::Nowhere, _) => {}
+                (Place::Reserved, _) if self.is_relayed => self.encode_relayed(name, value),
+                (Place::Reserved, _) => {}
                 (Place::ScopeName, Value::String(name)) => {
                     protobuf::put_bytes(&mut self.scope.inner, 1, &protobuf::utf8(name));
                 }
@@ -140,8 +148,8 @@ fn trace_flags(value: Value<'_>) -> Option<u8> {
     }
 }
 
-/// Stores `value` in `slot` if it is a valid trace or span ID and `slot` is empty. Returns whether
-/// `slot` now holds that ID.
+/// Parses `value` as a trace or span ID, and stores it in `slot` if that is `None`. Returns false
+/// if `value` is not a valid ID, or if `slot` already holds a different one.
 fn take_id<const N: usize>(slot: &mut Option<[u8; N]>, value: Value<'_>) -> bool {
     let id = match value {
         Value::Bytes(bytes) => bytes.try_into().ok(),

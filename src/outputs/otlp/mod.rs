@@ -19,8 +19,8 @@ use crate::outputs::lines::HTTP;
 use crate::outputs::otlp::request::Request;
 use crate::outputs::session::{Answer, Scheme};
 
-/// The scheme of the OTLP output. Any collector accepts any batch, and the URL's path is the
-/// default service name.
+/// The `otlp://` scheme. A batch can go to any of the URL's hosts. The URL's path is the topic,
+/// which is sent as `service.name` for records that have none.
 pub(crate) const OTLP: Scheme = Scheme {
     name: "otlp",
     protocol: "OTLP/HTTP",

@@ -10,13 +10,16 @@ use crate::record::value::Fields;
 
 pub(super) const INSTANCE_ID: &str = "service.instance.id";
 
+/// Where an attribute goes in an OTLP request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     Attribute,
-    /// The attribute is omitted, because its name is reserved for logdrive.
-    Nowhere,
+    /// The attribute is not sent as an attribute, because its name is reserved for logdrive. If it
+    /// holds fields that the sidecar received over OTLP, those fields are restored from it.
+    Reserved,
     ScopeName,
-    /// The attribute goes to the resource. The number is its index in [`ORIGIN`].
+    /// The attribute is `service.name`, `host.name` or `process.pid`, and goes into the OTLP
+    /// resource. The number is its index in [`ORIGIN`].
     Origin(usize),
     /// The attribute becomes the record's trace ID. An invalid or conflicting ID stays an
     /// attribute.
@@ -24,15 +27,18 @@ pub(super) enum Place {
     SpanId,
 }
 
+/// How to encode one attribute.
 pub(super) struct Step {
     pub(super) place: Place,
     /// The key under which the attribute is sent. It is valid UTF-8, and unique among the
     /// attributes.
     pub(super) key: Vec<u8>,
-    /// Whether a string of digits becomes an integer.
+    /// Whether the attribute is a well-known integer, such as `process.pid`. If its value is a
+    /// string of digits, it is then sent as an integer.
     pub(super) is_integer: bool,
 }
 
+/// How to encode a list of attributes with given names and types.
 #[derive(Default)]
 pub(super) struct Plan {
     /// How to encode each attribute, in the order of the attributes.
@@ -42,17 +48,22 @@ pub(super) struct Plan {
     pub(super) has_instance: bool,
 }
 
-/// Which attribute names are recognized as aliases of standard fields.
+/// Which attribute names are treated as aliases of OpenTelemetry's standard names, as `logger` is
+/// for the scope name.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Naming {
+    /// All aliases apply.
     #[default]
     AllAliases,
+    /// All aliases apply except `target`, `service` and `host`, which applications also use for
+    /// other things.
     Unambiguous,
-    /// No aliases apply, because the attributes come from OTLP.
+    /// No aliases apply, because the sidecar received these attributes over OTLP.
     Relayed,
 }
 
-/// The cached encoding decisions for sets of attributes, with one cache per [`Naming`].
+/// Caches how to encode each combination of attribute names and types. There is one cache for each
+/// [`Naming`] variant, because aliases change the result.
 #[derive(Default)]
 pub(super) struct Plans([Shapes<Plan>; 3]);
 
@@ -75,13 +86,13 @@ impl Plan {
         }
         let steps = fields.zip(meanings).map(|((given, _), known)| {
             let is_reserved = is_reserved(given);
-            let place = if is_reserved { Place::Nowhere } else { place_of(known) };
+            let place = if is_reserved { Place::Reserved } else { place_of(known) };
             let renamed = known.map_or(given, |known| known.otel.as_bytes());
             let key = match place {
                 Place::Attribute => protobuf::unique_key(&mut names, renamed).into_owned(),
                 Place::TraceId | Place::SpanId => protobuf::unique_key(&mut names, given).into(),
                 Place::Origin(_) => renamed.to_vec(),
-                Place::Nowhere | Place::ScopeName => Vec::new(),
+                Place::Reserved | Place::ScopeName => Vec::new(),
             };
             Step { place, key, is_integer: known.is_some_and(|known| known.role == Role::Integer) }
         });

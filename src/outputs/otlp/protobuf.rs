@@ -23,8 +23,9 @@ pub(super) struct Open {
 }
 
 impl Open {
-    /// Starts a nested message, and reserves room for a length of `expected` bytes. If the actual
-    /// length has a varint of the same size, `close` need not move the contents.
+    /// Starts a nested message in `field`, and writes a provisional length prefix of `expected`
+    /// bytes. If the actual length needs a varint of a different size, `close` has to move the
+    /// contents.
     #[inline]
     pub(super) fn new(out: &mut Vec<u8>, field: Number, expected: usize) -> Self {
         put_length(out, field, expected);

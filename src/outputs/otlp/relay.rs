@@ -6,17 +6,21 @@
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::record::value::{Fields, Value};
 
-/// The name of the attribute that holds a map of the [`LOG_RECORD`] fields. It marks a record as
-/// relayed, so that no alias or default applies to the record.
+/// The name of the attribute in which the sidecar saves the scalar fields of a `LogRecord` that it
+/// received over OTLP ([`LOG_RECORD`]), as a map. The output restores those fields. It does not
+/// rename the attributes of such a record, or add its usual time, severity and scope.
 pub(crate) const RECORD_NAME: &str = "logdrive.otlp";
-/// The name of the attribute that holds a map of the [`RESOURCE`] and [`RESOURCE_LOGS`] fields.
+/// The name of the attribute in which the sidecar saves the scalar fields of a received OTLP
+/// resource ([`RESOURCE`] and [`RESOURCE_LOGS`]) as a map, so that the output can restore them.
 pub(crate) const RESOURCE_NAME: &str = "logdrive.otlp.resource";
-/// The name of the attribute that holds a map of the [`SCOPE`] and [`SCOPE_LOGS`] fields.
+/// The name of the attribute in which the sidecar saves the scalar fields of a received OTLP scope
+/// ([`SCOPE`] and [`SCOPE_LOGS`]) as a map, so that the output can restore them.
 pub(crate) const SCOPE_NAME: &str = "logdrive.otlp.scope";
 /// The name of the attribute that holds a map of the instrumentation scope's attributes.
 pub(crate) const SCOPE_ATTRIBUTES_NAME: &str = "logdrive.scope";
-/// The name of the attribute that holds the OTLP body as a one-element array, or an empty array if
-/// there is no body. The attribute is absent if the record's message is the body.
+/// The name of the attribute in which the sidecar saves the body of a received OTLP record, if the
+/// record's message cannot represent it. The value is an array with the body as its only element,
+/// or an empty array if the record had no body.
 pub(crate) const BODY_NAME: &str = "logdrive.body";
 /// The name of the attribute with a record's unique ID, by which duplicates can be detected.
 pub(crate) const ID_NAME: &str = "log.record.uid";
@@ -28,11 +32,12 @@ pub(crate) enum Wire {
     Fixed32,
     Fixed64,
     String,
-    /// An ID of this many bytes, which the spool stores as a hexadecimal string.
+    /// A trace or span ID of this many bytes. The spool stores it as a hexadecimal string.
     Id(usize),
 }
 
-/// The scalar fields of one OTLP message: member name, field number and type.
+/// Lists the scalar fields of one OTLP message type. Each entry has the name under which the field
+/// is saved in a map attribute, its protobuf field number and its wire type.
 pub(crate) type Table = [(&'static str, Number, Wire)];
 
 pub(crate) const OBSERVED_TIME: &str = "observed_time_unix_nano";
@@ -58,8 +63,9 @@ pub(crate) const LOG_RECORD: &Table = &[
     ("event_name", 12, Wire::String),
 ];
 
-/// Appends each of `members` that `table` lists as a protobuf field. An ID of the wrong length is
-/// omitted, because an OpenTelemetry Collector would reject the whole request.
+/// Appends the map entries `members` to `out` as protobuf fields, with the field numbers and types
+/// that `table` gives for their names. Unlisted names are skipped. So is a trace or span ID of the
+/// wrong length, because an OpenTelemetry Collector would reject the whole request.
 pub(super) fn put_fields(out: &mut Vec<u8>, table: &Table, members: Fields<'_>) {
     for (name, value) in members {
         let found = table.iter().find(|(known, ..)| known.as_bytes() == name);

@@ -1,5 +1,5 @@
-//! Encodes records as an `ExportLogsServiceRequest`. They keep their order, so each run of records
-//! with the same resource and scope forms a group.
+//! Encodes records as an `ExportLogsServiceRequest`. The records keep their order, so only
+//! consecutive records with the same resource and scope share a `ScopeLogs` message.
 //!
 //! ```text
 //! request       1 ResourceLogs
@@ -20,11 +20,12 @@ use crate::record::value::{Fields, Value};
 
 /// The instrumentation scope name for a record without a logger name.
 const DEFAULT_SCOPE: &[u8] = b"logdrive";
-/// The usual size of a record without its message and attributes.
+/// The usual encoded size of a `LogRecord` in bytes, without its body and attributes. It is used to
+/// predict the size of the record's length prefix.
 const RECORD_OVERHEAD: usize = 84;
-/// Resource attributes of container log files that are also sent under their OpenTelemetry names.
-/// Each entry has an attribute whose presence identifies such a resource, the attribute to copy,
-/// and its OpenTelemetry name.
+/// Kubernetes and container attributes that are also sent under their OpenTelemetry names. An entry
+/// `[marker, name, otel_name]` means: if a resource has the attribute `marker`, copy its attribute
+/// `name` to `otel_name`, unless that is already set.
 const CONVENTIONS: [[&str; 3]; 5] = [
     ["pod_uid", "namespace", "k8s.namespace.name"],
     ["pod_uid", "pod", "k8s.pod.name"],
@@ -33,21 +34,22 @@ const CONVENTIONS: [[&str; 3]; 5] = [
     ["container_id", "container_id", "container.id"],
 ];
 
-/// A resource with one of these attributes is sent with `k8s.pod.name`, so it needs no default
-/// `service.instance.id`.
+/// The attributes that identify a resource as a Kubernetes pod. Such a resource is sent with
+/// `k8s.pod.name`, so it does not get its host name as a default `service.instance.id`.
 const POD_NAMES: [&str; 2] = ["pod_uid", "k8s.pod.name"];
 
 /// The `ResourceLogs` or `ScopeLogs` message that consecutive records are being appended to.
 #[derive(Default)]
-struct Run {
+struct OpenGroup {
     open: Option<Open>,
-    /// The encoded fields of the open message that precede its first child.
+    /// The encoded resource or scope, and schema URL, with which the open message starts.
     head: Vec<u8>,
-    /// The value of `head` that the next record needs. If it differs, a new message is started.
+    /// The same encoding as in `head`, for the record that is being added. If the two differ, that
+    /// record starts a new message.
     next: Vec<u8>,
 }
 
-impl Run {
+impl OpenGroup {
     fn continues(&self) -> bool {
         self.open.is_some() && self.head == self.next
     }
@@ -61,13 +63,13 @@ impl Run {
     fn restart(&mut self, out: &mut Vec<u8>, field: Number) {
         self.close(out);
         std::mem::swap(&mut self.head, &mut self.next);
-        // A long run usually fills the rest of the batch, and a short one is cheap to move.
+        // A long group usually fills the rest of the batch, and a short one is cheap to move.
         self.open = Some(Open::new(out, field, out.capacity() - out.len()));
         out.extend_from_slice(&self.head);
     }
 }
 
-/// A request under construction.
+/// An OTLP `ExportLogsServiceRequest` that is being encoded, one record at a time.
 #[derive(Default)]
 pub(super) struct Request<'a> {
     out: Vec<u8>,
@@ -76,12 +78,13 @@ pub(super) struct Request<'a> {
     plans: Plans,
     record: Attributes,
     resource: Attributes,
-    resource_logs: Run,
-    scope_logs: Run,
-    /// The previous record's severity name, and its encoded protobuf fields.
+    resource_logs: OpenGroup,
+    scope_logs: OpenGroup,
+    /// The previous record's severity name, and the encoded `severity_number` and `severity_text`
+    /// fields for it. They are reused while the severity stays the same.
     severity: (Vec<u8>, Vec<u8>),
-    /// The encoded `log.record.uid` attribute without its value, which is the same for every
-    /// record.
+    /// The bytes of an encoded `log.record.uid` attribute that precede its value. They are the same
+    /// for every record, because all IDs have the same length.
     id_head: Vec<u8>,
 }
 
@@ -124,13 +127,13 @@ impl<'a> Request<'a> {
     }
 
     fn select_resource(&mut self, fields: Fields<'_>) {
-        let Self { record, resource, resource_logs: run, .. } = self;
+        let Self { record, resource, resource_logs: group, .. } = self;
         let has_service = match record.is_relayed {
             true => fields.get(SERVICE_NAME).is_some(),
             false => !(record.origin[0].is_empty() && resource.origin[0].is_empty()),
         };
-        run.next.clear();
-        protobuf::put_message(&mut run.next, 1, |out| {
+        group.next.clear();
+        protobuf::put_message(&mut group.next, 1, |out| {
             if !has_service {
                 let service = Value::String(self.default_service.as_bytes());
                 protobuf::put_pair(out, 1, SERVICE_NAME.as_bytes(), service);
@@ -148,26 +151,26 @@ impl<'a> Request<'a> {
                 put_conventions(out, fields);
             }
         });
-        run.next.extend_from_slice(&record.resource.outer);
-        if !run.continues() {
+        group.next.extend_from_slice(&record.resource.outer);
+        if !group.continues() {
             self.scope_logs.close(&mut self.out);
-            run.restart(&mut self.out, 1);
+            group.restart(&mut self.out, 1);
         }
     }
 
     fn select_scope(&mut self) {
-        let Self { record, resource, scope_logs: run, .. } = self;
-        run.next.clear();
-        protobuf::put_message(&mut run.next, 1, |out| {
+        let Self { record, resource, scope_logs: group, .. } = self;
+        group.next.clear();
+        protobuf::put_message(&mut group.next, 1, |out| {
             match [&record.scope.inner, &resource.scope.inner].iter().find(|it| !it.is_empty()) {
                 Some(scope) => out.extend_from_slice(scope),
                 None if record.is_relayed => {}
                 None => protobuf::put_bytes(out, 1, DEFAULT_SCOPE),
             }
         });
-        run.next.extend_from_slice(&record.scope.outer);
-        if !run.continues() {
-            run.restart(&mut self.out, 2);
+        group.next.extend_from_slice(&record.scope.outer);
+        if !group.continues() {
+            group.restart(&mut self.out, 2);
         }
     }
 

@@ -48,8 +48,8 @@ pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     answers.collect()
 }
 
-/// Parses the partial success of a protobuf or JSON response. Returns the number of rejected
-/// records and the server's message.
+/// Parses the `partial_success` field of an OTLP response in protobuf or JSON. Returns the number
+/// of rejected records and the server's message, or `None` if the field is absent.
 fn partial_success(body: &[u8]) -> Option<(u64, String)> {
     if let Ok(json) = serde_json::from_slice::<Value>(body) {
         let partial = json.get("partialSuccess")?;

@@ -28,7 +28,7 @@ fn encode(entries: &[Entry<'_>], aliases: bool) -> Vec<ResourceLogs> {
     ExportLogsServiceRequest::decode(&request.finish()[..]).unwrap().resource_logs
 }
 
-/// The resource, scope name and record of each record.
+/// Returns each log record with its resource and scope name.
 fn flatten(groups: Vec<ResourceLogs>) -> Vec<(Vec<KeyValue>, String, LogRecord)> {
     let mut records = Vec::new();
     for group in groups {
@@ -42,7 +42,8 @@ fn flatten(groups: Vec<ResourceLogs>) -> Vec<(Vec<KeyValue>, String, LogRecord)>
     records
 }
 
-/// `resource | scope | attributes without the id | trace id/span id` of the first record.
+/// Formats the first record as `resource | scope | attributes | trace id/span id`, without the
+/// attribute that holds its unique ID.
 fn summary(groups: Vec<ResourceLogs>) -> String {
     let (resource, scope, mut record) = flatten(groups).remove(0);
     assert_eq!(record.attributes.pop().unwrap().key, "log.record.uid");

@@ -48,9 +48,10 @@ pub(crate) enum Step {
 pub(crate) struct Exchange(State);
 
 enum State {
-    /// Any successful response completes the exchange.
+    /// The client has nothing more to send, so any successful response completes the exchange.
     AwaitingResult,
-    /// The token was sent. A non-empty response is the server's reason for refusing it.
+    /// An OAUTHBEARER token was sent. An empty response means success, and any other is the
+    /// server's reason for refusing the token.
     Token,
     #[cfg(feature = "tls")]
     Scram(Box<Scram>),

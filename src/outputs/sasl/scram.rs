@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_does_not_know_the_password_is_found_out() {
+    fn a_server_that_does_not_know_the_password_is_rejected() {
         let mut scram = exchange_of_the_rfc();
         scram.answer(CHALLENGE.as_bytes()).map(drop).unwrap();
         let wrong = b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G5=";

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_files_are_refused_by_line_and_not_repeated() {
+    fn errors_in_a_user_file_name_the_line_without_quoting_it() {
         for (text, error) in [
             (&b"alice"[..], UsersError::Line(1)),
             (b"alice:\n", UsersError::Line(1)),

@@ -7,12 +7,13 @@ use crate::primitives::names::{SEVERITY_HEADER, SYSLOG_HEADER, TIME_HEADER};
 
 /// Syslog's NILVALUE, which stands for an unknown header field.
 pub(super) const NIL: &str = "-";
-/// The attribute name and maximum length of each field after the timestamp (RFC 5424, section 6).
+/// The header fields that follow the timestamp (RFC 5424, section 6). Each entry has the name of
+/// the attribute that corresponds to the field, and the field's maximum length in bytes.
 const FIELDS: [(&str, usize); 4] = [("host", 255), ("app", 48), ("procid", 128), ("msgid", 32)];
 /// The length of an RFC 3339 timestamp with nanoseconds and a zone offset.
 const TIME_BYTES_MAX: usize = 35;
 const PRIORITY_MAX: u8 = 191;
-/// The longest SD-ID that the syslog listener accepts.
+/// The maximum length of a structured data element ID that the sidecar's syslog input accepts.
 const ELEMENT_BYTES_MAX: usize = 64;
 
 pub(super) struct Header<'a> {
@@ -21,13 +22,15 @@ pub(super) struct Header<'a> {
     time: String,
     fields: [&'a str; 4],
     topic: &'a str,
-    /// The SD-IDs of a relayed message; `None` for other records.
+    /// If the record was received as a syslog message, the IDs of that message's structured data
+    /// elements. `None` for any other record.
     elements: Option<Vec<&'a str>>,
 }
 
 impl<'a> Header<'a> {
-    /// Returns the original header if the record is a relayed syslog message. Otherwise builds a
-    /// header from the record and the other arguments.
+    /// Returns the syslog header for `record`. A record that was received as a syslog message keeps
+    /// its original header. Any other gets a header with its own severity and time, the given
+    /// `facility` and `host`, and `topic` as the application name.
     pub(super) fn of(record: &RecordView<'a>, facility: u8, host: &'a str, topic: &'a str) -> Self {
         Self::relayed(record, host, topic).unwrap_or_else(|| Self {
             priority: facility * 8 + severity(record),
@@ -51,7 +54,8 @@ impl<'a> Header<'a> {
         Some(Self { priority, time, fields, topic, elements: Some(words.filter(is_id).collect()) })
     }
 
-    /// Whether an attribute only repeats a field of the relayed header.
+    /// Whether the attribute `name` with `value` can be omitted, because the record was received as
+    /// a syslog message and this header already has the same information.
     pub(super) fn contains(&self, name: &[u8], value: &[u8], is_bsd: bool) -> bool {
         let mut written = FIELDS.iter().zip(self.fields).take(if is_bsd { 3 } else { 4 });
         self.elements.is_some()
@@ -61,8 +65,9 @@ impl<'a> Header<'a> {
                 }))
     }
 
-    /// Splits an attribute name `ID.NAME` that came from relayed structured data. `NAME` is empty
-    /// for an element without parameters.
+    /// Splits an attribute name of the form `ID.NAME` into a structured data element ID and a
+    /// parameter name. The parameter name is empty for a bare `ID`. Returns `None` unless the
+    /// record was received as a syslog message that had an element with this ID.
     pub(super) fn element_of<'n>(&self, name: &'n [u8]) -> Option<(&'a str, &'n [u8])> {
         let split = |id: &&'a str| match name.strip_prefix(id.as_bytes())? {
             [b'.', rest @ ..] | rest @ [] => Some((*id, rest)),
@@ -92,7 +97,7 @@ impl<'a> Header<'a> {
     }
 }
 
-/// Whether a byte is legal in an SD-ID or PARAM-NAME.
+/// Whether RFC 5424 allows `byte` in a structured data element ID or parameter name.
 pub(super) fn is_name_byte(byte: u8) -> bool {
     byte.is_ascii_graphic() && !matches!(byte, b'=' | b']' | b'"')
 }

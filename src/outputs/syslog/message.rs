@@ -9,10 +9,11 @@ use crate::outputs::session::Options;
 use crate::outputs::transmit::TransmitBatch;
 use crate::primitives::checksum::crc32c;
 
-/// The SD-ID that marks the parts of a split record.
+/// The ID of the structured data element that marks a message as one part of a record that was too
+/// large for a single message.
 const SPLIT_ID: &str = "split@32473";
-/// The bytes to reserve in each part of a split record, for the longest split marker and the
-/// separator before the text.
+/// The bytes to reserve in each message of a split record. They hold the element that numbers the
+/// parts, `[split@32473 id=".." part=".." parts=".."]`, and the space before the text.
 const MARKER_BYTES: usize = 80;
 const USER_FACILITY: u8 = 1;
 
@@ -136,7 +137,8 @@ impl Format {
         }
     }
 
-    /// Escapes the bytes that would end a newline-framed message, in rsyslog's notation.
+    /// Appends `byte`. If messages are delimited by newlines, LF, CR and NUL are escaped in
+    /// rsyslog's octal notation, such as `#012`, so that they cannot end the message.
     fn write_byte(&self, out: &mut Vec<u8>, byte: u8) {
         match byte {
             b'\n' | b'\r' | 0 if self.ends_lines => {

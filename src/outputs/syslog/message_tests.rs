@@ -18,7 +18,7 @@ fn octets() -> Format {
     Format { is_bsd: false, ends_lines: false, facility: 1, host: "web1".into(), bytes_max: 1024 }
 }
 
-/// The messages of one record, without their framing.
+/// Encodes one record, and returns its syslog messages without their framing.
 fn messages(format: &Format, text: &str, headers: &[(&str, &[u8])]) -> Vec<String> {
     let (mut builder, mut body) = (Builder::default(), Vec::new());
     let headers = headers.iter().map(|(name, value)| (name.as_bytes(), Some(*value)));

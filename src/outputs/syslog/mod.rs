@@ -26,8 +26,8 @@ use crate::outputs::syslog::message::Format;
 use crate::outputs::transmit::{Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
 
-/// The scheme of the syslog output. Any host accepts any batch. The default ports are from RFC 6587
-/// and RFC 5425.
+/// The `syslog://` scheme. A batch can go to any of the URL's hosts. The default ports are from RFC
+/// 6587 (TCP) and RFC 5425 (TLS).
 pub(crate) const SYSLOG: Scheme = Scheme {
     name: "syslog",
     protocol: "syslog over TCP",
@@ -42,31 +42,37 @@ pub(crate) const SYSLOG: Scheme = Scheme {
     connect,
 };
 
-/// A connection is closed after this long without a new batch.
+/// After this long without a new batch, a connection accepts no more and is closed. Its batches
+/// count as delivered only once it has closed cleanly.
 const IDLE_MAX: Duration = Duration::from_millis(250);
-/// A connection is closed at the latest this long after its first batch.
+/// A connection accepts batches for at most this long after its first one, and is then closed.
 const LIFETIME_MAX: Duration = Duration::from_secs(5);
-/// The default limit on the total stored size of the batches that one connection carries.
+/// The default limit on the total compressed size of the batches that one connection carries before
+/// it is closed.
 const BYTES_MAX: u32 = 2 << 20;
-/// The higher limit on a connection's stored bytes. It applies while servers close full connections
-/// within [`FAST_CONFIRMATION`] of our shutdown.
+/// The raised limit on the compressed bytes per connection. It applies if the last connection
+/// carried at least `BYTES_MAX`, and the server closed it within [`FAST_CONFIRMATION`] after we
+/// shut down our write half.
 const PROVEN_BYTES_MAX: u32 = 3 << 20;
-/// The initial limit on the records of one connection. It adapts to what the servers can read well
-/// within [`SHUTDOWN_DELAY`].
+/// The initial limit on the number of records per connection. The limit then adapts, so that a
+/// server can read all of a connection's records well within [`SHUTDOWN_DELAY`].
 const RECORDS_AT_START: u32 = 1_000;
-/// If the server closes a connection within this time of our shutdown, the limit on records per
-/// connection doubles.
+/// If a server closes a connection within this time after we shut down our write half, it is
+/// keeping up, and the limit on records per connection doubles. Network delay is not counted.
 const FAST_CONFIRMATION: Duration = Duration::from_millis(50);
-/// If the server closes a connection later than this after our shutdown, or not cleanly, the limit
-/// on records per connection is halved.
+/// If a server takes longer than this to close a connection after we shut down our write half, it
+/// is falling behind, and the limit on records per connection is halved. Network delay is not
+/// counted.
 const SLOW_CONFIRMATION: Duration = Duration::from_millis(250);
 
-/// The limit on the estimated network delay. The estimate is the shortest time so far between our
-/// shutdown and the server's close, and is subtracted from later measurements.
+/// The initial and highest estimate of the network round-trip time. The estimate falls to the
+/// shortest time that a server has taken to close a connection after we shut down our write half.
 const NETWORK_DELAY_MAX_MS: u32 = 1_500;
-/// The pause between our last byte and our shutdown. A server that is killed while reading then
-/// closes the connection before we do. Behind a load balancer, nothing else distinguishes that from
-/// a clean close.
+/// How long to wait after writing the last byte before shutting down our write half.
+///
+/// Batches count as delivered only if the server closes the connection after that shutdown. A
+/// server that is killed while reading closes it during this wait, which reveals the failure.
+/// Behind a load balancer, such a close looks clean in every other respect.
 const SHUTDOWN_DELAY: Duration = Duration::from_secs(1);
 
 /// The session of one syslog connection.
@@ -75,27 +81,30 @@ struct SyslogSession {
     limits: Arc<AdaptiveLimits>,
     /// Batches that are not written yet.
     outbox: VecDeque<TransmitBatch>,
-    /// The tokens and topics of the batches that will count as delivered once the server closes the
-    /// connection cleanly.
+    /// The batches that will count as delivered once the server closes the connection cleanly. Each
+    /// entry has the sender's token for the batch, and its topic.
     unconfirmed: VecDeque<(u64, String)>,
     bytes: u64,
     records: u32,
-    /// The lowest `batches_max` of the batches on this connection.
+    /// The most batches that this connection may carry. Each batch comes with such a limit
+    /// (`Outgoing::batches_max`), and this is the lowest so far.
     batches_max: usize,
     first_at: Moment,
     last_at: Moment,
     /// Whether the connection accepts no more batches.
     is_full: bool,
-    /// The number of batches that the kernel has not accepted yet.
+    /// The number of queued batches that are not yet completely written to the socket.
     unwritten: usize,
-    /// When the pause before the shutdown began; see [`SHUTDOWN_DELAY`].
+    /// When the connection was found to have nothing more to write. Its write half is shut down
+    /// [`SHUTDOWN_DELAY`] later.
     drained_at: Option<Moment>,
     /// When the write half was shut down.
     finished_at: Option<Moment>,
     events: VecDeque<Event>,
 }
 
-/// The limits per connection, which all connections of a client adapt together.
+/// How many records and bytes one connection may carry before it is closed. The limits adapt to how
+/// quickly the servers read, and all connections of a client share them.
 struct AdaptiveLimits {
     records_max: AtomicU32,
     bytes_max: AtomicU32,
@@ -111,8 +120,9 @@ impl AdaptiveLimits {
         }
     }
 
-    /// Returns the time that a server took to close a connection after our shutdown, minus the
-    /// network delay. Also updates the estimate of that delay.
+    /// Estimates how long a server needed to finish reading a connection. `confirmed_after` is the
+    /// time from the shutdown of our write half to the server's close. The result is that time
+    /// minus the estimated network delay, which this call also updates.
     fn server_delay(&self, confirmed_after: Duration) -> Duration {
         let ms = u32::try_from(confirmed_after.as_millis()).unwrap_or(u32::MAX);
         // Relaxed: as in `records_max`.
@@ -129,8 +139,9 @@ impl AdaptiveLimits {
         self.bytes_max.load(Ordering::Relaxed).into()
     }
 
-    /// Adapts the byte limit after a connection that carried `bytes` has ended. `confirmed_after`
-    /// is the time from our shutdown to the server's clean close, or `None` after a failure.
+    /// Adapts the limit on bytes per connection after a connection that carried `bytes` has ended.
+    /// `confirmed_after` is the time from the shutdown of our write half to the server's clean
+    /// close, or `None` if the connection failed.
     fn adapt_bytes(&self, bytes: u64, confirmed_after: Option<Duration>) {
         let is_fast =
             confirmed_after.is_some_and(|after| self.server_delay(after) <= FAST_CONFIRMATION);
@@ -139,8 +150,9 @@ impl AdaptiveLimits {
         self.bytes_max.store(next, Ordering::Relaxed);
     }
 
-    /// Adapts the record limit after a connection has ended. `confirmed_after` is the time from our
-    /// shutdown to the server's clean close, or `None` after a failure.
+    /// Adapts the limit on records per connection after a connection has ended. `confirmed_after`
+    /// is the time from the shutdown of our write half to the server's clean close, or `None` if
+    /// the connection failed.
     fn adapt_records(&self, confirmed_after: Option<Duration>) {
         let records = self.records_max();
         let next = match confirmed_after.map(|after| self.server_delay(after)) {
@@ -177,7 +189,8 @@ fn connect(options: Options) -> Connect {
 }
 
 impl SyslogSession {
-    /// Returns when the connection should stop taking batches.
+    /// Returns when the connection should stop accepting batches because it is idle or too old.
+    /// Returns `None` if it has no batches, or has already stopped.
     fn ends_at(&self) -> Option<Moment> {
         let is_used = !self.unconfirmed.is_empty() && !self.is_full;
         is_used.then(|| self.first_at.after(LIFETIME_MAX).min(self.last_at.after(IDLE_MAX)))
@@ -190,7 +203,8 @@ impl SyslogSession {
 }
 
 impl Drop for SyslogSession {
-    /// Lowers the limits if the connection ends with unconfirmed batches.
+    /// Lowers the limits on records and bytes per connection if this connection has failed before
+    /// its batches were delivered.
     fn drop(&mut self) {
         if !self.unconfirmed.is_empty() {
             self.limits.adapt_records(None);
@@ -356,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_delivered_when_the_server_ends_the_connection_after_us() {
+    fn a_batch_is_delivered_when_the_server_closes_cleanly_after_our_shutdown() {
         let start = Moment(1);
         for (finishes, is_clean_close, expected) in
             [(true, true, vec![1, 2]), (true, false, vec![]), (false, true, vec![])]
@@ -377,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_ends_when_it_is_quiet_or_old() {
+    fn a_busy_connection_stops_accepting_batches_at_its_maximum_lifetime() {
         let start = Moment(1);
         let mut session = session(start);
         assert_eq!(session.poll_timeout(), None, "an idle one stays");
@@ -396,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_get_as_many_records_as_they_read_in_time() {
+    fn the_record_limit_adapts_to_how_quickly_the_server_closes() {
         let limits = AdaptiveLimits::new();
         let after = |confirmed_after| {
             limits.adapt_records(confirmed_after);

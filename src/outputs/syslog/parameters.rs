@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use super::header::{Header, is_name_byte};
 use crate::primitives::sort::Sort;
 
-/// The SD-ID for attributes. RFC 5612 reserves this enterprise number for examples.
+/// The ID of the structured data element that holds a record's attributes. 32473 is the private
+/// enterprise number that RFC 5612 reserves for documentation.
 const ATTRIBUTES_ID: &str = "logdrive@32473";
 const NAME_BYTES_MAX: usize = 32;
 
-/// A structured data parameter, which holds one attribute or a piece of a long one.
+/// One `name="value"` parameter in the structured data of a syslog message. It holds one attribute,
+/// or a piece of an attribute that is split across messages.
 #[derive(Clone)]
 pub(super) struct Parameter<'a> {
     pub element: &'a str,
@@ -46,8 +48,8 @@ pub(super) fn group(parameters: &mut [Parameter<'_>]) {
     parameters.order_by_key(|one| (one.element == ATTRIBUTES_ID, one.element));
 }
 
-/// The parameter names in use, each with its last numeric suffix. Names are made unique because
-/// syslog-ng keeps only one value per name.
+/// The parameter names that a message already uses, each with the last number that was appended to
+/// make a repeated name unique (`name_2`, `name_3`). syslog-ng keeps only one value per name.
 #[derive(Default)]
 struct Names<'a>(BTreeMap<Cow<'a, [u8]>, u32>);
 

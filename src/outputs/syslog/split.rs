@@ -5,32 +5,36 @@ use std::collections::VecDeque;
 use super::parameters::{self, Parameter};
 use crate::primitives::sort::Sort;
 
-/// The maximum number of parameters in a message. syslog-ng ignores those beyond 255, and the
-/// difference is left for the split marker and the server's own parameters.
+/// The maximum number of structured data parameters in a message. syslog-ng reads only the first
+/// 255 parameters. The other 15 are left for the parameters that number the parts of a split
+/// record, and for those that the server adds.
 const PARAMETERS_MAX: usize = 240;
-/// The size that a control character counts as. rsyslog expands one to a sequence such as `#012` on
-/// receipt, and truncates the result at its size limit.
+/// The number of bytes that each control character counts as towards the message size limit.
+/// rsyslog expands such a character to a sequence like `#012` before it applies its own limit.
 const CONTROL_BYTES: usize = 4;
-/// The brackets of an element and the punctuation of a parameter.
+/// The characters around an element ID, parameter name and value in `[id name="value"]`. Only their
+/// count is used, to estimate the encoded size of a parameter.
 const PUNCTUATION: &str = "[ =\"\"]";
 
-/// The content of one message.
+/// The structured data and text of one syslog message: a whole record, or one part of a split
+/// record.
 pub(super) struct Part<'a> {
     pub parameters: Vec<Parameter<'a>>,
     pub text: &'a [u8],
 }
 
-/// Whether a server with the size limit `bytes_max` stores all of an encoded message that has this
-/// many `parameters`.
+/// Whether the encoded `message`, which has `parameters` structured data parameters, can be sent
+/// without splitting. It can if a server with the size limit `bytes_max` would neither truncate it
+/// nor ignore any parameters.
 pub(super) fn fits(message: &[u8], parameters: usize, bytes_max: usize) -> bool {
     parameters <= PARAMETERS_MAX
         && (message.len() * CONTROL_BYTES <= bytes_max || size(message, text_size) <= bytes_max)
 }
 
-/// Splits `whole` into parts of at most `room` encoded bytes. Half of `room` must hold a parameter
-/// of one character.
+/// Splits the content of a record into parts that each encode to at most `room` bytes. `room / 2`
+/// must be enough for any parameter with a one-character value, or the split cannot make progress.
 ///
-/// Text and short attributes go first, so that the first part is useful alone.
+/// The text and the short attributes go first, so that the first part is useful on its own.
 pub(super) fn split<'a>(whole: &'a Part<'_>, room: usize) -> Vec<Part<'a>> {
     let is_long =
         |one: &Parameter<'_>| overhead(one) + size(one.value.as_bytes(), value_size) > room / 2;

@@ -48,7 +48,8 @@ pub enum BrokerError {
 pub enum Handled<'a> {
     /// The response was written.
     Answered,
-    /// Authentication has failed. Close the connection once the response is sent.
+    /// The client has sent wrong credentials. The error response was written; close the connection
+    /// once it is sent.
     Rejected,
     /// The response was written, and refuses to let a consumer join a group.
     GroupRefused,
@@ -338,7 +339,8 @@ pub fn encode_produce_response<'a>(
     encode_explained_produce_response(reply_to, topics, out)
 }
 
-/// Like [`encode_produce_response`], with a message for each topic's failed partitions.
+/// Like [`encode_produce_response`], but each topic comes with an optional error message, which is
+/// sent for each of its partitions that has failed.
 pub(crate) fn encode_explained_produce_response<'a>(
     reply_to: ReplyTo,
     topics: impl Iterator<Item = (&'a str, &'a [PartitionReply], Option<&'a str>)>,
@@ -434,7 +436,8 @@ fn verdict(is_authenticated: bool) -> sasl_authenticate::Response<'static> {
     sasl_authenticate::Response { error, error_message, message: b"", session_lifetime_ms: 0 }
 }
 
-/// TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which clients treat as fatal.
+/// The error code with which the receiver refuses transactions:
+/// TRANSACTIONAL_ID_AUTHORIZATION_FAILED. Clients treat it as fatal instead of retrying.
 const NO_TRANSACTIONS: ErrorCode = ErrorCode::Other(53);
 
 /// Checks the total number of topics and partitions, given the partition count of each topic.

@@ -1,4 +1,4 @@
-//! Frames in, answers out: each request, what closes the connection, and random bytes.
+//! Tests the receiver's response to each request, to invalid requests and to random bytes.
 
 use proptest::prelude::*;
 
@@ -9,7 +9,7 @@ fn broker() -> Broker {
     Broker::new("192.0.2.1".to_owned(), 9092, |topic| topic != "bad")
 }
 
-/// A request's frame, without its size.
+/// Encodes a request, without its size prefix.
 fn frame(api: ApiKey, version: i16, body: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
     let mut out = Vec::new();
     let mut writer = Writer::frame(&mut out);
@@ -25,7 +25,7 @@ fn frame(api: ApiKey, version: i16, body: impl FnOnce(&mut Writer<'_>)) -> Vec<u
     out.split_off(4)
 }
 
-/// The body of the answer, after its size and correlation id were checked.
+/// Checks a response's size prefix and correlation ID, and returns its body.
 fn answer(frame: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     assert_eq!(broker().handle(frame, || 4711, &mut out), Ok(Handled::Answered));
@@ -35,7 +35,7 @@ fn answer(frame: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_advertised_is_exactly_what_foreign_producers_need() {
+fn the_advertised_apis_are_those_that_other_producers_need() {
     for version in 0..=2 {
         let body = answer(&frame(ApiKey::ApiVersions, version, |_| {}));
         let response = api_versions::Response::decode(version, &mut Reader::new(&body)).unwrap();
@@ -107,7 +107,7 @@ fn a_group_has_a_coordinator_but_cannot_be_joined() {
 }
 
 #[test]
-fn produce_is_handed_out_and_answered_in_its_version() {
+fn produce_is_returned_to_the_caller_and_answered_in_its_version() {
     for version in 3..=8 {
         let head = produce::RequestHead {
             correlation_id: 5,
@@ -139,7 +139,7 @@ fn produce_is_handed_out_and_answered_in_its_version() {
 }
 
 #[test]
-fn what_is_not_advertised_or_names_too_much_closes_the_connection() {
+fn an_unadvertised_request_or_too_many_entries_close_the_connection() {
     let refused = |frame: &[u8]| {
         let mut out = Vec::new();
         let error = broker().handle(frame, || 0, &mut out).unwrap_err();

@@ -77,7 +77,7 @@ pub(crate) enum CommandError {
     Encode(#[from] EncodeError),
 }
 
-/// Displays an optional correlation ID.
+/// Displays the correlation ID that the next response should have, if any, in an error message.
 struct Due(Option<i32>);
 
 impl std::fmt::Display for Due {

@@ -33,14 +33,16 @@ pub(crate) struct Produced {
     /// The batch's [`ProduceRequest::token`](super::ProduceRequest::token).
     pub token: u64,
     pub outcome: Outcome,
-    /// How long the broker throttles the connection. The session enforces this itself.
+    /// The throttle time in the broker's response, or zero. It is reported with only one batch per
+    /// response. The session pauses its own output if necessary, so the caller need not.
     pub throttle: Duration,
 }
 
 /// How a batch's request ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// The broker has responded; [`ErrorCode::verdict`] interprets the code.
+    /// The broker has returned a result for the batch. [`ErrorCode::verdict`] says what its error
+    /// code means.
     Answered(Answer),
     /// The response covered other batches of the request, but not this one.
     Omitted,
@@ -142,8 +144,9 @@ impl ClusterView {
 }
 
 impl Answer {
-    /// Formats the error code with the broker's message. If all rejected records have the same
-    /// message, that one is used instead.
+    /// Returns the error code and the broker's message as one string. If the broker names invalid
+    /// records and gives the same message for all of them, that message replaces the one for the
+    /// whole batch.
     pub(crate) fn reason(&self) -> String {
         let mut of_records = self.record_errors.iter().map(|fault| &fault.message);
         let first = of_records.next().filter(|first| of_records.all(|other| other == *first));

@@ -82,13 +82,13 @@ mod tests {
     }
 
     #[test]
-    fn our_receiver_is_spoken_to_without_flexible_versions() {
+    fn our_receiver_negotiates_no_flexible_versions() {
         let versions = Versions { metadata: 8, produce: 8, init_producer_id: Some(1) };
         assert_eq!(Versions::negotiate(&server::SUPPORTED), Ok(versions));
     }
 
     #[test]
-    fn a_current_broker_is_spoken_to_in_our_highest_versions() {
+    fn a_current_broker_negotiates_our_highest_versions() {
         let kafka_4 = [
             offer(ApiKey::Produce, 0, 13),
             offer(ApiKey::Metadata, 0, 13),
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_without_idempotence_is_no_error_but_one_without_produce_is() {
+    fn negotiation_requires_produce_but_not_init_producer_id() {
         let offered = [offer(ApiKey::Produce, 0, 3), offer(ApiKey::Metadata, 0, 4)];
         let versions = Versions { metadata: 4, produce: 3, init_producer_id: None };
         assert_eq!(Versions::negotiate(&offered), Ok(versions));

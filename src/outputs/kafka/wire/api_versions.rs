@@ -53,7 +53,7 @@ pub struct ApiRange {
     pub version_max: i16,
 }
 
-/// The response.
+/// An ApiVersions response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
     /// The error code. After UNSUPPORTED_VERSION, `apis` has at most the range of ApiVersions
@@ -61,7 +61,7 @@ pub struct Response {
     pub error: ErrorCode,
     /// The supported APIs.
     pub apis: Vec<ApiRange>,
-    /// How long the client must send nothing, in ms (version 1).
+    /// How long the broker throttles the client for exceeding a quota, in ms (since version 1).
     pub throttle_ms: i32,
 }
 
@@ -125,7 +125,7 @@ mod tests {
 
     /// What librdkafka 2.16's mock cluster answers to version 3.
     #[test]
-    fn an_unreadable_list_behind_error_35_is_dropped() {
+    fn a_malformed_api_list_after_unsupported_version_is_ignored() {
         let bytes = [0, 35, 1, 0, 18, 0, 0, 0, 2, 0, 0, 0, 0];
         let response = Response::decode(3, &mut Reader::new(&bytes)).unwrap();
         assert_eq!(response.error, ErrorCode::UnsupportedVersion);

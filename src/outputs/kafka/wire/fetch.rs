@@ -5,7 +5,7 @@
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 
-/// The request.
+/// A Fetch request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
     /// How long the response may wait for records, in ms.

@@ -5,10 +5,10 @@
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 
-/// The request.
+/// A FindCoordinator request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// The group or transactional id.
+    /// The ID of the consumer group or the transactional ID whose coordinator is requested.
     pub key: &'a str,
     /// The kind of `key`: 0 for a group, 1 for a transaction (since version 1).
     pub key_type: i8,
@@ -24,7 +24,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Writes the body of a response without a coordinator.
+/// Writes the body of a FindCoordinator response that has `error` and names no coordinator.
 pub fn encode_refusal(version: i16, error: ErrorCode, writer: &mut Writer<'_>) {
     encode_response(version, error, (-1, "", -1), writer);
 }

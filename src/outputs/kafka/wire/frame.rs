@@ -20,7 +20,8 @@ pub enum FrameError {
         /// The size limit in bytes.
         limit: u32,
     },
-    /// The first bytes belong to another protocol.
+    /// The first bytes belong to another protocol, such as TLS or HTTP. The string names it for the
+    /// error message.
     #[error("the peer seems to speak {0}")]
     Foreign(&'static str),
     /// The peer announced a negative size, so it does not speak Kafka's protocol.
@@ -61,7 +62,7 @@ impl FrameBuffer {
         Ok(Some(frame))
     }
 
-    /// Bytes that were pushed and not handed out.
+    /// Returns the number of buffered bytes that `next_frame` has not consumed yet.
     #[cfg(test)]
     fn pending_bytes(&self) -> usize {
         self.bytes.len() - self.start
@@ -80,7 +81,8 @@ pub fn frame_size(prefix: [u8; 4], frame_bytes_max: u32) -> Result<usize, FrameE
     Err(foreign.unwrap_or(FrameError::TooLarge { announced, limit: frame_bytes_max }))
 }
 
-/// Recognizes another protocol from a prefix that is not a valid size.
+/// Recognizes TLS, HTTP or SSH from the four bytes that should have been a Kafka message's size.
+/// Returns a description for the error message.
 fn detect_protocol(prefix: [u8; 4]) -> Option<&'static str> {
     match &prefix {
         // An alert or a handshake of version 3.x.

@@ -51,10 +51,10 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The response.
+/// An InitProducerId response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// How long the client must send nothing, in ms.
+    /// How long the broker throttles the client for exceeding a quota, in ms.
     pub throttle_ms: i32,
     /// The error code, which is NONE if a producer ID was issued.
     pub error: ErrorCode,

@@ -6,7 +6,7 @@ use crate::outputs::kafka::wire::Writer;
 /// application instead of retrying silently.
 const GROUP_AUTHORIZATION_FAILED: i16 = 30;
 
-/// Writes the body of a response that refuses the member.
+/// Writes the body of a JoinGroup response that refuses to let the consumer join.
 pub(crate) fn encode_refusal(version: i16, writer: &mut Writer<'_>) {
     let (throttle_ms, generation, member_count) = (0, -1, 0);
     if version >= 2 {

@@ -8,7 +8,7 @@ pub const LATEST: i64 = -1;
 /// The special timestamp that requests the first offset of a partition.
 pub const EARLIEST: i64 = -2;
 
-/// The request.
+/// A ListOffsets request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
     /// The requested partitions, by topic.

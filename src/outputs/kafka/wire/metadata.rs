@@ -5,7 +5,7 @@ use crate::outputs::kafka::wire::{ApiKey, Reader, WireError, Writer};
 
 const API: ApiKey = ApiKey::Metadata;
 
-/// The request.
+/// A Metadata request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
     /// The requested topics. `None` requests all topics, and an empty list none.
@@ -106,7 +106,8 @@ pub struct Topic<'a> {
     pub error: ErrorCode,
     /// The name of the topic.
     pub name: &'a str,
-    /// The topic ID (version 10), which changes when the topic is recreated; zeros if unknown.
+    /// The topic ID (since version 10), which changes when the topic is recreated. All zeros if
+    /// unknown.
     pub id: [u8; 16],
     /// Whether the topic is internal to Kafka (since version 1).
     pub is_internal: bool,
@@ -114,20 +115,20 @@ pub struct Topic<'a> {
     pub partitions: Vec<Partition>,
 }
 
-/// The response.
+/// A Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
-    /// How long the client must send nothing, in ms (version 3).
+    /// How long the broker throttles the client for exceeding a quota, in ms (since version 3).
     pub throttle_ms: i32,
     /// The live brokers of the cluster.
     pub brokers: Vec<Broker<'a>>,
-    /// The cluster ID (version 2).
+    /// The cluster ID (since version 2).
     pub cluster_id: Option<&'a str>,
     /// The ID of the controller broker (since version 1), or -1 if unknown.
     pub controller_id: i32,
     /// The metadata of the requested topics.
     pub topics: Vec<Topic<'a>>,
-    /// The error of the whole request (version 13), such as a proxy's REBOOTSTRAP_REQUIRED.
+    /// The error of the whole request (since version 13), such as a proxy's REBOOTSTRAP_REQUIRED.
     pub error: ErrorCode,
 }
 
@@ -266,5 +267,6 @@ impl Partition {
 /// The null topic ID. Our requests always identify topics by name.
 pub const NO_TOPIC_ID: [u8; 16] = [0; 16];
 
-/// Kafka's value for "the permitted operations were not asked for" (versions 8 and up).
+/// The value of the `authorized_operations` fields (since version 8) if the request did not ask for
+/// them.
 const OPERATIONS_NOT_ASKED_FOR: i32 = i32::MIN;

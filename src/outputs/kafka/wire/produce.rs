@@ -36,8 +36,9 @@ pub struct BatchHead<'a> {
 }
 
 impl RequestHead<'_> {
-    /// Appends the request to `out`, without the bytes of its batches and the tail after the last
-    /// one. Returns the offset in `out` at which each batch must be inserted.
+    /// Appends the request to `out`, leaving out the batches themselves so that they need not be
+    /// copied. Returns the offset in `out` at which each batch belongs. The caller must send each
+    /// batch at its offset, and `request_tail` after the last one.
     pub fn encode(&self, version: i16, out: &mut Vec<u8>) -> Result<Vec<usize>, EncodeError> {
         let mut writer = Writer::frame(out);
         RequestHeader {
@@ -140,14 +141,14 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The response.
+/// A Produce response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
     /// The outcomes, by topic.
     pub topics: Vec<TopicOutcome<'a>>,
-    /// How long the client must send nothing, in ms.
+    /// How long the broker throttles the client for exceeding a quota, in ms.
     pub throttle_ms: i32,
-    /// The addresses of the leaders that the partitions name (version 10).
+    /// The addresses of the leaders that the partitions name (since version 10).
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
@@ -171,13 +172,13 @@ pub struct PartitionOutcome<'a> {
     pub base_offset: i64,
     /// The time of the append if the topic uses LogAppendTime, otherwise -1.
     pub log_append_time_ms: i64,
-    /// First offset that the log still has (version 5); -1 for unknown.
+    /// First offset that the log still has (since version 5); -1 for unknown.
     pub log_start_offset: i64,
-    /// The invalid records (version 8).
+    /// The invalid records (since version 8).
     pub record_errors: Vec<RecordError<'a>>,
-    /// The broker's error message (version 8).
+    /// The broker's error message (since version 8).
     pub error_message: Option<&'a str>,
-    /// The partition's current leader (version 10).
+    /// The partition's current leader (since version 10).
     pub current_leader: Option<LeaderHint>,
 }
 

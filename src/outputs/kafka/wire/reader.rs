@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn tagged_fields_are_shown_one_by_one_and_skipped() {
+    fn tagged_fields_can_be_visited_or_skipped() {
         let bytes = [2, 0, 1, 0xaa, 5, 2, 0xbb, 0xcc, 0x77];
         let mut reader = Reader::new(&bytes);
         reader.set_flexible(true);

@@ -5,7 +5,7 @@ use crate::outputs::kafka::wire::{ApiKey, Reader, WireError, Writer};
 
 const API: ApiKey = ApiKey::SaslAuthenticate;
 
-/// The request. Its `Debug` output omits the message, which is secret.
+/// A SaslAuthenticate request. Its `Debug` output omits the message, which is secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Request<'a> {
     /// The client's message, whose format depends on the SASL mechanism.
@@ -36,7 +36,8 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The response. It has no `Debug`, because its contents could help to guess a secret.
+/// A SaslAuthenticate response. It does not implement `Debug`, because its contents could help an
+/// attacker to guess a password.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Response<'a> {
     /// The error code, which is SASL_AUTHENTICATION_FAILED if the credentials are wrong.
@@ -45,7 +46,7 @@ pub struct Response<'a> {
     pub error_message: Option<&'a str>,
     /// The server's SASL message.
     pub message: &'a [u8],
-    /// After how long the client must authenticate again, in ms (version 1); 0 for never.
+    /// After how long the client must authenticate again, in ms (since version 1); 0 for never.
     pub session_lifetime_ms: i64,
 }
 

@@ -3,7 +3,7 @@
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{Reader, WireError, Writer};
 
-/// The request.
+/// A SaslHandshake request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
     /// The mechanism, such as `PLAIN` or `SCRAM-SHA-512`.
@@ -24,7 +24,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The response.
+/// A SaslHandshake response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
     /// The error code, which is UNSUPPORTED_SASL_MECHANISM if the broker lacks the requested

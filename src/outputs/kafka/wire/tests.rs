@@ -1,5 +1,5 @@
-//! What one side writes the other side reads back, in every version; and nothing that is cut short
-//! or made up is read as a message.
+//! Checks that every message decodes to what was encoded, in every version, and that truncated or
+//! random input is handled without a panic.
 
 use proptest::prelude::*;
 
@@ -7,7 +7,7 @@ use super::*;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::server;
 
-/// A message's body, encoded without a frame's size.
+/// Encodes a message's body, without the size prefix.
 fn body(encode: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
     let mut out = Vec::new();
     let mut writer = Writer::frame(&mut out);
@@ -16,7 +16,7 @@ fn body(encode: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
     out.split_off(4)
 }
 
-/// Reads `bytes` back as `expected`, and every proper prefix of it as an error.
+/// Checks that `bytes` decodes to `expected`, and that every proper prefix of it fails to decode.
 fn check<'a, T: PartialEq + std::fmt::Debug>(
     bytes: &'a [u8],
     expected: &T,
@@ -106,7 +106,7 @@ prop_compose! {
     }
 }
 
-/// What is left of a response in the layout of `version`.
+/// Returns the response without the fields that `version` lacks.
 fn metadata_in(version: i16, mut response: metadata::Response<'_>) -> metadata::Response<'_> {
     if version < 3 {
         response.throttle_ms = 0;
@@ -176,7 +176,7 @@ prop_compose! {
     }
 }
 
-/// What is left of a response in the layout of `version`.
+/// Returns the response without the fields that `version` lacks.
 fn produce_in(version: i16, mut response: produce::Response<'_>) -> produce::Response<'_> {
     for outcome in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         if version < 10 {
@@ -301,13 +301,13 @@ batches: &[produce::BatchHead {            topic,
     }
 
     #[test]
-    fn made_up_bytes_never_panic(
+    fn random_bytes_never_panic_a_decoder(
         bytes in prop::collection::vec(
             prop_oneof![Just(0u8), Just(1), Just(255), any::<u8>()],
             0..120,
         ),
     ) {
-        // Whether they are a message does not matter here, only that reading them returns.
+        // Decoding may succeed or fail, but must not panic.
         let _ = server::Request::decode(&bytes);
         for version in 0..=12 {
             let reader = || Reader::new(&bytes);

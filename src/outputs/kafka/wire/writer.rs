@@ -17,8 +17,9 @@ pub enum EncodeError {
     FrameTooLong(u64),
 }
 
-/// An upper bound on the bytes that follow a request's last byte field, which are the counts of
-/// tagged fields.
+/// An upper bound on the bytes that follow the last byte field of a request, such as a SASL
+/// message. They are reserved together with that field, so that no reallocation leaves a copy of a
+/// secret in freed memory.
 const TRAILER_BYTES: usize = 8;
 
 /// Appends one size-prefixed Kafka message (a frame) to a vector.
@@ -178,7 +179,9 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Ends a structure with the one tagged field `tag`; flexible encoding only.
+    /// Ends a structure with exactly one tagged field, whose number is `tag` and whose contents
+    /// `value` writes. Call it only in the flexible encoding, because the classic one has no tagged
+    /// fields.
     pub(super) fn one_tag(&mut self, tag: u32, value: impl FnOnce(&mut Writer<'_>)) {
         let mut bytes = Vec::new();
         let mut inner =
@@ -214,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frame_counts_what_is_sent_from_elsewhere() {
+    fn the_size_prefix_includes_bytes_from_other_buffers() {
         let mut out = vec![9];
         let mut writer = Writer::frame(&mut out);
         writer.i16(0x0102);
@@ -223,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_cannot_be_expressed_leaves_nothing_behind() {
+    fn a_frame_that_cannot_be_encoded_is_removed_from_the_buffer() {
         let mut out = vec![9];
         let mut writer = Writer::frame(&mut out);
         writer.string(&"x".repeat(40_000));
@@ -235,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_buffer_does_not_grow_behind_a_byte_field() {
+    fn the_buffer_is_not_reallocated_after_a_byte_field() {
         let mut out = Vec::new();
         let mut writer = Writer::frame(&mut out);
         writer.set_flexible(true);

@@ -8,8 +8,8 @@ use crate::outputs::kafka::client::{Answer, Outcome, ProduceRequest, SessionOpti
 use crate::outputs::kafka::wire::{ApiKey, EncodeError, produce};
 use crate::outputs::transmit::{Transmit, TransmitBatch};
 
-/// The maximum number of batches in a Produce request, which is a quarter of what a receiver
-/// accepts.
+/// The maximum number of batches in a Produce request. It is well below the 4,096 partitions that a
+/// receiver accepts in one request.
 const BATCHES_MAX: usize = 1024;
 
 /// An upper bound on the protocol overhead per batch in bytes, apart from the topic name.

@@ -51,14 +51,15 @@ pub(crate) struct SessionOptions {
     /// Identifies the client in the broker's logs and quotas; at most 32,767 bytes.
     pub client_id: String,
     pub acks: Acks,
-    /// How long to wait for a response, and how long the broker may wait for its replicas.
+    /// How long the client waits for a response. It is also sent in Produce requests, as the time
+    /// that the broker may wait for its replicas.
     pub request_timeout: Duration,
     /// The size limit of a response.
     pub frame_bytes_max: u32,
     /// The size limit of a Produce request in bytes. A single batch may exceed it.
     pub request_bytes_max: usize,
-    /// The number of Produce requests that may be in flight however small they are; see
-    /// [`Session::has_room`].
+    /// The number of Produce requests that may always be in flight. [`Session::has_room`] allows
+    /// more only if the requests in flight are large.
     pub small_requests_max: usize,
     /// Whether to send ApiVersions as version 0. Some services disconnect at an unknown version
     /// instead of returning an error.
@@ -74,7 +75,7 @@ pub(crate) struct ProduceRequest<'a> {
     pub partition: i32,
     /// Identifies this attempt to send the batch among all attempts in flight.
     pub token: u64,
-    /// The batch's header, including its producer fields.
+    /// The Kafka record batch header, including the producer ID, epoch and base sequence number.
     pub header: [u8; HEADER_BYTES],
     /// The length of the batch's body in bytes. The caller looks up the body by `token` when it
     /// writes the request.
@@ -84,10 +85,11 @@ pub(crate) struct ProduceRequest<'a> {
 /// The range of SaslHandshake versions that the client supports. It excludes version 0, with which
 /// the SASL messages that follow have no Kafka header.
 const SASL_HANDSHAKE: (i16, i16) = (1, 1);
-/// The range of SaslAuthenticate versions that the client supports. Version 0 reports no session
-/// lifetime.
+/// The lowest and highest SaslAuthenticate version that the client supports. With version 0, the
+/// broker cannot say when the authentication expires.
 const SASL_AUTHENTICATE: (i16, i16) = (0, 2);
-/// A safety limit on unanswered requests, far above what the sender's windows allow.
+/// A safety limit on the unanswered requests of one connection. The sender's own limits on requests
+/// in flight are normally reached long before it.
 const REQUESTS_MAX: usize = 1024;
 
 /// The size limit of a batch, which keeps a request well within the protocol's 31-bit size prefix.
@@ -96,7 +98,7 @@ const BATCH_BYTES_MAX: usize = 1 << 30;
 /// The longest pause that the session makes when a broker asks it to throttle.
 const THROTTLE_MAX: Duration = Duration::from_secs(300);
 
-/// The limit on request buffers that are kept for reuse.
+/// The maximum number of request buffers that a session holds for reuse, to avoid allocations.
 const SPARE_HEADS_MAX: usize = 8;
 
 /// The protocol state of one connection to a broker.
@@ -122,8 +124,8 @@ pub(crate) struct Session {
     next_correlation_id: i32,
     /// Requests that await a response, in order of correlation ID and deadline.
     unanswered: VecDeque<Request>,
-    /// Produce requests with acks=0 that are not completely written, in order of correlation ID and
-    /// deadline.
+    /// Produce requests with acks=0 that are not yet completely written to the socket, oldest
+    /// first. They get no response, so they are complete once they are written.
     unwritten: VecDeque<Request>,
     /// The outgoing bytes that `poll_transmit` has not returned yet, with the correlation IDs of
     /// their requests.
@@ -134,9 +136,11 @@ pub(crate) struct Session {
     transmitted: Option<i32>,
     events: VecDeque<Event>,
     muted_until: Option<Moment>,
-    /// Extra time that is added to the timeout of new requests.
+    /// Extra time that is added to the timeout of new requests. The sender sets it when it retries
+    /// a batch on a link that may be too slow for the normal timeout.
     pub(crate) extra_timeout: Duration,
-    /// When to emit [`Event::Expiring`].
+    /// When to emit [`Event::Expiring`], shortly before the SASL session expires. `None` if it does
+    /// not expire, or if the event has been emitted.
     expires_at: Option<Moment>,
     spare_heads: Vec<Vec<u8>>,
 }
@@ -263,12 +267,12 @@ impl Session {
         Ok(())
     }
 
-    /// Whether a batch of `bytes` fits in the Produce request that is being assembled, or another
-    /// request may be started.
+    /// Whether the session can accept a batch of `bytes`, either in the Produce request that is
+    /// being assembled or in a new one.
     ///
-    /// Beyond `small_requests_max`, one more request is allowed for each half of
-    /// `request_bytes_max` that is in flight. This limits the number of small requests, not the
-    /// bytes in flight.
+    /// Up to `small_requests_max` requests may always be in flight. That limit grows by one for
+    /// every `request_bytes_max / 2` bytes in flight. So small batches wait and are combined into
+    /// larger requests, while large requests are not held back.
     pub(crate) fn has_room(&self, topic: &str, partition: i32, bytes: usize) -> bool {
         let SessionOptions { request_bytes_max, small_requests_max, .. } = self.options;
         let queued = self.unanswered.len() + self.unwritten.len();
@@ -352,7 +356,8 @@ impl Session {
         due.into_iter().chain([silence_ends, self.expires_at]).flatten().min()
     }
 
-    /// Takes a buffer back for reuse, and wipes it because it may have held a secret.
+    /// Takes back the `head` buffer of a `Transmit` that has been written, for reuse in a later
+    /// request. The buffer is wiped, because it may have held a secret.
     pub(crate) fn recycle(&mut self, mut head: Vec<u8>) {
         head.zeroize();
         if self.spare_heads.len() < SPARE_HEADS_MAX {
@@ -462,7 +467,8 @@ impl Session {
         Ok(())
     }
 
-    /// Queues an encoded request. During a throttle, its timeout starts when the throttle ends.
+    /// Assigns the next correlation ID to an encoded request, and queues it for writing. If the
+    /// broker is throttling the connection, the request's timeout starts only when that ends.
     fn enqueue(&mut self, now: Moment, version: i16, kind: Kind, transmits: Vec<Transmit>) {
         let correlation_id = self.next_correlation_id;
         self.next_correlation_id = correlation_id.wrapping_add(1);
@@ -590,8 +596,9 @@ impl Session {
         Ok(())
     }
 
-    /// Pauses sending for the broker's throttle time, and extends all deadlines accordingly.
-    /// Returns the time that the broker asked for.
+    /// Handles the throttle time in a response, and returns it as a duration. If this API version
+    /// leaves throttling to the client, pauses sending for that time (at most `THROTTLE_MAX`), and
+    /// postpones the deadlines of the pending requests until a full timeout after the pause.
     fn mute(&mut self, now: Moment, api: ApiKey, version: i16, throttle_ms: i32) -> Duration {
         let throttle = Duration::from_millis(u64::try_from(throttle_ms).unwrap_or(0));
         if throttle.is_zero() || !versions::client_throttles(api, version) {

@@ -1,4 +1,4 @@
-//! Scripts between a session and a broker that is played by the wire's own encoders.
+//! Tests a session against scripted broker responses, which the `wire` module encodes.
 
 use super::*;
 use crate::outputs::kafka::errors::ErrorCode;
@@ -100,7 +100,7 @@ fn the_first_request_is_api_versions_and_commands_wait_for_its_answer() {
 }
 
 #[test]
-fn error_35_in_the_layout_of_version_0_makes_it_ask_again_in_version_0() {
+fn api_versions_is_retried_as_version_0_after_unsupported_version() {
     let mut session = negotiating(Acks::All);
     session.poll_transmit().unwrap();
     let refusal = server::api_versions_unsupported();
@@ -161,7 +161,7 @@ fn pipelined_batches_are_answered_in_order_however_the_bytes_are_cut() {
 }
 
 #[test]
-fn an_answer_out_of_order_or_to_nothing_ends_the_session_and_leaves_batches_in_doubt() {
+fn an_out_of_order_or_unsolicited_response_ends_the_session_without_outcomes() {
     let mut session = ready(Acks::All);
     produce(&mut session, START, 10);
     produce(&mut session, START, 11);
@@ -179,7 +179,7 @@ fn an_answer_out_of_order_or_to_nothing_ends_the_session_and_leaves_batches_in_d
 }
 
 #[test]
-fn an_answer_to_a_request_that_was_not_sent_yet_is_a_lie() {
+fn a_response_to_an_unsent_request_is_an_error() {
     let mut session = ready(Acks::All);
     produce(&mut session, START, 10);
     let bytes = produced(1, ErrorCode::None, 0);
@@ -189,7 +189,7 @@ fn an_answer_to_a_request_that_was_not_sent_yet_is_a_lie() {
 }
 
 #[test]
-fn an_answer_about_another_partition_is_a_lie() {
+fn a_response_for_another_partition_is_an_error() {
     let mut session = ready(Acks::All);
     produce(&mut session, START, 10);
     session.poll_transmit().unwrap();
@@ -201,7 +201,7 @@ fn an_answer_about_another_partition_is_a_lie() {
 }
 
 #[test]
-fn nothing_is_sent_while_the_broker_wants_silence_and_deadlines_move_with_it() {
+fn a_throttle_pauses_sending_and_extends_deadlines() {
     let mut session = ready(Acks::All);
     produce(&mut session, START, 10);
     produce(&mut session, START, 11);
@@ -223,7 +223,7 @@ fn nothing_is_sent_while_the_broker_wants_silence_and_deadlines_move_with_it() {
 }
 
 #[test]
-fn a_throttle_is_bounded_and_a_negative_one_is_none() {
+fn a_throttle_is_bounded_and_a_negative_one_is_ignored() {
     for (throttle_ms, silence) in [(i32::MAX, THROTTLE_MAX), (-5, Duration::ZERO)] {
         let mut session = ready(Acks::All);
         produce(&mut session, START, 10);
@@ -258,7 +258,7 @@ fn without_acks_a_batch_is_unconfirmed_once_it_is_written() {
     let Some(Event::Produced(produced)) = session.poll_event() else { panic!() };
     assert_eq!((produced.token, produced.outcome), (10, Outcome::Unconfirmed));
     assert_eq!(session.in_flight(), 0);
-    // The correlation id of the batch is used up: the heartbeat's answer has the next one.
+    // The batch has consumed a correlation ID, so the heartbeat's response has the next one.
     session.handle_bytes(START, &empty_metadata(2)).unwrap();
     assert_eq!(session.poll_event(), Some(Event::HeartbeatAnswered));
 }
@@ -274,7 +274,7 @@ fn a_batch_that_cannot_be_written_in_time_ends_the_session_without_acks_too() {
 }
 
 #[test]
-fn with_acks_being_written_is_no_outcome() {
+fn with_acks_a_written_batch_still_waits_for_its_response() {
     let mut session = ready(Acks::Leader);
     produce(&mut session, START, 10);
     session.poll_transmit().unwrap();
@@ -298,7 +298,7 @@ fn an_oversized_frame_and_another_protocol_end_the_session_before_their_bytes_ar
 }
 
 #[test]
-fn an_id_is_handed_out_or_its_refusal_told() {
+fn a_producer_id_or_its_refusal_is_reported() {
     for (error, id, event) in [
         (ErrorCode::None, 77, Event::ProducerId { producer_id: 77, producer_epoch: 0 }),
         (
@@ -368,7 +368,7 @@ fn empty_metadata(correlation_id: i32) -> Vec<u8> {
 }
 
 #[test]
-fn metadata_becomes_a_view_by_rising_partition_or_is_refused_as_impossible() {
+fn metadata_is_sorted_by_partition_or_rejected_as_invalid() {
     let queue_request = |bytes: &[u8]| {
         let mut session = ready(Acks::All);
         session.request_metadata(START, &["logs"], true).unwrap();
@@ -415,7 +415,7 @@ fn a_request_to_bootstrap_again_ends_the_session() {
 }
 
 #[test]
-fn a_batch_that_cannot_be_expressed_is_refused_and_uses_up_no_correlation_id() {
+fn a_batch_that_cannot_be_encoded_is_refused_and_consumes_no_correlation_id() {
     let mut session = ready(Acks::All);
     let header = [0; HEADER_BYTES];
     let huge =
@@ -440,7 +440,7 @@ fn requests_without_answers_are_bounded() {
 
 proptest::proptest! {
     #[test]
-    fn garbage_ends_the_session_or_waits_for_more_but_releases_nothing(
+    fn a_garbage_response_ends_the_session_without_an_outcome(
         bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..200),
         correlation_id in 0i32..3,
     ) {

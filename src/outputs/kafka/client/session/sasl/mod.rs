@@ -45,7 +45,8 @@ impl std::fmt::Debug for SecretMessage {
     }
 }
 
-/// Truncates and escapes a broker's text for use in our messages.
+/// Truncates a broker's text and escapes its control characters, so that it is safe to include in
+/// an error message.
 pub(super) fn printable(reason: &str) -> String {
     reason.chars().take(MESSAGE_CHARS_MAX).flat_map(char::escape_debug).collect()
 }

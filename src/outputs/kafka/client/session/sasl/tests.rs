@@ -1,4 +1,4 @@
-//! A session and our own receiver's side of SASL, byte by byte; and what a hostile broker may say.
+//! Tests a session's SASL authentication against our own receiver, and against hostile responses.
 
 #![cfg(feature = "receiver")]
 
@@ -35,7 +35,7 @@ fn broker() -> Broker {
     Broker::new("127.0.0.1".to_owned(), 1, |_| true).guarded(users)
 }
 
-/// Passes everything that both sides have to say.
+/// Passes messages between the session and the broker until neither has any more to send.
 fn talk(session: &mut Session, broker: &mut Broker) -> Result<Option<Event>, SessionError> {
     while let Some(transmit) = session.poll_transmit() {
         let mut answer = Vec::new();
@@ -46,7 +46,7 @@ fn talk(session: &mut Session, broker: &mut Broker) -> Result<Option<Event>, Ses
 }
 
 #[test]
-fn the_right_password_makes_both_sides_content() {
+fn the_right_password_authenticates_the_session() {
     let (mut session, mut broker) = (session("wonder"), broker());
     assert!(!broker.is_passed());
     assert_eq!(talk(&mut session, &mut broker), Ok(Some(Event::Ready)));
@@ -55,7 +55,7 @@ fn the_right_password_makes_both_sides_content() {
 }
 
 #[test]
-fn a_wrong_password_ends_the_session_with_the_brokers_words() {
+fn a_wrong_password_ends_the_session_with_the_brokers_message() {
     let (mut session, mut broker) = (session("wander"), broker());
     let reason = "wrong user or password".to_owned();
     let failed = SessionError::AuthenticationFailed { reason };
@@ -65,7 +65,7 @@ fn a_wrong_password_ends_the_session_with_the_brokers_words() {
 }
 
 #[test]
-fn nothing_is_answered_before_the_authentication_nor_out_of_order() {
+fn unauthenticated_and_out_of_order_requests_are_refused() {
     let mut session = session("wonder");
     let versions = session.poll_transmit().unwrap();
     let mut out = Vec::new();
@@ -98,7 +98,7 @@ fn answer(api: ApiKey, id: i32, body: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
     out
 }
 
-/// A session whose mechanism was accepted.
+/// Returns a session whose SASL mechanism the broker has accepted.
 fn challenged() -> Session {
     let mut session = session("wonder");
     session.poll_transmit().unwrap();
@@ -114,7 +114,7 @@ fn challenged() -> Session {
 }
 
 #[test]
-fn an_authentication_that_expires_is_announced_in_time_and_once() {
+fn an_expiring_sasl_session_is_reported_once_before_it_expires() {
     let mut session = challenged();
     let agreed = sasl_handshake::Response { error: ErrorCode::None, mechanisms: vec!["PLAIN"] };
     let bytes = answer(ApiKey::SaslHandshake, 1, |writer| agreed.encode(writer));
@@ -140,7 +140,7 @@ fn an_authentication_that_expires_is_announced_in_time_and_once() {
 }
 
 #[test]
-fn a_mechanism_that_is_not_had_is_explained_in_printable_words() {
+fn an_unsupported_mechanism_gives_a_printable_error() {
     let mut session = challenged();
     let long = "x".repeat(1_000);
     let mechanisms = vec!["GSSAPI", "\x1b[2J", &long];
