@@ -66,7 +66,7 @@ pub(crate) fn meanings(fields: Fields<'_>, accepts_ambiguous: bool) -> Vec<Optio
                 Role::Scope | Role::Service | Role::Host => value.kind() == Kind::String,
                 _ => !value.kind().is_nested(),
             };
-            // Which of several ids is valid depends on the values.
+            // All trace and span IDs are kept, because only their values show which one is valid.
             if fits && matches!(known.role, Role::TraceId | Role::SpanId) {
                 *meaning = Some(known);
             } else if fits && !taken.contains(&known.otel) {
@@ -78,7 +78,8 @@ pub(crate) fn meanings(fields: Fields<'_>, accepts_ambiguous: bool) -> Vec<Optio
     meanings
 }
 
-/// Looks up an attribute by its OpenTelemetry name, its ECS name or an alias.
+/// Returns the well-known attribute whose OpenTelemetry name, ECS name or alias is `name`. The
+/// aliases `target`, `service` and `host` match only if `accepts_ambiguous` is set.
 pub(crate) fn resolve(name: &[u8], accepts_ambiguous: bool) -> Option<&'static Known> {
     if !accepts_ambiguous && AMBIGUOUS.contains(&name) {
         return None;

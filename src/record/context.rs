@@ -1,4 +1,5 @@
-//! Context: attributes that a record gets from its logger, its thread's scope and its thread.
+//! A record's context: the attributes that it inherits from its logger, from its thread's current
+//! scope, and from its thread.
 //!
 //! A log call copies them, already encoded, into the record's context section. The reader resolves
 //! name collisions: the record's own attributes win, then the first context field of each name.
@@ -6,12 +7,15 @@
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind};
 use crate::record::{Body, FLAG_CONTEXT, FLAG_KEY, HEAD_BYTES};
 
-/// The most encoded bytes of a logger's bound fields, and of a thread's scope.
+/// The maximum encoded size of the attributes that are attached to one logger. The same limit
+/// applies separately to the attributes of a thread's current scope.
 const BYTES_MAX: usize = 4096;
-/// The maximum number of fields in a logger's bound fields or in a thread's scope, not counting the
-/// marker for omitted fields.
+/// The maximum number of attributes that are attached to one logger, and separately to a thread's
+/// current scope. The `_truncated` field that marks omitted attributes is not counted.
 const FIELDS_MAX: usize = 64;
-/// The largest context section: bound fields, scope and thread attributes.
+/// The maximum size in bytes of a record's context fields. They have three sources of up to
+/// `BYTES_MAX` each: the logger, the thread's current scope, and the attributes that identify the
+/// thread.
 const SECTION_BYTES_MAX: usize = 3 * BYTES_MAX;
 /// The size of the section's length prefix.
 const LENGTH_BYTES: usize = size_of::<u16>();
@@ -20,13 +24,15 @@ const LENGTH_BYTES: usize = size_of::<u16>();
 const TRUNCATED: &[u8] = b"[truncated]";
 /// The name of the field that is added when other fields were omitted.
 const OMITTED_NAME: &[u8] = b"_truncated";
-/// The bytes available for context fields, after reserving space for the `_truncated` marker.
+/// The number of bytes that the attributes of a logger or scope may use. It leaves room within
+/// `BYTES_MAX` for the `_truncated` field, which marks that some were omitted.
 const ROOM_BYTES: usize = BYTES_MAX - (FIELD_HEAD_BYTES + OMITTED_NAME.len() + TRUNCATED.len());
-/// The maximum number of bytes that the fields of an outer context must leave for those of an inner
-/// one.
+/// When nested scopes or loggers are combined, the outer attributes must leave up to this many
+/// bytes free for the inner ones, so that they cannot displace a trace ID, for example.
 const RESERVED_BYTES: usize = 512;
 
-/// The encoded fields of a context section, in order of precedence.
+/// The encoded attributes that a record inherits from its logger, from its thread's current scope,
+/// and from its thread. If a name occurs more than once, the first in this order wins.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Section<'a>(pub(crate) [&'a [u8]; 3]);
 
@@ -63,7 +69,8 @@ impl Section<'_> {
     }
 }
 
-/// Splits the context section off the start of `bytes`, which are untrusted.
+/// Parses the length-prefixed context fields at the start of the untrusted `bytes`. Returns them
+/// with the remaining bytes, or `None` if they are malformed.
 #[inline]
 pub(super) fn split(bytes: &[u8]) -> Option<(Fields<'_>, &[u8])> {
     let (length, rest) = bytes.split_first_chunk::<LENGTH_BYTES>()?;
@@ -72,8 +79,9 @@ pub(super) fn split(bytes: &[u8]) -> Option<(Fields<'_>, &[u8])> {
     Some((Fields::parse(section)?, rest))
 }
 
-/// Appends the record that consists of `head` and `rest` to `out`, with `fields` at the start of
-/// its context. A malformed record is appended unchanged.
+/// Appends a copy of an encoded record to `out`, with `fields` inserted before the attributes that
+/// it inherits from its logger and thread. `head` is the record's fixed header and `rest` the bytes
+/// after it. A malformed record is appended unchanged.
 pub(crate) fn write_extended(
     mut head: [u8; HEAD_BYTES],
     rest: &[u8],
@@ -98,7 +106,8 @@ pub(crate) fn write_extended(
     out.extend_from_slice(rest);
 }
 
-/// A record body with a context section.
+/// A record body together with its context: the attributes that the record inherits from its logger
+/// and its thread.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InContext<'a, B> {
     pub(crate) context: Section<'a>,
@@ -144,7 +153,8 @@ pub(super) fn visible<'a>(
     })
 }
 
-/// Returns a record's own attributes, followed by the context fields whose names are not taken.
+/// Fills `out` with a record's `own` attributes, followed by the fields of `context`, and returns
+/// the result. A context field is skipped if an earlier attribute has the same name.
 #[inline(never)]
 pub(super) fn merge<'a>(
     own: Fields<'_>,
@@ -157,11 +167,13 @@ pub(super) fn merge<'a>(
     out.fields()
 }
 
-/// Replaces `out` with the fields of `outer` and `inner`. Each name keeps its first position and
-/// gets its last value. A span ID is dropped with the trace ID that it belongs to.
+/// Replaces `out` with the attributes of an `outer` scope or logger, overridden by those of an
+/// `inner` one. A repeated name keeps its first position and gets its last value. If `inner` sets
+/// `trace_id` but not `span_id`, the outer `span_id` is dropped, because it belongs to another
+/// trace.
 ///
-/// The result respects [`BYTES_MAX`] and [`FIELDS_MAX`]. A value is replaced whole and never cut,
-/// because redaction may not recognize part of a secret.
+/// The result respects [`BYTES_MAX`] and [`FIELDS_MAX`]. A value that does not fit is replaced by
+/// `[truncated]` and never shortened, because redaction may not recognize part of a secret.
 fn combine(outer: Fields<'_>, inner: Fields<'_>, out: &mut Vec<u8>) {
     out.clear();
     out.reserve((outer.0.len() + inner.0.len()).min(BYTES_MAX));
@@ -209,7 +221,8 @@ fn has(fields: Fields<'_>, name: &[u8]) -> bool {
     fields.pairs().any(|(other, _)| other == name)
 }
 
-/// Owned fields that respect the limits of a context.
+/// The owned, encoded attributes of a logger or scope. They never exceed `BYTES_MAX` and
+/// `FIELDS_MAX`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ContextBuf(Vec<u8>);
 
@@ -218,7 +231,8 @@ impl ContextBuf {
         Self(Vec::new())
     }
 
-    /// Replaces the fields with those of `outer` and `inner`, and keeps the memory.
+    /// Replaces the contents with the `outer` attributes, overridden and extended by the `inner`
+    /// ones. The allocation is reused.
     pub(crate) fn set(&mut self, outer: Fields<'_>, inner: Fields<'_>) {
         combine(outer, inner, &mut self.0);
     }

@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use crate::record::Severity;
 
-/// Maximum length of the text form.
+/// The maximum length in bytes of a string of directives, such as `info,db=debug`.
 const DIRECTIVES_BYTES_MAX: usize = 4096;
 /// Maximum number of `selector=level` rules in one text.
 const RULES_MAX: usize = 64;
@@ -212,7 +212,8 @@ impl fmt::Display for Directives {
     }
 }
 
-/// The threshold of the most specific rule that matches. Among equals, the last one wins.
+/// Returns the threshold of the most specific of `rules` whose selector matches the logger, module
+/// or file in `origin`, or `None` if none matches. Among equally specific rules, the last one wins.
 pub(crate) fn most_specific(
     rules: &mut dyn Iterator<Item = (&str, Threshold)>,
     origin: Origin<'_>,
@@ -265,8 +266,8 @@ fn classify(selector: &[u8], origin: Origin<'_>) -> Option<Match> {
     }
 }
 
-/// For each component of `path` at which `prefix` matches, yields the rest of the path after
-/// `prefix`.
+/// Finds each place where `prefix` occurs at the start of a component of `path`, and yields the
+/// rest of the path after it. For example, `net/` in `src/net/a.cc` yields `a.cc`.
 fn remainders<'a>(path: &'a [u8], prefix: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
     let starts = (0..path.len()).filter(|at| *at == 0 || path[at - 1] == b'/');
     starts.filter_map(|at| path[at..].strip_prefix(prefix))
@@ -384,7 +385,7 @@ mod tests {
         }
 
         #[test]
-        fn what_parses_is_displayed_and_read_back(
+        fn parsed_directives_round_trip_through_display(
             text in "(([ab./*: ]{0,5}=)?(info|OFF|warning| trace|x),){0,4}(\n[ab./:]{0,8}){3}",
         ) {
             fuzz(text.as_bytes());

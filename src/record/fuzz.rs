@@ -6,8 +6,9 @@ use crate::record::site::{self, Descriptor, Dialect, Location};
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 
-/// In every dialect, deferred formatting gives the same text as formatting in the call, and stays
-/// within its size bound. The first eight bytes are the value of the numeric arguments.
+/// Fuzz harness that checks, for several format syntaxes, that deferred formatting gives the same
+/// text as formatting in the log call, and stays within its size bound. The first eight bytes of
+/// `input` supply the arguments, and the rest is the format string.
 pub fn format_string(input: &[u8]) {
     let Some((number, format)) = input.split_first_chunk() else { return };
     let number = u64::from_le_bytes(*number);

@@ -45,7 +45,8 @@ impl Conversion {
         }
     }
 
-    /// Returns the fast conversion that a plan uses for common values of type `kind`.
+    /// Returns a fast path that writes the same text as this conversion for common values of type
+    /// `kind`, or `Shortcut::None` if there is none. Precompiled plans (`record::plan`) use it.
     pub(super) fn shortcut(&self, kind: Kind) -> Shortcut {
         match (self, kind) {
             (Self::Display, _) => Shortcut::display(kind),
@@ -67,7 +68,9 @@ pub(crate) struct Placeholder {
     pub(super) conversion: Conversion,
 }
 
-/// Receives the constant text and the placeholders of a format from its parser.
+/// The destination of a format string parser, which passes it the constant text and the
+/// placeholders in order. It either formats the message immediately, or collects the parts for a
+/// `Message`.
 pub(crate) struct Writer<'a> {
     text: &'a mut Text,
     arguments: &'a [Argument<'a>],
@@ -78,7 +81,8 @@ pub(crate) struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Creates a writer that formats into the empty `text`.
+    /// Creates a writer that formats `arguments` into `text`, which must be empty. `point` is the
+    /// decimal point for `printf` conversions.
     pub(crate) fn new(text: &'a mut Text, arguments: &'a [Argument<'a>], point: &'a [u8]) -> Self {
         Self { text, arguments, point, placeholders: None }
     }
@@ -123,8 +127,9 @@ pub(super) struct Message {
 }
 
 impl Message {
-    /// Builds a message from the constants and placeholders that `parse` emits. `samples` has one
-    /// value of each argument's type.
+    /// Parses a format string once, for use with many records. `parse` must run the format's parser
+    /// on the given writer. `samples` has a dummy value for each argument, which only supplies its
+    /// type. Returns `None` if parsing or an allocation fails.
     pub(super) fn record(
         samples: &[Argument<'_>],
         parse: impl FnOnce(&mut Writer<'_>) -> fmt::Result,

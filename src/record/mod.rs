@@ -157,15 +157,17 @@ pub trait Body: Copy {
     /// Passes the encoded bytes to `put`, in pieces.
     fn encode(&self, put: impl FnMut(&[u8]));
 
-    /// Returns the flags that this body adds to the record's header, and how many of the body's
-    /// leading bytes are attributes.
+    /// Returns two things that the record's header needs: the `FLAG_*` bits to set for this body,
+    /// and the number of bytes at the start of the encoded body that are attributes instead of
+    /// message.
     #[doc(hidden)]
     #[inline(always)]
     fn layout(&self) -> (u8, usize) {
         (0, 0)
     }
 
-    /// The record's context section, which is not part of the encoded body.
+    /// Returns the attributes that the record inherits from its logger and thread. `Record` encodes
+    /// them separately, so `encode` and `encoded_bytes` exclude them.
     #[doc(hidden)]
     #[inline(always)]
     fn context(&self) -> Section<'_> {
@@ -173,7 +175,8 @@ pub trait Body: Copy {
     }
 }
 
-/// A message with typed attributes, which follow the string attributes of its [`Record`].
+/// A record body that consists of a message and typed attributes. These attributes are encoded
+/// after the string attributes of the enclosing [`Record`].
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Structured<'a> {
@@ -326,8 +329,8 @@ pub(crate) fn stream_and_key(encoded: &[u8]) -> Option<(StreamId, &[u8])> {
     Some((StreamId(u16::from_le_bytes([head[2], head[3]])), key))
 }
 
-/// Replaces an encoded record's ticks with a Unix time in nanoseconds, for records from external
-/// sources.
+/// Replaces the timestamp of an encoded record, which is in ticks of the logging process's clock,
+/// with a Unix time in nanoseconds. A header flag records the change of unit.
 pub fn set_wall_time(encoded: &mut [u8], wall_nanos: u64) {
     if let Some(head) = encoded.first_chunk_mut::<HEAD_BYTES>() {
         head[1] |= FLAG_WALL_TIME;
@@ -465,7 +468,8 @@ impl<'a> RecordView<'a> {
         self.attributes
     }
 
-    /// The name and value pairs, in order. A value that is not a string is in binary form.
+    /// Returns the name and value of each attribute, in order. Strings are returned as they are,
+    /// and values of other types in their binary encoding (see `record::value`).
     pub fn attribute_pairs(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone + use<'a> {
         self.fields().pairs()
     }
@@ -493,12 +497,15 @@ impl Reader {
         Self { redactor: redact.map(Redactor::new), ..Self::default() }
     }
 
-    /// Sets the descriptor table of a recovered arena, and whether the output has typed attributes.
+    /// Configures how statements are formatted. `stored` is the call-site descriptor table from a
+    /// dead process's arena, or `None` to use this process's table. `sends_types` says whether the
+    /// output supports typed attributes, or needs strings.
     pub(crate) fn with_sites(self, stored: Option<Arc<[u8]>>, sends_types: bool) -> Self {
         Self { sites: site::Table::new(stored, sends_types), ..self }
     }
 
-    /// Returns the call-site descriptors.
+    /// Returns the table that decodes and caches the call-site descriptors of this reader's
+    /// statements.
     pub(crate) fn sites(&mut self) -> &mut site::Table {
         &mut self.sites
     }
@@ -534,7 +541,7 @@ mod tests {
     use proptest::prelude::*;
 
     impl<B: Body> Record<'_, B> {
-        /// Its bytes, for all tests.
+        /// Returns the encoded record.
         pub fn encoded(&self) -> Vec<u8> {
             let mut bytes = Vec::new();
             self.encode(|piece| bytes.extend_from_slice(piece));

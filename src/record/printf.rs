@@ -51,7 +51,8 @@ pub(super) fn write(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Result {
     Ok(())
 }
 
-/// Parses the conversion at the start of `format`, which follows a `%`.
+/// Parses a conversion specification, such as `-8d`, from `format`, which starts just after a `%`.
+/// Returns it with the rest of the format, or `None` if it is not supported.
 fn read(format: &[u8]) -> Option<(Conversion, &[u8])> {
     let flags = format.iter().take_while(|byte| matches!(byte, b'-' | b'0')).count();
     let (flags, rest) = format.split_at(flags);
@@ -132,7 +133,7 @@ impl Conversion {
                 if point == POINT {
                     text.push_fixed(number, precision)?;
                 } else {
-                    write!(Pointed { text, point }, "{number:.precision$}")?;
+                    write!(DecimalPointWriter { text, point }, "{number:.precision$}")?;
                 }
             }
             Argument::Float(number) => {
@@ -165,7 +166,8 @@ impl Conversion {
         }
     }
 
-    /// Pads the text from `start` on to the conversion's width.
+    /// Pads the value in `text[start..]` to the conversion's width. A right-aligned value is padded
+    /// with zeros if `has_zeros` is set. All other padding is spaces.
     fn pad(&self, text: &mut Text, start: usize, has_zeros: bool) {
         let missing = self.width.saturating_sub(text.as_bytes().len() - start);
         if missing == 0 {
@@ -182,12 +184,12 @@ impl Conversion {
 }
 
 /// A writer that replaces `.` with the locale's decimal point.
-struct Pointed<'a> {
+struct DecimalPointWriter<'a> {
     text: &'a mut Text,
     point: &'a [u8],
 }
 
-impl fmt::Write for Pointed<'_> {
+impl fmt::Write for DecimalPointWriter<'_> {
     fn write_str(&mut self, piece: &str) -> fmt::Result {
         for (at, part) in piece.split('.').enumerate() {
             self.text.push(if at > 0 { self.point } else { b"" });
@@ -207,9 +209,9 @@ mod tests {
         String::from_utf8(text.as_bytes().to_vec()).unwrap()
     }
 
-    /// That the rest is as the C library has it, `bindings/c/tests/c/formats.c` shows.
+    /// `bindings/c/tests/c/formats.c` compares the supported conversions with the C library.
     #[test]
-    fn what_is_not_known_stands_as_it_is() {
+    fn unsupported_conversions_are_copied_unchanged() {
         let (number, text) = (Argument::Signed(-7), Argument::Text(b"ada"));
         let real = Argument::Float(-2.5);
         assert_eq!(
@@ -226,7 +228,7 @@ mod tests {
             );
         }
         assert_eq!(written("%d %d", &[number]), "-7 %d");
-        // None of these can come from a call.
+        // Real log calls never pass arguments whose types differ from their conversions.
         assert_eq!(
             written("%0d|%s|%f|%d", &[Argument::Text(b""), number, text, real]),
             "|-7|ada|-2,500000"

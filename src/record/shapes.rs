@@ -7,25 +7,28 @@ use std::hash::{BuildHasherDefault, Hasher};
 use crate::record::json::last_word;
 use crate::record::value::Fields;
 
-/// The limit on the total size of the cache's keys, beyond which the cache is emptied. The cached
-/// plans take a few times as much memory.
+/// The limit on the total size in bytes of the keys in a `Shapes` cache, which encode attribute
+/// names and types. The cache is emptied when they exceed it. The cached values take a few times as
+/// much memory.
 const SIGNATURE_BYTES_MAX: usize = 256 << 10;
 /// 2^64 divided by the golden ratio.
 const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// A cache of plans, keyed by attribute names and types. If two keys have the same hash, the later
-/// one replaces the earlier.
+/// A cache of one `Plan` for each sequence of attribute names and types, so that an encoder decides
+/// only once how to write such records. If two sequences have the same hash, the later one replaces
+/// the earlier.
 #[derive(Debug, Default)]
 pub(crate) struct Shapes<Plan> {
-    /// Signatures and plans, by the hash of the signature.
-    plans: HashMap<u64, (Vec<u64>, Plan), BuildHasherDefault<Folder>>,
+    /// Each cached plan with its full key, by the hash of that key. The key, or signature, is a
+    /// sequence of words that encodes the attribute names and types.
+    plans: HashMap<u64, (Vec<u64>, Plan), BuildHasherDefault<FoldingHasher>>,
     bytes: usize,
     signature: Vec<u64>,
 }
 
 impl<Plan: Default> Shapes<Plan> {
-    /// Returns the plan for these lists of attributes, calling `make` if it is not cached. `make`
-    /// must depend only on the attributes' names and types.
+    /// Returns the cached value for the sequence of attribute names and types in `lists`, and calls
+    /// `make` to create it on a miss. `make` must not depend on the attributes' values.
     pub(crate) fn get(&mut self, lists: &[Fields<'_>], make: impl FnOnce() -> Plan) -> &mut Plan {
         if self.bytes > SIGNATURE_BYTES_MAX {
             self.plans.clear();
@@ -41,12 +44,12 @@ impl<Plan: Default> Shapes<Plan> {
     }
 }
 
-/// Spreads the hash of a signature over the low bits. The size of the cache bounds the cost of
-/// collisions, so no keyed hash is needed.
+/// A hasher for map keys that are already 64-bit hashes. It only XORs the high half into the low
+/// half. The size of the cache bounds the cost of collisions, so no keyed hash is needed.
 #[derive(Default)]
-struct Folder(u64);
+struct FoldingHasher(u64);
 
-impl Hasher for Folder {
+impl Hasher for FoldingHasher {
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
         self.0 ^= last_word(bytes);
@@ -58,8 +61,8 @@ impl Hasher for Folder {
     }
 }
 
-/// Fills `signature` with words that encode the attributes' names and types, and returns their
-/// hash.
+/// Builds the cache key for `lists` in `signature`, as words that encode each attribute's name and
+/// type. Returns the key's hash.
 #[inline]
 fn sign(lists: &[Fields<'_>], signature: &mut Vec<u64>) -> u64 {
     let mut hash = 0_u64;

@@ -1,4 +1,5 @@
-//! Arguments, the formats of Rust and of plain `{}`, and the statements of older arenas.
+//! The argument type of log calls, the parsers for Rust format strings and for plain `{}`
+//! placeholders, and the statement encoding of older versions.
 //!
 //! Versions before call-site descriptors stored the format in each record. Recovery still reads
 //! that encoding:
@@ -18,7 +19,8 @@ use crate::record::site::{Descriptor, Dialect, Kind, Location};
 use crate::record::text::Text;
 use crate::record::value::Fields;
 
-/// The most arguments of a statement that includes its format.
+/// The maximum number of arguments of a statement in the encoding of older versions, which stored
+/// the format string in each record.
 const ARGUMENTS_MAX: usize = 16;
 /// The maximum number of digits in a precision such as `{:.2}`. More would let a record expand
 /// without bound.
@@ -26,7 +28,7 @@ const PRECISION_DIGITS_MAX: usize = 2;
 const HEAD_BYTES: usize = 8;
 const WORD_BYTES: usize = 8;
 
-/// The maximum encoded size of a record with a statement.
+/// The maximum encoded size of a statement record that is written on the fast path of a log call.
 pub(crate) const RECORD_BYTES_MAX: usize = 4096;
 
 /// The default decimal point.
@@ -37,7 +39,8 @@ const KIND_BITS: usize = 2;
 
 /// The value of a format argument or attribute.
 ///
-/// A one-byte tag lets call sites use fewer instructions.
+/// The discriminant is one byte (`repr(u8)`), so that a log call needs fewer instructions to build
+/// the value.
 #[derive(Clone, Copy)]
 #[repr(u8)]
 pub enum Argument<'a> {
@@ -67,8 +70,9 @@ pub enum Argument<'a> {
     Other(&'a dyn Display),
 }
 
-/// Writes the message of a statement that includes its format, and returns the format. Returns
-/// `None` if `body` is malformed.
+/// Formats a statement in the encoding of older versions, which stored the format string in each
+/// record. Writes the message to `text` and returns the format string, or `None` if `body` is
+/// malformed.
 pub(super) fn read<'a>(body: &'a [u8], text: &mut Text) -> Option<&'a [u8]> {
     let (head, rest) = body.split_first_chunk::<HEAD_BYTES>()?;
     let [low, high, dialect, count, a, b, c, d] = *head;
@@ -101,8 +105,9 @@ pub(super) fn write_holes(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Resul
     Ok(())
 }
 
-/// Writes a Rust format with only `{}` and `{:.2}`. Names and indexes are ignored, because the
-/// arguments are in the order of their placeholders.
+/// Writes the message for a Rust format string to `out`. Only `{}` and a precision such as `{:.2}`
+/// are supported. Names and indexes in placeholders are ignored, because the arguments are already
+/// in the order of their placeholders.
 pub(super) fn write_rust(out: &mut Writer<'_>, mut format: &str) -> fmt::Result {
     let mut position = 0;
     while let Some(at) = format.bytes().position(|byte| matches!(byte, b'{' | b'}')) {
@@ -161,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_add_up_is_no_statement() {
+    fn truncated_or_corrupt_statements_are_rejected() {
         let whole = encoded(Dialect::Rust, "{} of {}");
         let mut reader = Reader::default();
         for end in 0..whole.len() {
@@ -178,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn no_number_has_more_text_than_a_record_has_room_for() {
+    fn formatted_floats_take_at_most_512_bytes() {
         const NUMBER_BYTES_MAX: usize = 512;
         let numbers = [f64::MAX, f64::MIN, f64::MIN_POSITIVE, -2.225_073_858_507_201e-308, 5e-324];
         for number in numbers {

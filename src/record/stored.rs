@@ -12,8 +12,9 @@ use crate::primitives::names::TYPED_NAME;
 use crate::record::json;
 use crate::record::value::{Fields, FieldsBuf, Value};
 
-/// Appends `fields` as string headers, preceded by a header named `marker` that has one type letter
-/// for each of them.
+/// Appends the attributes `fields` to `out` with their values as strings, to be stored as Kafka
+/// headers. They are preceded by a header named `marker`, whose value has one letter per attribute
+/// for its original type, such as `b` for a boolean.
 pub(crate) fn encode(out: &mut FieldsBuf, marker: &str, fields: Fields<'_>) {
     out.push_string_with(marker.as_bytes(), |letters| {
         fields.for_each(|(_, value)| letters.push(&[letter(value)]));
@@ -36,8 +37,9 @@ fn letter(value: Value<'_>) -> u8 {
     }
 }
 
-/// Appends the attribute that one stored header encodes, with the type that `letter` names. If
-/// `text` is not valid for that type, the attribute becomes a string.
+/// Converts the Kafka header `name`, with the value `text`, back into a typed attribute and appends
+/// it to `out`. `letter` is the type letter that `encode` stored for it. If `text` is not valid for
+/// that type, the attribute becomes a string.
 #[inline]
 pub(crate) fn decode(out: &mut FieldsBuf, letter: u8, name: &[u8], text: &[u8]) {
     fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
@@ -58,8 +60,9 @@ pub(crate) fn decode(out: &mut FieldsBuf, letter: u8, name: &[u8], text: &[u8]) 
     out.push(name, value.unwrap_or(Value::String(text)));
 }
 
-/// Appends an attribute of the older format, in which `typed`, the value of [`TYPED_NAME`], lists
-/// the names of the attributes that are JSON.
+/// Converts a Kafka header that an older version stored back into an attribute, and appends it to
+/// `out`. Those versions listed the names of JSON-valued attributes in a [`TYPED_NAME`] header,
+/// whose value is `typed`. All other attributes are strings, and that header itself is skipped.
 pub(crate) fn decode_listed(out: &mut FieldsBuf, typed: &[u8], name: &[u8], text: &[u8]) {
     if name != TYPED_NAME.as_bytes() {
         let is_json = !typed.is_empty() && typed.split(|byte| *byte == b',').any(|it| it == name);

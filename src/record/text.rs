@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use crate::record::statement::Argument;
 use crate::record::value::Value;
 
-/// The inline capacity.
+/// The number of bytes that a `Text` holds without allocating.
 const SHORT_BYTES: usize = 1024;
 /// The maximum precision that [`round_fixed`] supports.
 pub(super) const FIXED_PRECISION_MAX: usize = 9;
@@ -181,8 +181,9 @@ impl Text {
     }
 }
 
-/// Rounds a positive number of moderate size to `precision` decimals, with ties to even. Returns
-/// the whole part and the decimals.
+/// Rounds `number` to `precision` decimals, with ties to even. Returns the whole part, and the
+/// decimals as an integer: 1.25 with a precision of 3 gives `(1, 250)`. Returns `None` if `number`
+/// is outside `1e-9..1e10` or `precision` exceeds `FIXED_PRECISION_MAX`.
 #[inline(always)]
 pub(super) fn round_fixed(number: f64, precision: usize) -> Option<(u64, u64)> {
     const FRACTION_BITS: u32 = f64::MANTISSA_DIGITS - 1;

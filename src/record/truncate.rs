@@ -54,7 +54,8 @@ fn size((name, value): &(&[u8], Value<'_>), limit: usize) -> usize {
     FIELD_HEAD_BYTES + name.len() + value.with_encoded(<[u8]>::len).min(limit)
 }
 
-/// Appends a field with a value of at most `limit` bytes. An array or map keeps its first members.
+/// Appends a field to `out`, with its value shortened to at most `limit` bytes. An array or map
+/// keeps its first members. If `keeps_end` is set, a string loses its middle instead of its end.
 fn copy(out: &mut FieldsBuf, (name, value): (&[u8], Value<'_>), limit: usize, keeps_end: bool) {
     match value {
         Value::String(text) => out.push(name, Value::String(&shorten(text, limit, keeps_end))),

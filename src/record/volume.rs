@@ -1,8 +1,9 @@
 //! Counts records and bytes per call site.
 //!
-//! Each encoder keeps a [`SiteCounter`] and adds it to the shared [`SiteCounts`] after each slice.
-//! Records with a descriptor are counted exactly. Identifying any other record takes a pass over
-//! its attributes, so a large slice counts only a random sample of those.
+//! Each encoder keeps a [`SiteCounter`] and adds it to the shared [`SiteCounts`] after each slice
+//! (the records from one drain of the rings). Records with a call-site descriptor are counted
+//! exactly. Identifying the call site of any other record takes a pass over its attributes, so a
+//! large slice counts only a random sample of those.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,9 +18,10 @@ use crate::sys::mutex::Mutex;
 const LABELLED_SITES_MAX: usize = 4096;
 /// The most bytes that are kept of a name, path or template.
 const TEXT_BYTES_MAX: usize = 200;
-/// This many records without a descriptor are identified in each slice before sampling starts.
+/// The number of records without a call-site descriptor that are attributed to their call sites
+/// exactly, in each drain of the rings. Further ones are sampled.
 const EXACT_RECORDS: u32 = 64;
-/// The mean number of records from one sample to the next.
+/// When a `SiteCounter` samples records, it inspects one in this many on average.
 const SAMPLE_DISTANCE: u32 = 16;
 
 /// The volume of one call site. For unidentified records, all strings are empty.
@@ -75,9 +77,11 @@ pub(crate) struct SiteCounts(Mutex<Totals>);
 
 #[derive(Debug, Default)]
 struct Totals {
-    /// The volume of each registered call site, indexed by its descriptor.
+    /// The record and byte counts of each call site that has a descriptor, by the descriptor's
+    /// index in the process-wide table.
     registered: Vec<Volume>,
-    /// The counts of call sites without a descriptor, keyed by `Label::site_hash`.
+    /// The counts of call sites that have no registered descriptor and are recognized by their
+    /// records' attributes instead. The key is `Label::site_hash`.
     labelled: HashMap<u64, SiteCount>,
     unidentified: Volume,
 }
@@ -111,20 +115,25 @@ impl SiteCounts {
     }
 }
 
-/// One encoder's counts per call site for the slice of records that it is encoding.
+/// Counts records and bytes per call site for one encoder. The counts are added to the shared
+/// `SiteCounts` after each slice, which is the set of records from one drain of the rings.
 #[derive(Debug, Default)]
 pub(crate) struct SiteCounter {
     shared: Arc<SiteCounts>,
-    /// The volume of each registered call site, indexed by its descriptor.
+    /// The record and byte counts since the last `end_slice` of each call site that has a
+    /// descriptor, by the descriptor's index in the process-wide table.
     registered: Vec<Volume>,
-    /// The indexes in `registered` that have records in the current slice.
+    /// The indexes of the entries in `registered` that have counted a record since the last
+    /// `end_slice`.
     touched: Vec<u16>,
     unidentified: Volume,
-    /// The number of records in the current slice that have attributes but no descriptor.
+    /// The number of records since the last `end_slice` that have attributes but no call-site
+    /// descriptor. Only these records are subject to sampling.
     seen: u32,
-    /// How many of the `seen` records came after the last sample. The next sample represents them.
+    /// The number of records that were subject to sampling since the last sample. They are all
+    /// attributed to the call site of the next sampled record.
     unsampled: u32,
-    /// The value of `seen` at the next sample.
+    /// The next record is sampled once `seen` reaches this value.
     next_sample: u32,
 }
 
@@ -133,7 +142,8 @@ impl SiteCounter {
         Self { shared, ..Self::default() }
     }
 
-    /// Counts a record of the descriptor at `index`. `bytes` is the record's size in the output.
+    /// Adds one record to the counts of the call site whose descriptor has this `index`. `bytes` is
+    /// the record's size in the output.
     #[inline(always)]
     pub(crate) fn count_call(&mut self, index: u16, bytes: usize) {
         let volume = Volume { records: 1, bytes: bytes as u64 };
@@ -149,8 +159,9 @@ impl SiteCounter {
         self.touched.push(index);
     }
 
-    /// Counts a record of any kind. `encoded` is its ring encoding, `record` its parsed form, and
-    /// `bytes` its size in the output.
+    /// Adds one record to the counts of its call site, whether or not the site has a registered
+    /// descriptor. `encoded` is the record as it was stored in the ring, `record` its parsed form,
+    /// and `bytes` its size in the output.
     #[inline(always)]
     pub(crate) fn count(&mut self, encoded: &[u8], record: &RecordView<'_>, bytes: usize) {
         if let Some(index) = Call::index_of(encoded) {
@@ -189,7 +200,9 @@ impl SiteCounter {
         }
     }
 
-    /// Adds the slice's counts to the shared ones. Unsampled records carry over to the next slice.
+    /// Adds the local counts to the shared totals and resets them. Call it after encoding the
+    /// records from one drain of the rings. Records since the last sample are not added yet; the
+    /// next sample accounts for them.
     pub(crate) fn end_slice(&mut self) {
         let mut totals = self.shared.0.lock();
         for index in self.touched.drain(..) {

@@ -61,8 +61,9 @@ pub(super) fn write(
     written.ok()
 }
 
-/// Appends `magnitude` in the notation that `style` uses for `{}`. `digits` must be the shortest
-/// text that parses back to `magnitude`.
+/// Appends the non-negative `magnitude` as the C++ library `style` writes it for `{}`, with or
+/// without an exponent. `digits` must be the shortest text that parses back to `magnitude`. `point`
+/// follows the digits if they have no fraction, and is `.` or empty.
 fn write_shortest(
     text: &mut Text,
     magnitude: f64,

@@ -18,16 +18,18 @@ use crate::record::text::Text;
 /// Rendering stops once the message exceeds this size, which is above the largest record.
 const TEXT_BYTES_MAX: usize = 2 << 20;
 
-/// The C++ library whose output is reproduced. The two differ in when `{}` uses an exponent.
+/// The C++ formatting library whose output is reproduced. The libraries differ in details of
+/// floating-point output, such as when `{}` uses an exponent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Style {
-    /// {fmt}: `100000`.
+    /// The {fmt} library, whose `{}` writes the double 100000.0 as `100000`.
     Fmt,
-    /// `std::format`: `1e+05`.
+    /// The C++ standard library's `std::format`, whose `{}` writes the double 100000.0 as `1e+05`.
     Standard,
 }
 
-/// Writes the message for a C++ `format` to `out`. An invalid format falls back to `write_invalid`.
+/// Writes the message for a C++ format string to `out`. If the format is invalid, `write_invalid`
+/// writes a fallback message that still includes every argument.
 pub(super) fn write(out: &mut Writer<'_>, format: &[u8], style: Style) -> fmt::Result {
     if write_valid(out, format, style).is_some() {
         return Ok(());
@@ -36,8 +38,9 @@ pub(super) fn write(out: &mut Writer<'_>, format: &[u8], style: Style) -> fmt::R
     write_invalid(out, format, Conversion::PlainBraces(style))
 }
 
-/// Returns whether the size of the arguments bounds that of the message: no argument is repeated or
-/// escaped, and each width and precision is a literal below 100.
+/// Returns whether the C++ `format` cannot produce a message that is much larger than its
+/// arguments. That holds if no argument is used twice or escaped with `{:?}`, and each width and
+/// precision is a literal below 100.
 pub(crate) fn is_bounded(mut format: &[u8]) -> bool {
     let mut used = 0_u64;
     while let Some(at) = format.iter().position(|byte| *byte == b'{') {

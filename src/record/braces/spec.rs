@@ -22,20 +22,25 @@ impl<'a> Operands<'a> {
         Self { arguments, next: 0, is_manual: false }
     }
 
-    /// Returns the position of the next argument.
+    /// Returns the index of the argument for a `{}` without an index, which is the next one in
+    /// order. Returns `None` if the format has already used an explicit index.
     pub(super) fn automatic(&mut self) -> Option<usize> {
         self.next += 1;
         (!self.is_manual).then_some(self.next - 1)
     }
 
-    /// Consumes an optional index, and returns the position of the argument.
+    /// Consumes the optional argument index at the start of a placeholder, such as the 1 in `{1}`,
+    /// and returns the index of the argument to use. Returns `None` if the format mixes `{}` with
+    /// indexed placeholders.
     pub(super) fn select(&mut self, input: &mut &[u8]) -> Option<usize> {
         let Some(index) = number(input) else { return self.automatic() };
         self.is_manual = true;
         (self.next == 0).then_some(index)
     }
 
-    /// Consumes a width or precision: digits, or a nested field.
+    /// Consumes a width or precision from `input` and returns its value. It is either digits, or a
+    /// nested `{}` or `{1}` that takes the value from an integer argument. Returns `None` if it is
+    /// invalid.
     fn count(&mut self, input: &mut &[u8]) -> Option<usize> {
         if one_of(input, b"{").is_none() {
             return number(input);
@@ -65,8 +70,8 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
-    /// Parses the part of a replacement field after the argument index, including the closing
-    /// brace.
+    /// Parses the part of a `{...}` placeholder that follows the argument index, such as `:>8.2f}`,
+    /// including the closing brace. Returns `None` if it is invalid.
     pub(super) fn parse(input: &mut &[u8], operands: &mut Operands<'_>) -> Option<Self> {
         let mut spec = Self::default();
         if one_of(input, b":}")? == b'}' {
@@ -135,7 +140,8 @@ impl Spec {
         }
     }
 
-    /// Pads the number that begins at `start`.
+    /// Pads the number in `text[start..]` to the specified width. Zero padding is inserted at
+    /// `digits_start`, which is the offset after any sign or prefix such as `0x`.
     pub(super) fn pad_number(&self, text: &mut Text, start: usize, digits_start: usize) {
         let columns = text.as_bytes().len() - start;
         if self.pads_with_zeros && self.align.is_none() {

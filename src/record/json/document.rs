@@ -13,7 +13,8 @@ use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Severity, alias};
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
-/// The maximum combined size of the encoded resource and its JSON that one `Plan` caches.
+/// The limit on a cached resource, in bytes. A `Plan` keeps the JSON of a record's resource
+/// attributes for reuse only if that JSON and their binary encoding together fit in this size.
 const CACHED_RESOURCE_BYTES_MAX: usize = 1024;
 /// The time field that Elasticsearch data streams require.
 const TIMESTAMP: &str = "@timestamp";
@@ -22,9 +23,11 @@ const TIMESTAMP: &str = "@timestamp";
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Style {
     pub(crate) schema: Schema,
-    /// The option `aliases`.
+    /// Whether the attributes `host`, `service` and `target` are written as the schema's host,
+    /// service and logger name (the `aliases` option).
     pub(crate) aliases: bool,
-    /// The option `passthrough`.
+    /// Whether a message that is itself a JSON object becomes the document, instead of a string
+    /// inside it (the `passthrough` option).
     pub(crate) passthrough: bool,
     /// Whether every document needs `@timestamp`, whatever its schema.
     pub(crate) needs_timestamp: bool,
@@ -37,7 +40,8 @@ pub(crate) struct Encoder {
     plans: Shapes<Plan>,
     time: TimeText,
     time_key: Vec<u8>,
-    /// For each severity, the bytes between the time and the message.
+    /// For each severity, the pre-encoded JSON between the timestamp and the message text: the
+    /// severity fields and the message's key.
     severities: [Vec<u8>; Severity::ALL.len()],
     version: Vec<u8>,
     /// The members of the current message, if it is a JSON object that `passthrough` copies into
@@ -86,8 +90,12 @@ impl Encoder {
         out.push(b'}');
     }
 
-    /// Compiles a plan that writes the same documents as [`Encoder::write`] for the records that
-    /// `outline` describes. Returns `None` if the structure of the documents depends on the values.
+    /// Describes to `out` how to write the JSON documents of the records that have the message
+    /// format and attributes in `outline`. The resulting plan (a precompiled template) writes the
+    /// same bytes as [`Encoder::write`].
+    ///
+    /// Returns `None` if no fixed template can write these documents, for example because their
+    /// structure depends on the values.
     pub(crate) fn compile(
         &self,
         out: &mut Compiler,
@@ -175,8 +183,9 @@ impl Encoder {
         true
     }
 
-    /// Appends the record's attributes and resource as JSON members. If `others` is given, those
-    /// that are not built-in fields are appended to it instead of `out`.
+    /// Appends the record's attributes and resource attributes to `out` as JSON members. If
+    /// `others` is given, only the schema's built-in fields go to `out`, and the remaining
+    /// attributes go to `others`.
     fn write_attributes(
         &mut self,
         out: &mut Vec<u8>,
@@ -221,7 +230,9 @@ impl Encoder {
     }
 }
 
-/// Appends an attribute that is not part of the exception object.
+/// Appends one attribute to `out` as a JSON member, in the way that `step` says. If `others` is
+/// given, an attribute that is not a built-in field of the schema goes there instead. Exception
+/// attributes are skipped, because `write_exception` groups them in one object.
 #[inline]
 fn write_member(
     out: &mut Vec<u8>,
@@ -263,7 +274,8 @@ pub(crate) struct TimeText {
 }
 
 impl TimeText {
-    /// Returns the opening quote and the time up to its seconds.
+    /// Returns the start of the JSON timestamp for the Unix time `nanos`: the opening quote, the
+    /// date and the time in whole seconds, such as `"2026-12-23T10:00:00`.
     #[inline(always)]
     pub(crate) fn start(&mut self, nanos: u64) -> [u8; 20] {
         if self.second != Some(nanos / NANOS_PER_SECOND) {
@@ -291,7 +303,8 @@ impl TimeText {
     }
 }
 
-/// Returns the severity fields and the key of the message.
+/// Returns the part of a JSON document between the timestamp and the message text: the severity's
+/// name and number, followed by the message's key.
 fn severity_fields(schema: Schema, severity: Option<&[u8]>) -> Vec<u8> {
     let (names, mut out) = (schema.names(), Vec::new());
     if let Some(severity) = severity {
@@ -306,7 +319,9 @@ fn severity_fields(schema: Schema, severity: Option<&[u8]>) -> Vec<u8> {
     out
 }
 
-/// Returns whether `value` is written as its usual JSON even in a built-in field of type string.
+/// Returns whether `value` keeps its usual JSON encoding in a field that `schema` defines as a
+/// string, instead of being converted to text. That applies to null and to binary data (base64),
+/// except in the plain schema.
 fn keeps_type(value: Value<'_>, schema: Schema) -> bool {
     matches!(value, Value::Null | Value::Bytes(_)) && schema != Schema::Plain
 }
@@ -339,7 +354,9 @@ fn write_exception(out: &mut Vec<u8>, schema: Schema, values: [Option<Value<'_>>
     out.push(b'}');
 }
 
-/// Replaces each map that is named like a built-in object with its members under dotted names.
+/// Returns a copy of `fields` in which each map whose name `schema` uses for an object of its own
+/// is replaced by its members under dotted names. For example, `host: {ip: x}` becomes
+/// `host.ip: x`, which can coexist with `host.name`.
 #[cold]
 fn flatten(schema: Schema, fields: Fields<'_>) -> FieldsBuf {
     fn add(out: &mut FieldsBuf, schema: Schema, name: &[u8], value: Value<'_>) {

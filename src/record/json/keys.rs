@@ -22,7 +22,9 @@ impl Key {
     }
 }
 
-/// Returns the keys to write for a map's members, or `None` if their names need no change.
+/// Returns a key for each member of a map, renamed where Elasticsearch would reject it as blank,
+/// duplicate or conflicting. Returns `None` if a quick check shows that all names can be used as
+/// they are.
 pub(super) fn of_map(members: Fields<'_>) -> Option<Vec<Key>> {
     let mut seen = [b"".as_slice(); PAIRWISE_MAX];
     let is_plain = members.pairs().enumerate().all(|(index, (name, _))| {
@@ -55,8 +57,9 @@ pub(super) fn path(name: &[u8]) -> String {
     path
 }
 
-/// Resolves conflicts between keys. `user.id` becomes `user_id` if `user` is a scalar key or is in
-/// `scalars`, and duplicate keys get a numeric suffix.
+/// Renames the keys of one object so that Elasticsearch accepts them together. A field cannot be
+/// both a value and an object, so `user.id` becomes `user_id` if `user` is a key that is not a map,
+/// or is listed in `scalars`. Duplicate keys get a numeric suffix.
 pub(super) fn separate(keys: &mut [Key], scalars: &[&str]) {
     let own: HashSet<String> =
         keys.iter().filter(|key| !key.is_map).map(|key| key.name.clone()).collect();

@@ -20,31 +20,37 @@ const METADATA: &str = "_id _index _source _version _routing _type _seq_no _prim
 pub(super) enum Step {
     Skip,
     Value(EncodedKey),
-    /// A built-in field of type string.
+    /// Writes the attribute under this key as a JSON string, because the schema defines the field
+    /// as one.
     String(EncodedKey),
-    /// A trace or span ID whose bytes are written as a hexadecimal string under this key.
+    /// Writes a binary trace or span ID as a hexadecimal string under this key.
     Hexadecimal(EncodedKey),
-    /// A built-in field of type integer. The first key is used for integers, and the second for any
-    /// other value.
+    /// Writes a field that the schema defines as an integer, such as `process.pid`. An integer
+    /// value is written under the first key. Any other value is written under the second, such as
+    /// `_process.pid`, so that it cannot conflict with the field's type.
     Integer(EncodedKey, EncodedKey),
     /// A member of the exception object, by its index in [`EXCEPTION`].
     Exception(usize),
 }
 
-/// How to write the records that have the same attribute names and types: one step per attribute,
-/// then one per resource attribute.
+/// The cached decisions on how to write all records that have the same attribute names and types as
+/// JSON. It has one `Step` for each attribute, followed by one for each resource attribute.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
-    /// Whether a map has the name of a built-in object, so that it must be flattened first.
+    /// Whether a map attribute has a name that the schema uses for an object of its own, such as
+    /// `host`. The caller must then flatten such maps into dotted names and get the plan for the
+    /// result.
     pub(super) has_overlap: bool,
-    /// The encoded resource of a recent record, and its JSON members.
+    /// The resource attributes of a recent record, in binary encoding. `resource_json` caches their
+    /// JSON, which is reused for records with the same resource.
     pub(super) resource: Vec<u8>,
     pub(super) resource_json: Vec<u8>,
 }
 
-/// The field lists that determine a `Plan`: a record's attributes, its resource, and the members of
-/// a JSON message that is passed through.
+/// The three lists of fields whose names and types determine a `Plan`: the record's attributes, its
+/// resource attributes, and the members of its message if the `passthrough` option uses that as the
+/// document.
 pub(super) type Shape<'a> = [Fields<'a>; 3];
 
 /// A JSON key, already encoded as `,"name":`.
@@ -130,8 +136,9 @@ impl Plan {
     }
 }
 
-/// Returns the JSON field name and the `Step` for one attribute, ignoring conflicts with other
-/// attributes. The step's keys are left empty.
+/// Chooses the JSON field name and the encoding for the attribute named `given`, ignoring conflicts
+/// with other attributes. `known` is the well-known attribute that it stands for, if any. The
+/// caller fills in the keys of the returned `Step` once conflicts are resolved.
 fn field(schema: Schema, known: Option<&Known>, given: &[u8], kind: Kind) -> (String, Step) {
     let unset = EncodedKey::default;
     if schema == Schema::Plain {

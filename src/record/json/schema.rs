@@ -2,14 +2,14 @@
 
 use crate::record::alias::{KNOWN, Known};
 
-/// The name of the string field that holds a record's attributes as JSON, after they have
-/// conflicted with the index mapping.
+/// The name of the string field that holds a record's attributes as JSON text. It is the fallback
+/// for records whose attributes conflict with the field types of an Elasticsearch index.
 pub(super) const FLAT_NAME: &str = "attributes_json";
 /// The attributes that become members of the exception object.
 pub(super) const EXCEPTION: [&str; 3] =
     ["exception.type", "exception.message", "exception.stacktrace"];
 
-/// A JSON format.
+/// The layout of a record as a JSON document: the names and types of its built-in fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Schema {
     /// `format=json`: attributes keep their names, and their values are strings.
@@ -29,7 +29,8 @@ pub(crate) struct Names {
     pub(crate) text: &'static str,
     /// The name and value of the schema version field, which follows the message.
     pub(crate) version: Option<(&'static str, &'static str)>,
-    /// The paths of the [`EXCEPTION`] attributes.
+    /// The dotted field names, such as `error.type`, under which this format writes the
+    /// [`EXCEPTION`] attributes, in the same order.
     pub(super) exception: &'static [&'static str],
 }
 
@@ -67,7 +68,8 @@ impl Schema {
         if self == Schema::Ecs { known.ecs } else { known.otel }
     }
 
-    /// Returns the attribute that a member of the exception object was made from.
+    /// Maps the JSON field `object.member` back to the exception attribute that it holds, such as
+    /// `error.type` to `exception.type` in ECS. Returns `None` for any other field.
     pub(crate) fn exception_attribute(self, object: &[u8], member: &[u8]) -> Option<&'static str> {
         let is_path = |path: &&str| path.split('.').map(str::as_bytes).eq([object, member]);
         self.names().exception.iter().position(is_path).map(|index| EXCEPTION[index])
@@ -84,13 +86,16 @@ impl Schema {
             .chain(indexed.into_iter().flatten())
     }
 
-    /// The paths of all fields that logdrive adds. They must stay scalars in an index.
+    /// Returns the dotted names of all fields that this schema defines, such as `host.name`. No
+    /// attribute may turn one of them into an object, because an Elasticsearch index allows only
+    /// one type per field.
     pub(super) fn scalars(self) -> impl Iterator<Item = &'static str> {
         let known = KNOWN.iter().map(move |known| self.name_of(known));
         self.fixed().chain(known).chain(self.names().exception.iter().copied())
     }
 
-    /// Returns whether `name` must be an object, because it is a parent of one of the paths in
+    /// Returns whether this schema uses `name` for a JSON object, as it uses `host` for
+    /// `host.name`. That is the case if `name` is a parent of one of the dotted names in
     /// [`Schema::scalars`].
     pub(super) fn is_object(self, name: &[u8]) -> bool {
         self.scalars().any(|path| matches!(path.as_bytes().strip_prefix(name), Some([b'.', ..])))

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_is_the_only_one_whatever_the_others_are() {
+    fn duplicate_names_get_an_unused_suffix() {
         let mut names = UniqueNames::default();
         let given = ["user", "user_2", "user", "user", "", "", "user_3"];
         let numbers: Vec<_> = given.iter().map(|name| names.number(name.as_bytes())).collect();

@@ -8,25 +8,33 @@ use crate::record::plan::{
     Framing, Mark, Outline, PIECE_BYTES, Plan, STEPS_MAX, Shortcut, Slot, Step,
 };
 
-/// A constant of at least this length has the same compression key at all call sites. A shorter one
-/// is worth matching only together with the next value, so its key is specific to the call site.
+/// The minimum length at which a piece of constant text is worth compressing on its own.
+///
+/// Each piece has a key by which the LZ4 compressor finds its previous occurrence. From this length
+/// on, the key depends only on the text, so it matches across call sites. A shorter piece is worth
+/// matching only together with the value after it, so its key is specific to the call site.
 const SHARED_BYTES_MIN: usize = 8;
 
-/// Builds a `Plan`. An encoder first describes the Kafka record's value, and then its headers.
+/// Builds a `Plan`, the precompiled template for a group of similar records. The caller first
+/// appends the constants and placeholders of the Kafka record's value, then calls `end_value`, and
+/// then appends those of the headers.
 #[derive(Debug, Default)]
 pub(crate) struct Compiler {
-    /// The constant bytes since the last slot. Encoders append to it.
+    /// The constant output bytes that precede the next placeholder. Callers append to this buffer
+    /// directly.
     pub(crate) constant: Vec<u8>,
     steps: Vec<Step>,
     slots: Vec<Slot>,
     keys: Vec<u16>,
-    /// The hash of all constants so far.
+    /// A running hash of all constant text so far. It distinguishes a short constant from the same
+    /// bytes at another call site (see `SHARED_BYTES_MIN`).
     hash: u32,
     message: [Mark; 2],
     escape_bytes: usize,
     value_end: Mark,
     header_count: usize,
-    /// Whether a constant is too long for any output.
+    /// Whether a piece of constant text alone exceeds `OUTPUT_BYTES_MAX`, so that the plan could
+    /// never write a record.
     is_oversized: bool,
 }
 
@@ -48,7 +56,8 @@ impl Compiler {
         self.framed(slot, Framing::Header);
     }
 
-    /// Appends the message without quoting or escaping.
+    /// Appends the log message of `outline` to the plan: its constant text and the placeholders for
+    /// its arguments, without quoting or escaping.
     pub(crate) fn message(&mut self, outline: &Outline) {
         self.message[0] = self.mark();
         for (constant, slot) in outline.message() {
@@ -58,8 +67,11 @@ impl Compiler {
         self.message[1] = self.mark();
     }
 
-    /// Appends the message as a JSON string. Returns `None` for a constant that is not UTF-8,
-    /// because an argument could complete its last character.
+    /// Appends the log message of `outline` to the plan as a JSON string.
+    ///
+    /// Returns `None` if a piece of its constant text is not valid UTF-8. Such a piece cannot be
+    /// escaped in advance, because it could form a valid character together with an adjacent
+    /// argument.
     pub(crate) fn quoted_message(&mut self, outline: &Outline) -> Option<()> {
         self.constant.push(b'"');
         self.message[0] = self.mark();
@@ -76,8 +88,8 @@ impl Compiler {
         Some(())
     }
 
-    /// Marks the end of the Kafka record's value. The caller then appends the encoded
-    /// `header_count` and the headers.
+    /// Marks the current position as the end of the Kafka record's value. The caller must then
+    /// append the record's header section: `header_count` as a varint, followed by the headers.
     pub(crate) fn end_value(&mut self, header_count: usize) {
         (self.value_end, self.header_count) = (self.mark(), header_count);
     }

@@ -19,21 +19,25 @@ pub(crate) use slot::{Form, Slot, Variable};
 
 /// Constants are copied in pieces of this size, because a fixed size needs no call of `memcpy`.
 const PIECE_BYTES: usize = 32;
-/// The maximum number of steps in a plan.
+/// The maximum number of steps in a plan. Each step writes constant bytes and at most one value.
 const STEPS_MAX: usize = 256;
 
-/// A precompiled sequence of steps that writes a Kafka record's value, followed by its headers.
+/// A precompiled template for all records of one call site, or with the same attribute names and
+/// types. It is a sequence of steps that write a Kafka record's value, followed by its headers.
 #[derive(Debug)]
 pub(crate) struct Plan {
     steps: Box<[Step]>,
-    /// The placeholder of each step, used for values that the step's `Shortcut` cannot convert. The
-    /// last step has none.
+    /// The full description of each step's placeholder, which is needed when the step's fast path
+    /// (`Shortcut`) cannot write a value. The last step has no placeholder.
     slots: Box<[Slot]>,
-    /// For each step, a hash that identifies its constant to the compressor.
+    /// For each step, a hash of its constant bytes. The LZ4 compressor uses it to find their
+    /// previous occurrence without searching.
     keys: Box<[u16]>,
-    /// The start and end of the message.
+    /// The positions at which the log message starts and ends in the output. They are used to
+    /// report the message's length.
     message: [Mark; 2],
-    /// The number of bytes that JSON escaping has added to the message's constant text.
+    /// The number of bytes that JSON escaping has added to the constant text of the log message. It
+    /// is subtracted to report the message's unescaped length.
     escape_bytes: usize,
     value_end: Mark,
     header_count: usize,
@@ -45,7 +49,8 @@ struct Step {
     first: [u8; PIECE_BYTES],
     more: Box<[[u8; PIECE_BYTES]]>,
     constant_bytes: u16,
-    /// The index of the placeholder's value among the record's values.
+    /// Which of the record's values (format arguments and attributes) fills the placeholder, as an
+    /// index.
     at: u8,
     shortcut: Shortcut,
     framing: Framing,
@@ -57,14 +62,16 @@ pub(crate) enum Framing {
     None,
     /// The value is escaped as the content of a JSON string. The quotes are in the constants.
     Escaped,
-    /// Like `Escaped`, for a value inside the message.
+    /// Like `Escaped`, for a value that is part of the log message. The bytes that escaping adds
+    /// are counted, so that the message's unescaped length can be reported.
     EscapedMessage,
-    /// The value is that of a Kafka header. The last byte of the preceding constant is reserved for
-    /// its length.
+    /// The value becomes the value of a Kafka header, which needs a length prefix. The last byte of
+    /// the constant text before the value is reserved for that prefix.
     Header,
 }
 
-/// A position in the output, relative to the start of a step.
+/// A position in a plan's output, as a step index and a byte offset from the start of that step's
+/// output. Absolute positions differ between records, because their values differ in length.
 #[derive(Clone, Copy, Debug, Default)]
 struct Mark {
     step: u8,

@@ -1,4 +1,5 @@
-//! What the records of one call site or shape have in common, whatever the output format.
+//! What the records of one call site, or with the same attribute names and types, have in common,
+//! whatever the output format.
 
 use crate::primitives::names::is_reserved;
 use crate::record::context;
@@ -7,20 +8,24 @@ use crate::record::plan::{Form, Slot, Variable};
 use crate::record::site::{Kind, VALUES_MAX};
 use crate::record::value::{Fields, FieldsBuf, Value};
 
-/// The message and attributes that a group of records has in common, from which a `Plan` is
-/// compiled.
+/// What a group of similar records, such as those of one call site, has in common: the constant
+/// text of the message, and the attributes' names and types. It is independent of the output
+/// format, and is the input from which a `Plan` is compiled.
 #[derive(Debug)]
 pub(crate) struct Outline {
-    /// The message as pieces of constant text, each with the placeholder that follows it.
+    /// The log message, as pieces of constant text. Each is paired with the placeholder that
+    /// follows it, if there is one.
     message: Vec<(Vec<u8>, Option<Slot>)>,
     /// The attributes. One whose value differs between records holds a sample value of its type.
     fields: FieldsBuf,
-    /// The variable of each attribute, or `None` if the attribute is constant.
+    /// For each attribute in `fields`, which of a record's values supplies it, or `None` if it is
+    /// the same for all records.
     variables: Vec<Option<Variable>>,
 }
 
 impl Outline {
-    /// Starts the outline of a call site whose values have these `kinds`.
+    /// Creates an outline with a call site's parsed format string `message` and no attributes yet.
+    /// `kinds` are the types of the values that the call site passes.
     pub(in crate::record) fn of_message(message: &Message, kinds: &[Kind]) -> Self {
         let parts = message.parts().map(|(constant, placeholder)| {
             let slot = placeholder.map(|placeholder| {
@@ -32,8 +37,9 @@ impl Outline {
         Self { message: parts.collect(), fields: FieldsBuf::unbounded(), variables: Vec::new() }
     }
 
-    /// Returns the outline of records that have an already formatted message, and attributes with
-    /// the names and types of `fields`. Returns `None` if a plan cannot write them.
+    /// Returns the outline for records whose message is already formatted, and whose attributes
+    /// have the same names and types as `fields`. Returns `None` if there are too many attributes,
+    /// or `push` rejects one.
     pub(crate) fn of_shape(fields: Fields<'_>) -> Option<Self> {
         let message = vec![(Vec::new(), Some(Slot::Message))];
         let mut outline = Self { message, fields: FieldsBuf::unbounded(), variables: Vec::new() };
@@ -45,8 +51,10 @@ impl Outline {
         (outline.variables.len() <= VALUES_MAX).then_some(outline)
     }
 
-    /// Adds the fields of `context` as attributes. Their values are numbered from `first`, after
-    /// the call's own values.
+    /// Adds the `context` fields, which a record inherits from its logger and thread, as
+    /// attributes, except for names that are already taken. `first` is the number of values that
+    /// the log call itself passes; the context's values are indexed after those. Returns `None` if
+    /// a plan cannot write one of the fields.
     pub(crate) fn push_context(&mut self, first: usize, context: Fields<'_>) -> Option<()> {
         let own = self.fields().as_bytes().to_vec();
         for (at, mut field) in context::visible(Fields::parse(&own)?, context) {
@@ -57,8 +65,9 @@ impl Outline {
         Some(())
     }
 
-    /// Adds an attribute. Returns `None` for a reserved name, an array or a map, which plans do not
-    /// support.
+    /// Adds an attribute. `variable` says which of a record's values supplies it; if that is
+    /// `None`, `value` is the same for all records. Returns `None` for a reserved name, an array or
+    /// a map, which plans do not support.
     pub(crate) fn push(
         &mut self,
         name: &[u8],
@@ -79,8 +88,8 @@ impl Outline {
         self.fields.fields()
     }
 
-    /// Returns which of the record's values fills the attribute at `index`, or `None` if the
-    /// attribute is constant or does not exist.
+    /// Returns which of a record's values supplies the attribute at `index`. Returns `None` if the
+    /// attribute is the same for all records, or if `index` is out of range.
     pub(crate) fn variable(&self, index: usize) -> Option<Variable> {
         *self.variables.get(index)?
     }

@@ -10,8 +10,8 @@ use crate::record::site::Call;
 use crate::record::text::{self, Text};
 use crate::record::value::{Fields, Kind};
 
-/// The maximum size of one record's output. Any length within it takes at most two bytes as a
-/// varint.
+/// The maximum number of bytes that a plan can write for one record. It is small enough that the
+/// length of any header value fits in a two-byte varint.
 pub(super) const OUTPUT_BYTES_MAX: usize = WINDOW_BYTES - 1;
 const WINDOW_BYTES: usize = 8 << 10;
 /// The capacity of `Renderer::words`: a power of two above the maximum number of values in a
@@ -28,18 +28,20 @@ pub(crate) struct Rendered<'a> {
     pub(crate) header_count: usize,
     /// The length of the message without escapes.
     pub(crate) message_bytes: usize,
-    /// The offset in `bytes` at which each constant starts. `keys` has the hashes that identify the
-    /// constants to the compressor, or is empty.
+    /// The offset in `bytes` of each piece of constant text. The same index in `keys` has a hash of
+    /// that piece, which helps the LZ4 compressor to find its previous occurrence. `keys` is empty
+    /// if the compressor should search without this help.
     pub(crate) starts: &'a [u16],
     pub(crate) keys: &'a [u16],
 }
 
-/// The buffers for running plans.
+/// Executes plans (precompiled record templates), and owns the reusable buffers that they write to.
 #[derive(Debug)]
 pub(crate) struct Renderer {
     window: [u8; WINDOW_BYTES + PIECE_BYTES],
-    /// One word for each value of the record: a number, or a length with an offset in the upper
-    /// half.
+    /// One word for each value of the current record. A fixed-size value is stored directly. For a
+    /// variable-length value, the low 32 bits are its length and the high 32 bits its offset in
+    /// `Input::bytes`.
     words: [u64; WORDS],
     /// The offset in `window` at which each step's output starts.
     starts: [u16; STEPS_MAX],
@@ -47,7 +49,8 @@ pub(crate) struct Renderer {
     general: General,
 }
 
-/// The inputs of a plan other than the fixed-size values in `Renderer::words`.
+/// The parts of the current record that a plan reads in addition to `Renderer::words`: its
+/// variable-length values, its message and its time.
 #[derive(Clone, Copy)]
 struct Input<'a> {
     /// The buffer that contains the record's variable-length values.
@@ -69,9 +72,9 @@ impl Renderer {
         Box::new(Self { window: [0; _], words: [0; _], starts: [0; _], time, general })
     }
 
-    /// Renders a record with a call-site descriptor. `variable` has a bit set for each value of
-    /// variable length. Returns `None` if the plan cannot write the record or the record is
-    /// malformed.
+    /// Writes the statement `call` with the `plan` that was compiled for its call site. `variable`
+    /// is the bit mask of its variable-length values, and `nanos` its Unix time. Returns `None` if
+    /// the plan cannot write the record or the record is malformed.
     #[inline(always)]
     pub(crate) fn call<'a>(
         &'a mut self,
@@ -97,8 +100,9 @@ impl Renderer {
         Some(self.rendered(plan, end))
     }
 
-    /// Renders an already formatted record whose attributes have the names and types that `plan`
-    /// was compiled for. Returns `None` if the plan cannot write the record.
+    /// Writes a record whose `message` is already formatted, with a `plan` that was compiled for
+    /// the names and types of `fields`. `nanos` is its Unix time. Returns `None` if the plan cannot
+    /// write the record.
     pub(crate) fn shaped<'a>(
         &'a mut self,
         plan: &'a Plan,
@@ -127,7 +131,8 @@ impl Renderer {
         Some(Rendered { keys: &[], ..self.rendered(plan, end) })
     }
 
-    /// Executes the plan's steps into `window`, and returns the length of the output.
+    /// Executes the steps of `plan`, which write one record into the buffer `window`. Returns the
+    /// record's length in bytes, or `None` if it does not fit or a value cannot be written.
     #[inline(never)]
     fn run(&mut self, plan: &Plan, input: &Input<'_>) -> Option<usize> {
         let mut out = Output { window: &mut self.window, end: 0 };
@@ -165,7 +170,8 @@ impl Renderer {
     }
 }
 
-/// The general conversion, for values that a step's `Shortcut` cannot write.
+/// The buffers of the slow path, which formats and escapes the values that a step's fast path
+/// (`Shortcut`) cannot write.
 #[derive(Debug, Default)]
 struct General {
     text: Text,
@@ -238,7 +244,8 @@ impl Output<'_> {
         }
     }
 
-    /// Appends the first `count` bytes.
+    /// Appends the first `count` of `bytes`. All `N` bytes are stored, because a fixed-size store
+    /// is faster, and later output overwrites the excess.
     #[inline(always)]
     fn put<const N: usize>(&mut self, (bytes, count): ([u8; N], usize)) {
         self.store(self.end, &bytes);
@@ -378,8 +385,9 @@ impl Output<'_> {
         Some(())
     }
 
-    /// Writes the length of the output since `start` as a zig-zag varint in the byte reserved
-    /// before `start`. If the varint needs two bytes, that output is moved by one.
+    /// Fills in the length prefix of the Kafka header value that was written from offset `start`
+    /// on. The prefix is a zig-zag varint, for which one byte before `start` is reserved. If it
+    /// needs two bytes, the value is moved up by one.
     #[inline(always)]
     fn write_length(&mut self, start: usize) -> Option<()> {
         let zigzagged = 2 * (self.end - start);

@@ -12,8 +12,8 @@ const DECIMAL_BITS_MAX: u32 = 53;
 /// The largest width that a shortcut pads to.
 pub(super) const WIDTH_MAX: usize = 32;
 
-/// A fast conversion for the common values of a plan's placeholder. Other values use the general
-/// conversion.
+/// The fast path with which a plan writes the common values of one placeholder, such as small
+/// integers or text that needs no escaping. Other values take the slow path, `Form::write`.
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 pub(crate) enum Shortcut {
@@ -29,12 +29,13 @@ pub(crate) enum Shortcut {
         width: u8,
         is_left: bool,
     },
-    /// Text that is the canonical form of an integer.
+    /// A string of 1 to 18 decimal digits without a leading zero, which can be copied as a JSON
+    /// integer.
     Digits,
     Bool,
-    /// An integer of at most this many bits.
+    /// A non-negative integer in decimal, which fits in this many bits.
     Decimal(u8),
-    /// As `Decimal`, for the magnitude of a signed integer.
+    /// A signed integer in decimal, whose absolute value fits in this many bits.
     Signed(u8),
     Integer(Integer),
     /// A double with `precision` decimals, right-aligned with spaces.
@@ -42,19 +43,21 @@ pub(crate) enum Shortcut {
         precision: u8,
         width: u8,
     },
-    /// The shortest form of a double. A whole number has no point.
+    /// A double with the fewest digits that parse back to the same value. A whole number has no
+    /// decimal point.
     Shortest,
-    /// As `Shortest`, but a whole number ends in `.0`.
+    /// Like `Shortest`, but a whole number ends in `.0`.
     ShortestWithPoint,
-    /// As `Shortest`, but a large whole number may have an exponent.
+    /// Like `Shortest`, for C++'s `std::format`. Whole numbers from 100000 on are left to the slow
+    /// path, because `std::format` may write them with an exponent.
     ShortestOfStdFormat,
 }
 
 /// A right-aligned integer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Integer {
-    /// The maximum number of significant bits. Values with more, such as negative ones, need the
-    /// general conversion.
+    /// The fast path applies to values that fit in this many bits. Larger values and negative ones
+    /// are formatted by the slow path.
     pub(in crate::record) bits: u8,
     pub(in crate::record) radix: Radix,
     pub(in crate::record) width: u8,
@@ -99,7 +102,8 @@ impl Shortcut {
         }
     }
 
-    /// Extends a shortcut for plain decimals to negative values, if `kind` has any.
+    /// Turns `Decimal` into `Signed` if `kind` is a signed integer, so that negative values take
+    /// the fast path too. Returns any other shortcut unchanged.
     pub(in crate::record) fn with_sign(self, kind: Kind) -> Self {
         match (self, kind) {
             (Self::Decimal(bits), Kind::Signed) => Self::Signed(bits),
@@ -117,7 +121,8 @@ impl Shortcut {
     }
 }
 
-/// Returns the values of the eight digits of a number below 10^8.
+/// Splits a number below 10^8 into eight decimal digits, one per byte of the result, with the most
+/// significant digit in the lowest byte. The bytes are the values 0 to 9, not ASCII.
 #[inline(always)]
 fn digit_values(number: u64) -> u64 {
     // Each division is a multiplication that is exact in the range of its lanes.
@@ -129,13 +134,15 @@ fn digit_values(number: u64) -> u64 {
     high | (twos - high * 10) << 8
 }
 
-/// Returns the eight digits of a number below 10^8, with leading zeros.
+/// Formats a number below 10^8 as eight ASCII digits with leading zeros. They are packed into a
+/// word, with the first digit in the lowest byte.
 #[inline(always)]
 pub(super) fn eight_digits(number: u64) -> u64 {
     digit_values(number) | ZEROS
 }
 
-/// Returns the digits of a number below 10^8, and their count.
+/// Formats a number below 10^8 without leading zeros. Returns the ASCII digits packed into a word,
+/// with the first digit in the lowest byte, and their count.
 #[inline(always)]
 fn short_decimal(number: u64) -> (u64, usize) {
     let values = digit_values(number);
@@ -172,7 +179,9 @@ pub(super) fn hexadecimal(number: u64, is_upper: bool) -> ([u8; 16], usize) {
     (digits.to_le_bytes(), 16 - zeros as usize)
 }
 
-/// Returns a decimal point followed by the last `count` of the nine digits of `fraction`.
+/// Formats `fraction`, which must be below 10^9, as a decimal point followed by `count` ASCII
+/// digits with leading zeros. For example, 5 with a `count` of 3 gives `.005`. The rest of the
+/// array is padding.
 #[inline(always)]
 pub(super) fn decimals(fraction: u64, count: u8) -> [u8; 16] {
     let first = u128::from(b'0' + (fraction / TEN_TO_THE_8) as u8);
@@ -192,10 +201,12 @@ pub(super) fn thousandths(fraction: u64) -> ([u8; 4], usize) {
     ((values | u32::from_le_bytes(*b".000")).to_le_bytes(), length)
 }
 
-/// Returns `true` if it is certain that exactly one shortest decimal is closest to `number`, which
-/// must be positive and normal. This matters because formatters break ties differently. A tie needs
-/// an exact decimal expansion of at most 18 digits, and a number with 26 or more binary places has
-/// more.
+/// Returns `true` if all formatters that print the shortest round-trip digits agree on `number`,
+/// which must be positive and normal. `false` means that they may differ.
+///
+/// They differ only on a tie, when two shortest decimals are equally close to `number`. A tie
+/// requires that the exact decimal expansion has at most 18 significant digits, and a number with
+/// 26 or more binary places after the point has more.
 #[inline(always)]
 pub(super) fn has_no_tie(number: f64) -> bool {
     let bits = number.to_bits();

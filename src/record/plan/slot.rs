@@ -20,26 +20,29 @@ pub(crate) enum Slot {
     Value(Variable, Form),
 }
 
-/// A reference to one of a record's values, by index and type.
+/// Identifies a format argument or attribute whose value differs between records, by its index
+/// among a record's values and its type.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Variable {
     pub(in crate::record) at: u8,
     pub(in crate::record) kind: Kind,
-    /// Whether a floating-point value is written as a string. That applies to the attributes of C
-    /// and C++ call sites if the output does not keep types.
+    /// Whether a floating-point value becomes a string such as `1.0` or `1e300`. That applies to
+    /// the attributes of C and C++ log calls if the output does not support typed attributes.
     pub(in crate::record) is_c_text: bool,
 }
 
-/// How a value is written.
+/// The representation in which a plan writes one of a record's values.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Form {
-    /// An argument of the message.
+    /// A format argument in the log message, converted as its placeholder in the format string
+    /// specifies.
     Argument(Conversion),
     /// An attribute as text.
     Text,
     /// An attribute as a JSON value.
     Json,
-    /// An attribute that must be an integer, or the digits of one.
+    /// An attribute as a JSON integer. A string is accepted if it parses as one. For any other
+    /// value, the plan cannot write the record.
     Integer,
     /// The bytes of an attribute in hexadecimal.
     Hexadecimal,
@@ -75,8 +78,9 @@ impl Slot {
 }
 
 impl Form {
-    /// Formats `argument` into `text` or `json`, which must both be empty, and returns the result.
-    /// Returns `None` if the argument cannot be written in this form.
+    /// Formats `argument` in this form and returns the bytes, or `None` if the form does not apply
+    /// to it. `text` and `json` are scratch buffers, which must be empty. If `is_c_text` is set, a
+    /// floating-point attribute is first converted to a string such as `1.0`.
     pub(super) fn write<'a>(
         &self,
         argument: Argument<'_>,

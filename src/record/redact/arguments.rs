@@ -32,7 +32,9 @@ fn name_in(placeholder: &[u8]) -> &[u8] {
     placeholder.split(|byte| matches!(byte, b':' | b'}')).next().unwrap_or_default().trim_ascii()
 }
 
-/// Returns the literal parts of a format and the names of the placeholders between them.
+/// Splits a Rust format string at its placeholders. Returns the pieces of literal text, and the
+/// argument name in each placeholder, which is empty for `{}`. There is one more piece than there
+/// are names.
 fn parse(mut format: &[u8]) -> (Vec<Vec<u8>>, Vec<&[u8]>) {
     let (mut literals, mut names, mut literal) = (Vec::new(), Vec::new(), Vec::new());
     loop {

@@ -12,16 +12,21 @@ use crate::record::redact::{Names, REDACTED};
 /// How many levels of strings within strings are decoded. A string that is nested more deeply is
 /// redacted whole if it may contain a listed name.
 const QUOTING_DEPTH_MAX: usize = 4;
-/// Only the innermost keys, up to this many bytes, are matched against dotted names.
+/// The limit on the path of a nested field, such as `user.card.number`, when it is matched against
+/// the names to redact. Only this many bytes at the end of the parent's path are considered.
 pub(super) const PATH_BYTES_MAX: usize = 256;
 
 struct Edit {
     value: Range<usize>,
-    /// The quote to put around the replacement, as it is escaped in the text. Often empty.
+    /// The range of the scanned text that holds the quote to put around `[REDACTED]`, including any
+    /// backslashes that escape it. Quoting keeps JSON valid when a number or object is replaced.
+    /// The range is empty if no quotes are to be added.
     quote: Range<usize>,
 }
 
-/// Redacts `text`, which is the value of the attribute `parent`.
+/// Returns `text` with the value of each field inside it that `names` lists replaced by
+/// `[REDACTED]`. `parent` is the dotted path of the attribute whose value is `text`, or empty for a
+/// message.
 pub(super) fn redact<'a>(names: &Names, parent: &[u8], text: &'a [u8]) -> Cow<'a, [u8]> {
     if !names.may_occur_in(text) {
         return text.into();
@@ -38,7 +43,9 @@ pub(super) fn redact<'a>(names: &Names, parent: &[u8], text: &'a [u8]) -> Cow<'a
     out.into()
 }
 
-/// Returns the values to replace, in order and without overlaps.
+/// Scans `text` for fields whose names are in `names`, and returns the edits that redact their
+/// values, in order and without overlaps. `parent` is the dotted path of `text` itself, and `depth`
+/// the number of quoted strings that enclose it.
 fn scan(names: &Names, parent: &[u8], text: &[u8], depth: usize) -> Vec<Edit> {
     let (mut edits, mut path, mut at) = (Vec::new(), parent.to_vec(), 0);
     // Each open bracket, with the length of the path that leads to it.
@@ -125,7 +132,8 @@ fn scan_string(
     edits.map(|edit| Edit { value: locate(edit.value), quote: locate(edit.quote) }).collect()
 }
 
-/// Passes each decoded byte to `emit`, with the offset of the sequence that it came from.
+/// Decodes the backslash escapes in `text`, such as `\n` and `\u00e9`. Passes each resulting byte
+/// to `emit`, with the offset in `text` of the byte or escape that produced it.
 fn unescape(text: &[u8], mut emit: impl FnMut(u8, usize)) {
     let mut at = 0;
     while at < text.len() {
@@ -150,7 +158,8 @@ fn code_point(digits: &[u8]) -> Option<char> {
     Some(char::from_u32(number).unwrap_or(char::REPLACEMENT_CHARACTER))
 }
 
-/// Returns the start of the value if the token that ends at `at` is a key.
+/// If a separator such as `=` follows offset `at`, so that the preceding word is a key, returns the
+/// offset of its value. `:` and `=>` are separators only if `accepts_colon` is set.
 fn value_start(text: &[u8], at: usize, accepts_colon: bool) -> Option<usize> {
     let after_space = |at| skip(text, at, |byte| byte.is_ascii_whitespace());
     let at = after_colors(text, at);
@@ -172,7 +181,7 @@ fn starts_tuple(before: &[u8]) -> bool {
     !outside.last().copied().is_some_and(is_word)
 }
 
-/// Skips ANSI color sequences.
+/// Returns the offset after any ANSI color sequences that start at offset `at` of `text`.
 fn after_colors(text: &[u8], mut at: usize) -> usize {
     while text[at..].starts_with(b"\x1b[")
         && let end = skip(text, at + 2, |byte| byte.is_ascii_digit() || byte == b';')
@@ -183,8 +192,13 @@ fn after_colors(text: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// Returns the edit for the value at `start`, and where scanning resumes. An unterminated value
-/// extends to the end of the text.
+/// Finds the end of the sensitive value that starts at offset `start`. Returns the edit that
+/// replaces it, and the offset at which scanning resumes. An unterminated value extends to the end
+/// of the text.
+///
+/// `quote` is the range of the key's closing quote, if any, which is reused to quote the
+/// replacement of an unquoted value. `is_nested` says that the value is inside brackets, where a
+/// comma or bracket ends it instead of white space.
 fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> (Edit, usize) {
     let closing = |at| closing_quote(text, at).unwrap_or(text.len());
     if text.get(start).copied().is_some_and(is_quote) {
@@ -209,7 +223,8 @@ fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> 
     (Edit { value: start..end, quote }, end)
 }
 
-/// Returns the closing quote if a string starts at `at`, and not an apostrophe or stray quote.
+/// If a quoted string starts at offset `at`, returns the offset of its closing quote. Returns
+/// `None` if the byte at `at` is not a quote, or looks like an apostrophe or a stray quote.
 fn string_end(text: &[u8], at: usize) -> Option<usize> {
     let is_attached = text[..at].last().is_some_and(|byte| is_word(*byte) || *byte == b'\\');
     if !is_quote(text[at]) || is_attached {

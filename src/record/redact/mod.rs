@@ -16,7 +16,7 @@ use crate::record::RecordView;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Kind, Value};
 
-/// The longest value of the option.
+/// The maximum length in bytes of the `redact` option's list of names.
 pub(crate) const LIST_BYTES_MAX: usize = 2048;
 /// The text that replaces a redacted value.
 const REDACTED: &str = "[REDACTED]";
@@ -54,8 +54,8 @@ impl Names {
         (redactor.attributes, redactor.body)
     }
 
-    /// Returns `false` if `text` cannot contain a field with a listed name. This rules out most
-    /// text without parsing it.
+    /// A cheap check before `text` is scanned for fields to redact. Returns `false` if it cannot
+    /// contain one, which holds for most text, and `true` if it may.
     fn may_occur_in(&self, text: &[u8]) -> bool {
         text.iter().any(|byte| matches!(byte, b':' | b'=' | b'('))
             && self.0.iter().filter_map(|name| name.rsplit('.').next()).chain(["\\u"]).any(|word| {
@@ -128,7 +128,9 @@ impl Redactor {
         text
     }
 
-    /// Copies the value at `path`, redacting what is inside it.
+    /// Appends `value` to the redacted attributes under `name`, and replaces the sensitive values
+    /// nested inside it. `path` is the value's dotted path from the top-level attribute, such as
+    /// `user.card`, which is matched against the names to redact.
     fn copy(&mut self, path: &[u8], name: &[u8], value: Value<'_>) {
         let redact = |text| fields::redact(&self.names, path, text);
         match value {
@@ -163,7 +165,9 @@ impl Redactor {
     }
 }
 
-/// Returns the name in a pair such as `["authorization", "x"]`.
+/// Treats the array `members` as a name-value pair, such as `["authorization", "x"]`, and returns
+/// the name. Returns `None` if it has more than two members, or the first is not a string or binary
+/// data.
 fn pair_key(mut members: Fields<'_>) -> Option<&[u8]> {
     match (members.next()?.1, members.nth(1)) {
         (Value::String(key) | Value::Bytes(key), None) => Some(key),
@@ -171,8 +175,9 @@ fn pair_key(mut members: Fields<'_>) -> Option<&[u8]> {
     }
 }
 
-/// Removes an attribute's value from a message that a framework has already formatted with it.
-/// A JSON message is left to `fields`, which keeps it valid.
+/// Replaces each occurrence of the sensitive attribute `value` in the message `body`, because a
+/// logging framework may have formatted the attribute into the message too. A message that is a
+/// JSON object is skipped, since this could make it invalid; the `fields` module redacts it by key.
 fn remove_echoes(body: &mut Cow<'_, [u8]>, value: &[u8]) {
     if value.len() >= ECHO_BYTES_MIN
         && let (Ok(text), Ok(value)) = (str::from_utf8(body), str::from_utf8(value))

@@ -49,7 +49,7 @@ fn fields_are_found_in_common_notations() {
 }
 
 #[test]
-fn pairs_and_echoes_are_redacted() {
+fn secrets_are_redacted_in_pairs_and_in_messages() {
     let json =
         r#"{"exception.message":"bad SECRET","password":"SECRET","h":[["password","SECRET"]]}"#;
     let mut given = FieldsBuf::default();

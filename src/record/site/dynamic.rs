@@ -6,21 +6,25 @@ use crate::record::site::label::mix;
 use crate::record::site::{Descriptor, Encoded, Kind, REGISTERED, SiteId};
 use crate::sys::intern::UNIT_BYTES;
 
-/// The number of bytes in the process-wide descriptor table that formats without a call site may
-/// use. Such formats can be built at run time, so there may be any number of them.
+/// The number of bytes in the process-wide descriptor table that may be used for format strings
+/// passed to a function such as `logdrive_logf`, instead of to a macro. Such strings can be built
+/// at run time, so there may be any number of them.
 const TABLE_BYTES_MAX: usize = 64 << 10;
-/// The maximum encoded size of the descriptor of a format without a call site.
+/// The maximum encoded size of the descriptor for a format string that is passed to a function such
+/// as `logdrive_logf`, instead of to a macro.
 const DESCRIPTOR_BYTES_MAX: usize = 512;
 const CACHE_ENTRIES: usize = 2048;
 
 static USED_BYTES: AtomicUsize = AtomicUsize::new(0);
-/// Recently used descriptor IDs, keyed by the format's address and line. An entry is only a hint,
-/// because the bytes at an address can change.
+/// Recently registered descriptor IDs, indexed by a hash of the format string's address and the
+/// line number. A hit must be compared with the descriptor, because hashes collide and the string
+/// at an address can change.
 static CACHE: [AtomicU64; CACHE_ENTRIES] = [const { AtomicU64::new(0) }; _];
 
 impl Descriptor<'_> {
-    /// Like [`Descriptor::register`], for a descriptor that is looked up in every call. All of its
-    /// values must be unnamed format arguments.
+    /// Like [`Descriptor::register`], for callers that have nowhere to keep the ID and so register
+    /// on every log call. A process-wide cache makes repeated calls cheap. The descriptor must have
+    /// only unnamed format arguments, and no attributes.
     #[inline]
     pub(crate) fn register_dynamic(&self, kinds: &[Kind]) -> Option<SiteId> {
         let key = mix(self.location.line.into(), self.format.as_ptr().addr() as u64);

@@ -13,18 +13,21 @@ use crate::record::statement::{self, Argument};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 
-/// The most that a record grows when it is expanded, apart from repeated arguments. This covers the
-/// descriptor, and the text and field of the longest number for each of its values.
+/// The maximum number of bytes that formatting adds to a statement, not counting arguments that
+/// appear twice. It allows for the text in the largest descriptor, and for each value being the
+/// longest possible number, both in the message and as an attribute.
 const GROWTH_BYTES_MAX: usize = 24 << 10;
 
-/// Returns an upper bound on the size of a deferred record of `bytes` after formatting. The factor
-/// 2 is for named arguments, which appear both in the message and as attributes.
+/// Returns an upper bound on the size after formatting of a statement that takes `bytes` in the
+/// ring. The size is doubled because a named argument appears both in the message and as an
+/// attribute.
 pub(crate) const fn expanded_bytes_max(bytes: usize) -> usize {
     2 * bytes + GROWTH_BYTES_MAX
 }
 
 impl<'a> Descriptor<'a> {
-    /// Returns the message, which is formatted into the empty `text` if necessary.
+    /// Returns the message for a log call with these `values`. It is formatted into `text`, which
+    /// must be empty, unless the format string or the first argument already is the whole message.
     #[inline]
     pub(crate) fn write_message(
         &self,
@@ -41,7 +44,8 @@ impl<'a> Descriptor<'a> {
         if text.is_whole() { Ok(text.as_bytes()) } else { Err(fmt::Error) }
     }
 
-    /// Passes the parts of the message to `out`.
+    /// Parses the format string in the syntax of its dialect, and passes its constant text and
+    /// placeholders to `out`.
     pub(in crate::record) fn parse_format(&self, out: &mut Writer<'_>) -> fmt::Result {
         let format = self.format;
         match self.dialect {
@@ -60,15 +64,18 @@ impl<'a> Descriptor<'a> {
         }
     }
 
-    /// Returns the format that the `template` and `redact` options apply to.
+    /// Returns the format string for the `template` option, which sends it, and the `redact`
+    /// option, which looks for argument names in it. Returns `None` if the call site has a plain
+    /// message without a format string.
     pub(crate) fn template(&self) -> Option<&'a [u8]> {
         let is_plain =
             matches!((self.dialect, self.format), (Dialect::Literal, _) | (Dialect::Message, []));
         (!is_plain).then_some(self.format)
     }
 
-    /// Appends the source location to `out` as attributes, unless it is only for typed outputs and
-    /// `sends_types` is false.
+    /// Appends the source location to `out` as attributes. `sends_types` says whether the output
+    /// supports typed attributes. If it does not, nothing is appended for a descriptor with the
+    /// `TYPED_LOCATION` flag.
     pub(crate) fn write_location(&self, sends_types: bool, out: &mut FieldsBuf) {
         if sends_types || self.flags & TYPED_LOCATION == 0 {
             for (name, value) in self.location.pairs(&mut itoa::Buffer::new()) {
@@ -77,8 +84,9 @@ impl<'a> Descriptor<'a> {
         }
     }
 
-    /// Returns the index and name of each value that becomes an attribute. A named format argument
-    /// becomes one only if `sends_types` is set and no attribute or earlier argument has its name.
+    /// Returns the index and name of each of the call's values that becomes an attribute. That
+    /// includes a named format argument only if the output supports typed attributes
+    /// (`sends_types`), and no attribute or earlier argument has the same name.
     pub(crate) fn attributes(&self, sends_types: bool) -> impl Iterator<Item = (usize, &'a str)> {
         let (arguments, attributes) = self.names.split_at(self.arguments);
         self.names.iter().copied().enumerate().filter(move |(at, name)| {
@@ -107,7 +115,10 @@ impl<'a> Location<'a> {
 }
 
 impl Argument<'_> {
-    /// Appends the value as an attribute. `flags` are those of a [`Descriptor`].
+    /// Appends this value to `out` as the attribute `name`. Unless `sends_types` is set, which
+    /// means that the output supports typed attributes, numbers and booleans become strings.
+    /// `flags` are the flags of the call's [`Descriptor`], which select the text form of
+    /// floating-point numbers.
     #[doc(hidden)]
     #[inline]
     pub fn write_field(self, name: &str, sends_types: bool, flags: u8, out: &mut FieldsBuf) {
@@ -125,8 +136,9 @@ impl Argument<'_> {
         });
     }
 
-    /// Calls `take` with this argument as an attribute value. Returns `None` for `Argument::Other`,
-    /// which must be formatted in the log call.
+    /// Converts this argument to an attribute value and calls `take` with it. If `is_c_text` is
+    /// set, a floating-point number becomes a string such as `1.0`. Returns `None` for
+    /// `Argument::Other`, which must be formatted in the log call.
     #[inline]
     pub(in crate::record) fn with_value<T>(
         self,
@@ -166,7 +178,8 @@ impl Argument<'_> {
     }
 }
 
-/// Returns whether floating-point attributes become text in the style of [`C_DOUBLES`].
+/// Returns whether floating-point attributes become strings such as `1.0` or `1e300`. They do if
+/// the output does not support typed attributes and the descriptor's `flags` include [`C_DOUBLES`].
 pub(super) fn is_c_text(sends_types: bool, flags: u8) -> bool {
     !sends_types && flags & C_DOUBLES != 0
 }

@@ -1,4 +1,5 @@
-//! What identifies the statement that logged a record, for levels, rate limits and counts.
+//! Identifies the call site that logged a record, for level directives, rate limits and volume
+//! counts.
 
 use crate::primitives::names::TEMPLATE_NAME;
 use crate::record::alias;
@@ -7,7 +8,7 @@ use crate::record::json::last_word;
 use crate::record::site::{self, Descriptor, SiteId};
 use crate::record::value::Value;
 
-/// The attribute with the name of a named logger.
+/// The name of the attribute that holds a logger's name.
 pub(crate) const LOGGER_NAME: &str = "logger";
 /// 2^64 divided by the golden ratio.
 const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -76,7 +77,8 @@ impl<'a> Label<'a> {
 }
 
 impl Label<'static> {
-    /// The label of the descriptor at `index` of the process-wide table, or else an empty one.
+    /// Returns the label of the call site whose descriptor is at `index` in the process-wide table,
+    /// or an empty label if there is no such descriptor.
     pub(crate) fn of_index(index: u16) -> Self {
         site::REGISTERED.get(index).and_then(Self::of_encoded).unwrap_or_default()
     }

@@ -35,10 +35,10 @@ use crate::sys::intern::{Interner, UNIT_BYTES};
 pub const VALUES_MAX: usize = 40;
 /// The largest encoded descriptor.
 const DESCRIPTOR_BYTES_MAX: usize = 2048;
-/// The size of the process-wide table.
+/// The size in bytes of the process-wide table of call-site descriptors.
 pub(crate) const TABLE_BYTES_MAX: usize = 1 << 20;
 
-/// Flag: only outputs with typed attributes get the source location.
+/// A descriptor flag: the source location is sent only to outputs that support typed attributes.
 pub const TYPED_LOCATION: u8 = 1;
 /// Flag: outputs without typed attributes write a floating-point attribute as `1.0` or `1e300`,
 /// instead of as Rust displays it.
@@ -46,7 +46,8 @@ pub const C_DOUBLES: u8 = 2;
 
 static REGISTERED: Interner<{ TABLE_BYTES_MAX / UNIT_BYTES }> = Interner::new();
 
-/// How a format becomes a message. The numbers are part of the ring format.
+/// The syntax of a call site's format string. The discriminants are stored in the arena, so they
+/// must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Dialect {
@@ -54,11 +55,13 @@ pub enum Dialect {
     Rust = 0,
     /// A subset of `printf`.
     Printf = 1,
-    /// Each `{}` is an argument, and there are no escapes.
+    /// Each `{}` is replaced by the next argument. All other text, including `{{`, is copied
+    /// unchanged.
     Holes = 2,
     /// The format is the message.
     Literal = 3,
-    /// The first argument is the message. A non-empty format is its template.
+    /// The first argument is the already formatted message. The format string, if it is not empty,
+    /// only serves as the record's template, for options such as `template` and `redact`.
     Message = 4,
     /// The syntax of {fmt}.
     Fmt = 5,
@@ -94,7 +97,8 @@ impl Location<'_> {
     pub const NONE: Self = Self { file: b"", line: 0, function: b"" };
 }
 
-/// The constant part of a log call.
+/// A call-site descriptor: the parts of a log call that are the same every time, such as its format
+/// string, attribute names and source location. It is stored once instead of in each record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Descriptor<'a> {
     /// The syntax of `format`.
@@ -103,7 +107,9 @@ pub struct Descriptor<'a> {
     pub format: &'a [u8],
     /// How many of the values are format arguments. The rest are attributes.
     pub arguments: usize,
-    /// One name per value. A format argument with a name is also an attribute of typed outputs.
+    /// The name of each value that the call passes: first the format arguments, then the
+    /// attributes. An unnamed argument has an empty name. A named argument also becomes an
+    /// attribute if the output supports typed attributes.
     pub names: &'a [&'a str],
     /// The source location of the call.
     pub location: Location<'a>,
@@ -112,14 +118,17 @@ pub struct Descriptor<'a> {
 }
 
 impl Descriptor<'_> {
-    /// Copies the descriptor to the process-wide table, unless it is already there.
+    /// Copies the descriptor to the process-wide table, unless it is already there, and returns its
+    /// ID. `kinds` are the types of the values that the call site passes.
     ///
-    /// Returns `None` if the descriptor is invalid or too large, or if the table is full.
+    /// Returns `None` if the descriptor is invalid or too large, if its formatting cannot be
+    /// deferred, or if the table is full.
     pub fn register(&self, kinds: &[Kind]) -> Option<SiteId> {
         self.register_in_module(kinds, b"")
     }
 
-    /// Like [`Descriptor::register`], with the module that level directives match.
+    /// Like [`Descriptor::register`], but also stores the call site's Rust `module` path, so that
+    /// level directives such as `shop::db=debug` can match it.
     pub(crate) fn register_in_module(&self, kinds: &[Kind], module: &[u8]) -> Option<SiteId> {
         let intern = |bytes: &[u8]| REGISTERED.intern(bytes);
         self.register_with(kinds, module, &mut [0; DESCRIPTOR_BYTES_MAX], &intern)
@@ -145,16 +154,17 @@ impl Descriptor<'_> {
         SiteId::from_bits(shape | u64::from(intern(&buffer[..buffer.len() - unused])?))
     }
 
-    /// Returns whether the descriptor is consistent with a call that has `values` values, and uses
-    /// no reserved name.
+    /// Returns whether the descriptor fits a log call that passes `values` format arguments and
+    /// attributes in total, and whether none of their names has the reserved prefix `logdrive.`.
     pub(crate) fn is_valid(&self, values: usize) -> bool {
         self.names.len() == values
             && self.arguments <= values
             && !self.names.iter().any(|name| name.starts_with(RESERVED_PREFIX))
     }
 
-    /// Returns whether formatting may be deferred, which requires that [`expanded_bytes_max`]
-    /// bounds the size of this descriptor's records.
+    /// Returns whether the batcher, instead of the log call, may format this call site's records.
+    /// That requires at most `VALUES_MAX` values, and a format whose output stays within
+    /// [`expanded_bytes_max`].
     fn is_deferrable(&self) -> bool {
         let is_cpp = matches!(self.dialect, Dialect::Fmt | Dialect::StdFormat);
         self.names.len() <= VALUES_MAX && (!is_cpp || braces::is_bounded(self.format))
@@ -175,14 +185,16 @@ impl Descriptor<'_> {
     }
 }
 
-/// An encoded descriptor, parsed up to its values.
+/// A partly parsed call-site descriptor. The types and names of the call's values are still encoded
+/// in `rest`, from which `next_value` reads them.
 struct Encoded<'a> {
     dialect: u8,
     flags: u8,
     arguments: u8,
     format: &'a [u8],
     location: Location<'a>,
-    /// The number of values in `rest`.
+    /// The number of entries in `rest` that are not yet parsed. Each has the type and name of one
+    /// format argument or attribute.
     values: usize,
     rest: &'a [u8],
 }
@@ -199,14 +211,17 @@ impl<'a> Encoded<'a> {
         Some(Self { dialect, flags, arguments, format, location, values, rest })
     }
 
-    /// Returns the kind and name of the next value.
+    /// Parses the next format argument or attribute that the descriptor declares, and returns its
+    /// `Kind` as a number and its name. Returns `None` after the last one, or if the input is
+    /// truncated.
     fn next_value(&mut self) -> Option<(u8, &'a [u8])> {
         self.values = self.values.checked_sub(1)?;
         Some((*self.rest.split_off_first()?, take_string(&mut self.rest)?))
     }
 }
 
-/// Calls `then` with the descriptor at the start of `bytes`, which are untrusted.
+/// Decodes the call-site descriptor at the start of the untrusted `bytes`, and calls `then` with it
+/// and the types of its values. Returns `None` if the descriptor is malformed.
 pub(crate) fn decode<T>(
     bytes: &[u8],
     then: impl FnOnce(&Descriptor<'_>, &[Kind]) -> T,
@@ -230,7 +245,7 @@ pub(crate) fn decode<T>(
         .then(|| then(&descriptor, &kinds[..count]))
 }
 
-/// Returns a bit for each value that has a variable length.
+/// Returns a bit mask in which bit `i` is set if `kinds[i]` has a variable length, as a string has.
 fn variable_bits(kinds: &[Kind]) -> u64 {
     kinds.iter().rfold(0, |bits, kind| bits << 1 | u64::from(kind.is_variable()))
 }
@@ -247,12 +262,14 @@ fn take_string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     bytes.split_off(..usize::from(u16::from_le_bytes(*length)))
 }
 
-/// Identifies a registered descriptor, for all clients of the process and of its forked children.
+/// Identifies a registered call-site descriptor. The ID is valid for all clients of the process and
+/// of its forked children.
 ///
-/// The ID also holds what a log call needs to copy the values, so that calls do not read the
-/// descriptor. From the lowest bit: the table index (16 bits), the number of values (6), a flag for
-/// the decimal point, a bit that is always 1, and a bit for each value that has a variable length
-/// (40).
+/// The ID also holds what a log call needs to copy its values (format arguments and attributes), so
+/// that the call does not read the descriptor. Bits 0 to 15 are the descriptor's index in the
+/// process-wide table, and bits 16 to 21 the number of values. Bit 22 is set if the message depends
+/// on the locale's decimal point. Bit 23 is always set. Each of the remaining 40 bits is set if the
+/// corresponding value has a variable length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SiteId(NonZeroU64);
 
@@ -276,7 +293,7 @@ impl SiteId {
         NonZeroU64::new(bits).map(Self)
     }
 
-    /// Returns the ID as a number above 255.
+    /// Returns the ID as an integer, which is always above 255, for callers in other languages.
     #[inline(always)]
     pub fn to_bits(self) -> u64 {
         self.0.get()
@@ -294,8 +311,8 @@ impl SiteId {
         self.to_bits() & Self::DECIMAL_POINT != 0
     }
 
-    /// Returns the descriptor's byte offset, which is the same in the process-wide table and in an
-    /// arena's table.
+    /// Returns the descriptor's byte offset in the process-wide descriptor table. An arena keeps a
+    /// copy of the descriptor for recovery, at the same offset in its own table.
     #[inline(always)]
     pub(crate) fn offset(self) -> usize {
         usize::from(self.index()) * UNIT_BYTES
@@ -326,7 +343,8 @@ impl SiteId {
 
 #[cfg(test)]
 impl Descriptor<'_> {
-    /// Returns an arena's table that has only this descriptor, at index 0.
+    /// Returns the bytes of a descriptor table, as recovery would read it from an arena, that has
+    /// only this descriptor at index 0.
     pub(crate) fn stored(&self, kinds: &[Kind]) -> Vec<u8> {
         let mut table = vec![0; DESCRIPTOR_BYTES_MAX];
         self.register_with(kinds, b"", &mut table, &|_| Some(0)).unwrap();

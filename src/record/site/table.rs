@@ -13,10 +13,12 @@ use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf};
 use crate::sys::intern::UNIT_BYTES;
 
-/// Expands records with a registered descriptor.
+/// Formats statements by looking up their call-site descriptors. Each descriptor is decoded once
+/// and then cached.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
-    /// The table of a recovered arena, or `None` for the records of this process.
+    /// The descriptor table from a dead process's arena, when its records are being recovered. If
+    /// it is `None`, descriptors are looked up in this process's own table.
     stored: Option<Arc<[u8]>>,
     sends_types: bool,
     /// The descriptors that were decoded so far, by their 16-bit index.
@@ -41,14 +43,16 @@ impl Table {
         Self { stored, sends_types, ..Self::default() }
     }
 
-    /// Returns whether a statement refers to a descriptor.
+    /// Returns whether the encoded `statement` refers to a registered call-site descriptor.
+    /// Statements written by older versions include their format string instead.
     #[inline]
     pub(crate) fn describes(statement: &[u8]) -> bool {
         statement.get(2) == Some(&REGISTERED_DIALECT)
     }
 
-    /// Formats a deferred record into `text`, and returns it with its message and attributes.
-    /// Returns `None` if the record is malformed or its descriptor is missing.
+    /// Formats the statement `record` with its call-site descriptor, using `text` as the buffer for
+    /// the message. Returns the record with its final message and attributes, or `None` if it is
+    /// malformed or its descriptor is missing.
     pub(crate) fn expand<'a>(
         &'a mut self,
         record: RecordView<'a>,
@@ -81,14 +85,16 @@ impl Table {
         Some(RecordView { attributes, body: text.as_bytes(), format, ..record })
     }
 
-    /// Returns the number of a descriptor's values, and a bit for each with a variable length.
+    /// Returns how many values the records of the descriptor at `index` have, and a bit mask of
+    /// those with a variable length. Returns `None` if the descriptor is missing or malformed.
     pub(crate) fn layout(&mut self, index: u16) -> Option<(usize, u64)> {
         let kinds = &self.get(index)?.kinds;
         Some((kinds.len(), site::variable_bits(kinds)))
     }
 
-    /// Returns the input for compiling a plan for the descriptor at `index`, and the descriptor's
-    /// template. Returns `None` if a plan cannot write its records.
+    /// Returns the `Outline`, from which a plan is compiled, and the format string of the call site
+    /// whose descriptor is at `index`. Returns `None` if the descriptor is missing, or has values
+    /// that plans do not support, such as arrays.
     pub(crate) fn outline(&mut self, index: u16) -> Option<(Outline, Option<&[u8]>)> {
         let sends_types = self.sends_types;
         let site = self.get(index)?;

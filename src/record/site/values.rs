@@ -12,8 +12,9 @@ use crate::record::statement::Argument;
 use crate::record::value::{self, Fields};
 use crate::record::{self, Body, FLAG_CONTEXT, FLAG_STATEMENT, Severity};
 
-/// The marker in a statement's dialect byte which says that the statement refers to a registered
-/// descriptor instead of including its format.
+/// The value of the third byte of an encoded statement that refers to a registered call-site
+/// descriptor. Older versions stored the format string in each statement, and its `Dialect` in this
+/// byte.
 pub(super) const REGISTERED_DIALECT: u8 = 255;
 pub(super) const HEAD_BYTES: usize = 4;
 pub(super) const WORD_BYTES: usize = 8;
@@ -76,7 +77,9 @@ impl Kind {
         matches!(self, Kind::Text | Kind::Bytes | Kind::Array | Kind::Map)
     }
 
-    /// Decodes a value from its word or, if it has a variable length, from `bytes`.
+    /// Decodes a value of this type. A fixed-size value is read from the bits of `word`, and a
+    /// variable-length value is obtained by calling `bytes`. Returns `None` if `bytes` does, or if
+    /// an array or map is malformed.
     #[inline(always)]
     pub fn argument<'a>(
         self,
@@ -99,14 +102,14 @@ impl Kind {
     }
 }
 
-/// A deferred record that consists only of a descriptor index and raw values. The values are not
-/// yet validated against the descriptor.
+/// A statement as it is stored in a ring, with only the index of its call-site descriptor and the
+/// raw values of the log call. The values are not yet validated against the descriptor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call<'a> {
     pub(crate) severity: Severity,
     pub(crate) stream: StreamId,
     pub(crate) ticks: u64,
-    /// The index of the descriptor.
+    /// The index of the call site's descriptor in the descriptor table.
     pub(crate) index: u16,
     pub(crate) words: &'a [[u8; WORD_BYTES]],
     /// The variable-length values.
@@ -114,15 +117,17 @@ pub(crate) struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// Parses a deferred record that has a registered descriptor and no key, attributes or context.
-    /// Returns `None` for any other record.
+    /// Parses an encoded statement that refers to a call-site descriptor and holds nothing but that
+    /// descriptor's values. Returns `None` for any other record, including one with a partitioning
+    /// key, separately encoded attributes or context fields.
     #[inline(always)]
     pub(crate) fn parse(record: &'a [u8]) -> Option<Self> {
         let (head, rest) = record.split_first_chunk()?;
         Self::parse_parts::<FLAG_STATEMENT>(head, rest)
     }
 
-    /// Parses a call with a context section. Returns `None` for any other record.
+    /// Like `Call::parse`, for a record that also has context fields (inherited from its logger or
+    /// thread), which are returned too. Returns `None` for any other record.
     #[inline]
     pub(crate) fn parse_in_context(record: &'a [u8]) -> Option<(Self, Fields<'a>)> {
         let (head, rest) = record.split_first_chunk().filter(|_| Self::has_context(record))?;
@@ -130,13 +135,15 @@ impl<'a> Call<'a> {
         Some((Self::parse_parts::<FLAGS_IN_CONTEXT>(head, rest)?, context))
     }
 
-    /// Whether the flags of a record are those of a call with context.
+    /// Returns whether the header of the encoded `record` marks it as a statement that has context
+    /// fields (inherited from its logger or thread), and no other optional part.
     #[inline(always)]
     pub(crate) fn has_context(record: &[u8]) -> bool {
         record.get(1) == Some(&FLAGS_IN_CONTEXT)
     }
 
-    /// Returns the descriptor index of a call, with or without context.
+    /// Returns the index of the call-site descriptor that the encoded `record` refers to. Returns
+    /// `None` if neither `Call::parse` nor `Call::parse_in_context` accepts the record.
     #[inline(always)]
     pub(crate) fn index_of(record: &'a [u8]) -> Option<u16> {
         if record.get(1)? & FLAG_STATEMENT == 0 {
@@ -171,8 +178,8 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Reusable buffers for appending a context's values to a call's values, in the order that a plan
-/// expects.
+/// Reusable buffers that combine a log call's values with those of its context fields (inherited
+/// from its logger or thread). A plan addresses both as one list, with the call's values first.
 #[derive(Debug, Default)]
 pub(crate) struct ExtendedCall {
     words: Vec<[u8; WORD_BYTES]>,
@@ -180,8 +187,9 @@ pub(crate) struct ExtendedCall {
 }
 
 impl ExtendedCall {
-    /// Returns `call` with the values of `context` appended, and sets a bit in `variable` for each
-    /// appended value of variable length. Returns `None` if there are more than 64 values in total.
+    /// Returns a copy of `call` with the values of the `context` fields appended to its own.
+    /// `variable` is the bit mask of the call's variable-length values, and is extended for the
+    /// appended ones. Returns `None` if there are more than 64 values in total.
     #[inline]
     pub(crate) fn of(
         &mut self,
@@ -244,7 +252,8 @@ pub trait Values: Copy {
     /// variable-length one.
     fn words(&self) -> impl ExactSizeIterator<Item = u64>;
 
-    /// Returns the variable-length value at this position, or `None` if it is invalid.
+    /// Returns the bytes of the call's value at index `at`, which must have a variable length, as a
+    /// string has. Returns `None` if there is no valid value of that kind at `at`.
     fn bytes(&self, at: usize) -> Option<&[u8]>;
 }
 
@@ -272,9 +281,9 @@ fn head(id: SiteId) -> [u8; HEAD_BYTES] {
     [low, high, REGISTERED_DIALECT, id.count() as u8]
 }
 
-/// Encodes a deferred record into `out` in one pass, and returns its size. The bytes are the same
-/// as for a record with a [`SiteBody`]. Returns `None` if the record does not fit or the values do
-/// not match `id`.
+/// Encodes a whole statement record for the call site `id` into `out`, and returns its size in
+/// bytes. It writes the same bytes as encoding a `Record` with a [`SiteBody`], but does not compute
+/// the size first. Returns `None` if `out` is too small or the values do not match `id`.
 #[inline(always)]
 pub(crate) fn encode_record(
     out: &mut [u8],
@@ -319,7 +328,8 @@ pub(crate) fn encode_record(
 /// Like `copy_from_slice`, but without a function call for the short strings of a typical record.
 #[inline(always)]
 fn copy(to: &mut [u8], from: &[u8]) {
-    /// Copies up to `2 * N` bytes as two pieces that may overlap.
+    /// Copies the first `N` and the last `N` bytes, which covers all of a slice of `N` to `2 * N`
+    /// bytes.
     #[inline(always)]
     fn ends<const N: usize>(to: &mut [u8], from: &[u8]) {
         if let (Some(to), Some(from)) = (to.first_chunk_mut::<N>(), from.first_chunk()) {
@@ -346,7 +356,8 @@ fn copy(to: &mut [u8], from: &[u8]) {
     }
 }
 
-/// The body of a record with a registered descriptor.
+/// The body of a statement record: a reference to a registered call-site descriptor, and the values
+/// of one log call.
 #[derive(Clone, Copy)]
 pub(crate) struct SiteBody<V> {
     id: SiteId,
@@ -357,7 +368,8 @@ pub(crate) struct SiteBody<V> {
 }
 
 impl<V: Values> SiteBody<V> {
-    /// Returns `None` if the values do not match the ID or exceed 4 GiB.
+    /// Creates the body of a record for the call site `id`. Returns `None` if `values` are not
+    /// those that the site declares, or their variable-length data exceeds 4 GiB.
     #[inline(always)]
     pub(crate) fn new(id: SiteId, values: V) -> Option<Self> {
         let mut variable_bytes = 0;

@@ -82,7 +82,8 @@ impl FieldsBuf {
         self.push_checked(name.as_ref(), value);
     }
 
-    /// Appends attributes as they are, regardless of the budget. No array or map may be open.
+    /// Appends already encoded attributes, without applying the size limit for arrays and maps. It
+    /// must not be called between `open` and `close`.
     #[inline]
     pub fn extend(&mut self, fields: Fields<'_>) {
         debug_assert_eq!(self.depth, 0, "the fields could exceed the depth limit");
@@ -126,12 +127,13 @@ impl FieldsBuf {
         }
     }
 
-    /// Starts a map, or an array for any other `kind`. `identity` is the address of the host's
-    /// object, or 0 if it cannot be cyclic.
+    /// Starts a map if `kind` is `Kind::Map`, and otherwise an array. `identity` detects cycles: it
+    /// is the address of the application's object that is being converted, or 0 if that object
+    /// cannot contain itself.
     ///
-    /// If this returns `true`, push the members and call [`FieldsBuf::close`]. If it returns
-    /// `false`, because of a cycle, the depth limit or the size limit, a marker stands for the
-    /// value.
+    /// If this returns `true`, push the members and call [`FieldsBuf::close`]. It returns `false`
+    /// on a cycle, or at the depth limit or the size limit. The string `[circular]` or
+    /// `[truncated]` then marks the omission.
     #[must_use]
     pub fn open(&mut self, name: impl AsRef<[u8]>, kind: Kind, identity: usize) -> bool {
         let name = name.as_ref();
@@ -158,7 +160,8 @@ impl FieldsBuf {
         self.is_full &= depth > 0;
     }
 
-    /// Runs `write`, and removes what it wrote if it returns `false`.
+    /// Calls `write` and returns its result. If that is `false`, the buffer is restored to its
+    /// state before the call.
     pub(super) fn attempt(&mut self, write: impl FnOnce(&mut Self) -> bool) -> bool {
         let (bytes, depth, is_full) = (self.len(), self.depth, self.is_full);
         let is_written = write(self);
@@ -175,8 +178,9 @@ impl FieldsBuf {
         }
     }
 
-    /// Returns whether another member fits the open attribute's size limit. A truncation marker is
-    /// written in place of the first member that does not.
+    /// Returns whether the array or map attribute that is being written has room for another member
+    /// called `name`. The first time that it has not, a `[truncated]` member is written instead.
+    /// Always returns `true` outside an array or map.
     #[inline]
     fn admits(&mut self, name: &[u8]) -> bool {
         if self.depth > 0 && !self.is_full && self.room() < name.len() + 2 * size_of::<u64>() {
@@ -211,7 +215,8 @@ impl FieldsBuf {
         });
     }
 
-    /// Sets the kind and length of the field at `start`, whose value extends to the end.
+    /// Fills in the type and value length in the header of the field at offset `start`. Everything
+    /// from the end of the field's name to the end of the buffer is its value.
     #[inline]
     fn finish(&mut self, start: usize, kind: Kind) {
         if !self.bytes.is_whole() {

@@ -59,7 +59,8 @@ impl Kind {
         matches!(self, Kind::Array | Kind::Map)
     }
 
-    /// Encodes the head of a field. The caller ensures that both lengths fit.
+    /// Encodes the fixed-size header of a field of this type, which holds the type and the lengths
+    /// of the field's name and value. `name_bytes` must fit in 16 bits and `value_bytes` in 28.
     #[inline(always)]
     pub fn head(self, name_bytes: usize, value_bytes: usize) -> [u8; FIELD_HEAD_BYTES] {
         let [a, b] = (name_bytes as u16).to_le_bytes();
@@ -205,13 +206,15 @@ impl<'a> Fields<'a> {
         self.find(|(own, _)| *own == name.as_ref()).map(|(_, value)| value)
     }
 
-    /// Iterates over names and encoded values. A string is its own encoding.
+    /// Iterates over the name and the binary encoding of each value. For a string, that encoding is
+    /// just its bytes.
     #[inline]
     pub(crate) fn pairs(mut self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone {
         std::iter::from_fn(move || self.next_encoded().map(|(name, _, value)| (name, value)))
     }
 
-    /// Returns the fields with every value as a string, using `buffer` if any has another type.
+    /// Returns the fields with every value converted to a string. The result is built in `buffer`,
+    /// unless all values already are strings.
     pub fn to_strings(self, buffer: &'a mut FieldsBuf) -> Self {
         if self.into_iter().all(|(_, value)| value.kind() == Kind::String) {
             return self;

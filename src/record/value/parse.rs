@@ -9,8 +9,8 @@ use crate::record::json::plain_prefix;
 use crate::record::value::{FieldsBuf, Kind, Value};
 
 impl FieldsBuf {
-    /// Appends a JSON value. Returns `false`, and appends nothing, if `json` is invalid or exceeds
-    /// the depth limit or the budget.
+    /// Parses `json` and appends it as the attribute `name`. Returns `false`, and appends nothing,
+    /// if `json` is invalid or exceeds the buffer's depth or size limit for arrays and maps.
     #[must_use]
     pub fn push_json(&mut self, name: impl AsRef<[u8]>, json: &[u8]) -> bool {
         let mut input = Input(json);

@@ -78,7 +78,7 @@ fn a_huge_member_keeps_its_siblings() {
 }
 
 #[test]
-fn odd_json_values_affect_only_themselves() {
+fn unrepresentable_json_values_do_not_fail_the_document() {
     let json = r#"{"a":"\ud83d\u0041\ud83d\ude00","b":18446744073709551616,"c":1e999,"d":2.0}"#;
     let expected = r#"{"a":"�A😀","b":"18446744073709551616","c":"1e999","d":2.0}"#;
     assert_eq!(format!("{:?}", fields(json).fields()), expected);
