@@ -41,8 +41,9 @@ pub struct Record<'a, H> {
 pub struct CommonHeaders {
     count: usize,
     bytes: Vec<u8>,
-    /// The encoded end of a record that has no other headers: the count, the headers and zero
-    /// padding.
+    /// The complete header section of a record that has only these headers: their count as a
+    /// varint, followed by the headers. It is padded with zeros to whole pieces, which are copied
+    /// without a `memcpy` call.
     end: Vec<[u8; PIECE_BYTES]>,
     /// The length of `end` without its padding.
     end_bytes: usize,
@@ -103,13 +104,15 @@ pub enum SealError {
 #[derive(Debug, Default)]
 pub struct Builder {
     records: Vec<u8>,
-    /// The offsets in `records` of the constant text that encoding plans have written. The LZ4
-    /// compressor uses them to find matches.
+    /// The offset in `records` and a hash of each piece of constant text, such as part of a format
+    /// string, that `push_rendered` has appended. The LZ4 compressor uses them to find matches
+    /// without searching.
     hints: Vec<Hint>,
     record_count: u32,
     base_timestamp: i64,
     max_timestamp: i64,
-    /// The offset of the identity header's value in `records`.
+    /// The offset in `records` of the value of the first record's `logdrive.id` header. `push`
+    /// reserves that space and `seal` fills it in.
     identity_at: usize,
 }
 
@@ -206,8 +209,9 @@ impl Builder {
         self.records.truncate(end);
     }
 
-    /// Appends a record whose value and headers were already encoded by a compiled plan (see
-    /// `record::plan`).
+    /// Appends a record whose value and headers are already in Kafka's encoding, because a
+    /// precompiled template (`record::plan`) wrote them. Where possible, the positions of its
+    /// constant text are kept as hints for the compressor.
     #[inline]
     pub(crate) fn push_rendered(
         &mut self,
@@ -228,10 +232,12 @@ impl Builder {
         self.push_before(&record, (header_count, encoded));
     }
 
-    /// Writes the prefix of a record without a key, whose value and headers take `rest_bytes`. Does
-    /// nothing and returns false for a batch's first record, or if a varint is too long.
+    /// The fast path for starting a record without a key: writes its fields from the length up to
+    /// the value's length. The caller must then append the value and headers, which take
+    /// `rest_bytes`. The fields are assembled in two registers and stored at once.
     ///
-    /// The prefix is assembled in two registers and stored at once.
+    /// Writes nothing and returns `false` if a delta or the value's length is too large for this
+    /// path, or for a batch's first record, which needs the `logdrive.id` header.
     #[inline(always)]
     fn begin_short(&mut self, timestamp_ms: i64, value_bytes: usize, rest_bytes: usize) -> bool {
         let timestamp_delta = varint::zigzag(timestamp_ms.wrapping_sub(self.base_timestamp));
@@ -260,13 +266,13 @@ impl Builder {
         true
     }
 
-    /// Finishes the batch: writes `identity` into its first record, appends the compressed body to
-    /// `out`, and resets the builder. An empty `out` may be swapped with the builder's own buffer
-    /// to avoid a copy.
+    /// Finishes the batch: writes `identity` into the `logdrive.id` header of its first record,
+    /// appends the compressed body to `out`, and resets the builder. An empty `out` may be swapped
+    /// with the builder's own buffer to avoid a copy.
     ///
     /// `identity` gives the instance and the record numbers, by which readers detect gaps and
-    /// duplicates. If a later record has an identity header of its own, `identity.record_count`
-    /// covers only the records before it.
+    /// duplicates. If a later record has a `logdrive.id` header of its own, `identity.record_count`
+    /// counts only the records before it.
     ///
     /// A batch that exceeds [`crate::batch::BATCH_BYTES_MAX_HARD`] must be split before it is sent.
     pub fn seal(
@@ -284,8 +290,8 @@ impl Builder {
         self.seal_as_is(compressor, out)
     }
 
-    /// Appends a record without adding an identity header. If the record needs one, it must already
-    /// be among its headers.
+    /// Appends a record with exactly the headers that it has. Unlike `push`, it does not add the
+    /// `logdrive.id` header to a batch's first record, so the caller must include that header.
     pub(super) fn push_as_is<'a, H>(&mut self, record: &Record<'a, H>)
     where
         H: Iterator<Item = RecordHeader<'a>> + Clone,
@@ -475,7 +481,8 @@ fn nullable_bytes(bytes: Option<&[u8]>) -> usize {
     }
 }
 
-/// Builds a batch without an identity header, because the golden test vectors have none.
+/// Builds a batch without the `logdrive.id` record header, because the golden test vectors have
+/// none.
 #[cfg(test)]
 pub(super) fn seal_without_identity<'a, H>(
     records: &[Record<'a, H>],

@@ -51,7 +51,8 @@ pub struct Header {
     pub crc: u32,
     /// How the body is compressed.
     pub codec: Codec,
-    /// The attribute bits as read. [`Header::encode`] takes the low three from `codec`.
+    /// The header's attributes field, with the codec number, timestamp type and transaction flags.
+    /// [`Header::encode`] overwrites its low three bits with the number of `codec`.
     pub attributes: u16,
     /// The last record's offset minus the first's, which is `record_count - 1`.
     pub last_offset_delta: i32,
@@ -317,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn each_contradiction_has_its_own_error() {
+    fn each_invalid_field_has_its_own_error() {
         let good = header();
         let refused = |change: fn(&mut Header)| {
             let mut header = good;
@@ -374,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn bind_signs_what_verify_checks_and_damage_shows() {
+    fn bind_sets_a_crc_that_verifies_and_detects_damage() {
         let body = b"a body of seven words or so";
         let mut bytes = header().encode();
         let body_crc = checksum::crc32c(body);

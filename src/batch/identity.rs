@@ -1,5 +1,6 @@
-//! The record header that holds a batch's identity: its instance, batch number and record range.
-//! The identity survives renumbering, relays and Kafka (I11).
+//! The `logdrive.id` record header, also called the identity header. It holds a batch's instance,
+//! batch number and range of record numbers. These stay the same when the batch gets new producer
+//! sequence numbers or passes through relays and Kafka (I11).
 //!
 //! It is the first header of the batch's first record. Its value has a fixed 36 bytes, so the
 //! builder can reserve it with that record and fill it in when sealing.
@@ -12,10 +13,12 @@
 use crate::batch::reader::RecordView;
 use crate::primitives::ids::{BatchIdentity, InstanceId};
 
-/// The name of the identity header. Applications should not use attribute names that begin with
-/// `logdrive.`.
+/// The name of the Kafka record header that holds a `BatchIdentity`: the instance, batch number and
+/// record numbers by which readers detect gaps and duplicates. Applications should not use
+/// attribute names that begin with `logdrive.`.
 pub const IDENTITY_NAME: &[u8] = b"logdrive.id";
-/// The size in bytes of the identity header's value.
+/// The size in bytes of the value of the `logdrive.id` record header, which holds a
+/// `BatchIdentity`.
 pub const IDENTITY_BYTES: usize = RECORD_COUNT + 4;
 
 const INSTANCE: usize = 0;
@@ -23,9 +26,11 @@ const BATCH: usize = INSTANCE + 16;
 const FIRST_RECORD: usize = BATCH + 8;
 const RECORD_COUNT: usize = FIRST_RECORD + 8;
 
-/// Returns the identity in a record's first header, if it has one.
+/// Returns the instance, batch number and record numbers in the record's `logdrive.id` header, or
+/// `None` if its first header is not a valid `logdrive.id`.
 ///
-/// A merged batch has several identities, so readers must check every record.
+/// Usually only a batch's first record has one. A batch that was merged from others has several, so
+/// readers must check every record.
 pub fn identity(record: &RecordView<'_>) -> Option<BatchIdentity> {
     let (name, value) = record.headers().next()?;
     if name != IDENTITY_NAME {
@@ -34,7 +39,7 @@ pub fn identity(record: &RecordView<'_>) -> Option<BatchIdentity> {
     value?.try_into().ok().map(decode)
 }
 
-/// Encodes `identity` as the value of the identity header.
+/// Encodes `identity` as the value of the `logdrive.id` record header.
 pub(super) fn encode(identity: &BatchIdentity) -> [u8; IDENTITY_BYTES] {
     let mut bytes = [0; IDENTITY_BYTES];
     bytes[INSTANCE..BATCH].copy_from_slice(&identity.instance.0);

@@ -33,8 +33,10 @@ impl Merger {
         self.builder.clear();
     }
 
-    /// Appends the records of `batch` whose indices are in `records`. Returns false if they are
-    /// malformed or do not fit, in which case the merger must be cleared.
+    /// Appends the records of `batch` whose indices are in `records`, changed as `rewrite` says.
+    /// Returns `false` if they would take a non-empty batch beyond `RAW_BYTES_MAX`, or if one is
+    /// malformed. After a malformed record, some may have been appended, so the merger must be
+    /// cleared.
     pub(crate) fn push(
         &mut self,
         batch: &Unpacked,
@@ -46,9 +48,9 @@ impl Merger {
             && batch.append(&mut self.builder, records.clone(), records.end, rewrite).is_ok()
     }
 
-    /// Appends the records of `batch` in the index ranges `kept`, under one identity header.
-    /// Records between the ranges become empty placeholders, which preserves the numbering. Returns
-    /// false if `kept` is empty or a record is malformed.
+    /// Appends only the records of `batch` in the index ranges `kept`, under a single `logdrive.id`
+    /// header. Each record between two ranges is replaced by an empty record, so that the later
+    /// ones keep their record numbers. Returns `false` if `kept` is empty or a record is malformed.
     pub(crate) fn push_sparse(&mut self, batch: &Unpacked, kept: &[Range<u32>]) -> bool {
         let Some((first, last)) = kept.first().zip(kept.last()) else { return false };
         let (timestamp_ms, headers) = (batch.header().base_timestamp, std::iter::empty());
@@ -62,10 +64,11 @@ impl Merger {
             })
     }
 
-    /// Compresses the appended records. Returns `None` if there are none or the codec fails.
+    /// Compresses the appended records into a finished batch. Returns `None` if there are none,
+    /// they are too large, or the codec fails.
     ///
-    /// The `codec.level` option is ignored, because a process with other options may repeat the
-    /// merge and must produce the same bytes.
+    /// The `codec.level` option is ignored. After a crash, a process with other options may rebuild
+    /// this batch to resend it, and must produce the same bytes.
     pub(crate) fn seal(&mut self, codec: Codec) -> Option<MergedBatch> {
         if self.builder.is_empty() {
             return None;

@@ -15,7 +15,8 @@ use crate::batch::varint::VarintError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("record {index}: {problem}")]
 pub struct RecordError {
-    /// The record's index in the batch, or the record count for trailing bytes.
+    /// The index of the malformed record in the batch. If the problem is extra bytes after the last
+    /// record, it is the batch's record count.
     pub index: u32,
     /// The problem.
     pub problem: RecordProblem,
@@ -154,7 +155,7 @@ impl<'a> Iterator for RecordIter<'a> {
 impl std::iter::FusedIterator for RecordIter<'_> {}
 
 impl<'a> Headers<'a> {
-    /// Returns the encoded bytes of the remaining headers.
+    /// Returns the headers that the iterator has not yet yielded, in Kafka's encoding.
     pub(crate) fn as_bytes(&self) -> &'a [u8] {
         self.rest
     }
@@ -239,7 +240,10 @@ fn take_any_length<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordPr
     take_any_length_inline(rest)
 }
 
-/// Takes a length-prefixed field. It is inlined for keys and values, which are often null or long.
+/// Consumes a byte string with a varint length prefix from `rest`. The length -1 gives `None`.
+///
+/// Unlike `take_nullable`, it has no fast path for short strings, so it suits keys and values,
+/// which are often null or long.
 #[inline(always)]
 fn take_any_length_inline<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordProblem> {
     let length = varint::read_i32(rest)?;

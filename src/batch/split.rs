@@ -28,7 +28,8 @@ pub struct SplitBatch {
     pub sealed: Sealed,
     /// The compressed records.
     pub body: Vec<u8>,
-    /// The identity of the part's records.
+    /// The instance, batch number and record numbers in the `logdrive.id` header of the new batch's
+    /// first record.
     pub identity: BatchIdentity,
 }
 
@@ -76,7 +77,8 @@ pub enum SplitError {
     /// A record is damaged.
     #[error(transparent)]
     Record(#[from] RecordError),
-    /// The batch's identity headers are missing or do not cover its records.
+    /// The `logdrive.id` headers, which give the records their numbers, are missing or do not
+    /// account for every record of the batch.
     #[error("the batch does not begin with the identity of its {record_count} records")]
     Identity {
         /// The number of records in the batch.
@@ -97,8 +99,8 @@ pub enum SplitError {
     Seal(#[from] SealError),
 }
 
-/// Splits a sealed batch into two halves, of which the first gets any odd record. Returns `None` if
-/// it has only one record.
+/// Splits a finished batch into two halves by record count. If the count is odd, the first half is
+/// the larger. Returns `None` if the batch has only one record.
 ///
 /// The halves are compressed with `compressor`, whatever the batch's codec. This decompresses,
 /// re-encodes and allocates, so it is meant for rare cases.
@@ -118,9 +120,11 @@ pub fn split(
     Ok(Some([first, second]))
 }
 
-/// Builds a batch from a non-empty range of record indices of a sealed batch.
+/// Builds a new batch from the records of a finished batch whose indices are in `records`, changed
+/// as `rewrite` says. The range must not be empty.
 ///
-/// The cost and the use of `compressor` are as for [`split`].
+/// Like [`split`], it decompresses the batch and compresses the result with `compressor`, so it is
+/// meant for rare cases.
 pub fn cut(
     header: &[u8; HEADER_BYTES],
     body: &[u8],

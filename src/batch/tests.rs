@@ -79,7 +79,8 @@ fn bound(sealed: &Sealed) -> [u8; HEADER_BYTES] {
     header
 }
 
-/// Decodes a batch of ours; checks and removes the identity, and the offset deltas.
+/// Decodes a batch that `Builder` built, and checks its offset deltas and timestamps. Returns its
+/// identity, and its records without the identity header.
 fn read(sealed: &Sealed, body: &[u8]) -> (BatchIdentity, Vec<Owned>) {
     let mut records = Vec::new();
     let header = validate(&bound(sealed), body, Validation::Records, LIMIT, &mut records).unwrap();
@@ -103,7 +104,7 @@ fn read(sealed: &Sealed, body: &[u8]) -> (BatchIdentity, Vec<Owned>) {
     (first, records)
 }
 
-/// One line of text each, as a log has it.
+/// Returns `count` records that each hold a typical log line.
 fn lines(count: usize) -> Vec<Owned> {
     let line = |index: usize| Owned {
         timestamp_ms: T0 + index as i64,
@@ -196,7 +197,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn what_is_pushed_is_read_again(records in vec(owned(), 1..40), codec in codec()) {
+    fn pushed_records_round_trip(records in vec(owned(), 1..40), codec in codec()) {
         let identity = named(7, 1 << 40, records.len());
         let (sealed, body) = build(&records, &identity, codec);
         prop_assert_eq!(sealed.record_count as usize, records.len());
@@ -206,7 +207,7 @@ proptest! {
     }
 
     #[test]
-    fn halves_hold_the_whole_in_order(
+    fn split_keeps_all_records_in_order(
         records in vec(owned(), 2..40), codec in codec(), other in codec(),
     ) {
         let whole = named(3, 1000, records.len());
@@ -242,9 +243,9 @@ proptest! {
     }
 }
 
-/// Numbers of bytes change at 64, 8,192 and 1,048,576.
+/// The test values straddle the points at which a varint grows by a byte: 64 and 8,192.
 #[test]
-fn a_plain_record_is_the_same_bytes_as_any_other() {
+fn push_plain_writes_the_same_bytes_as_push_with() {
     let severity: RecordHeader<'_> = (b"severity", Some(b"INFO"));
     let long: RecordHeader<'_> = (b"service", Some(&[b's'; 90]));
     for headers in [vec![severity], vec![severity, long], vec![]] {
@@ -268,7 +269,7 @@ fn a_plain_record_is_the_same_bytes_as_any_other() {
 }
 
 #[test]
-fn a_builder_is_reused_and_appends_behind_what_is_there() {
+fn a_reused_builder_appends_to_existing_output() {
     let records = lines(50);
     let mut builder = Builder::with_capacity(1 << 10);
     for codec in Codec::ALL {
@@ -298,7 +299,7 @@ fn only_the_first_record_carries_the_identity() {
 }
 
 #[test]
-fn seal_refuses_nothing_and_too_much_and_keeps_the_records() {
+fn seal_rejects_empty_and_oversized_batches_and_keeps_the_records() {
     let mut builder = Builder::default();
     let mut compressor = Compressor::none();
     let mut out = Vec::new();
@@ -315,7 +316,7 @@ fn seal_refuses_nothing_and_too_much_and_keeps_the_records() {
 }
 
 #[test]
-fn one_record_cannot_be_split_and_strangers_batches_are_not() {
+fn split_needs_two_records_and_an_identity() {
     let mut lz4 = compressor(Codec::Lz4);
     let (sealed, body) = build(&lines(1), &named(1, 1, 1), Codec::Lz4);
     assert_eq!(split(&sealed.header, &body, &mut lz4), Ok(None));
@@ -368,7 +369,8 @@ fn log_lines_survive_every_codec_byte_for_byte() {
 
 // --- hostile bytes
 
-/// `validate` of a header and body, signed anew so that the CRC does not hide the defect.
+/// Validates a header and body after recomputing the CRC, so that a CRC error does not hide the
+/// defect under test.
 fn judge(header: Header, body: &[u8]) -> Result<Header, BatchError> {
     let mut bytes = header.encode();
     let Header { producer_id, producer_epoch, base_sequence, .. } = header;
@@ -404,7 +406,7 @@ fn truncated_at_every_byte_is_refused() {
 }
 
 #[test]
-fn what_a_broker_refuses_is_refused() {
+fn validation_rejects_what_a_broker_rejects() {
     let (sealed, body) = golden(Codec::None);
     let good = Header::decode(&sealed.header).unwrap();
     let record = |index, problem| Err(BatchError::Record(RecordError { index, problem }));
@@ -446,7 +448,7 @@ fn what_a_broker_refuses_is_refused() {
 }
 
 #[test]
-fn validation_of_the_header_does_not_read_records_but_of_records_does() {
+fn only_record_validation_parses_the_records() {
     let (sealed, body) = golden(Codec::Zstd);
     let header = with_count(Header::decode(&sealed.header).unwrap(), 9);
     let mut bytes = header.encode();
@@ -460,7 +462,7 @@ fn validation_of_the_header_does_not_read_records_but_of_records_does() {
 }
 
 #[test]
-fn the_limit_holds_without_a_codec_too() {
+fn the_size_limit_applies_to_uncompressed_batches() {
     let (sealed, body) = golden(Codec::None);
     let header = bound(&sealed);
     let check = |limit| validate(&header, &body, Validation::Records, limit, &mut Vec::new());

@@ -17,9 +17,9 @@ pub(crate) struct Unpacked {
     raw: Vec<u8>,
     /// The offset in `raw` at which each record starts, followed by the end of the last record.
     offsets: Vec<u32>,
-    /// The batch's *runs*, which are consecutive records under one identity header. Each entry has
-    /// the index of the run's first record and its identity. A merged batch has several runs. The
-    /// list is empty unless the runs cover all records.
+    /// Each `logdrive.id` header in the batch, with the index of the record that carries it. Such a
+    /// header numbers a *run* of consecutive records. A batch has one run, or several if it was
+    /// merged from other batches. The list is empty unless the runs cover all records.
     runs: Vec<(u32, BatchIdentity)>,
 }
 
@@ -50,7 +50,8 @@ impl Unpacked {
         Ok(unpacked)
     }
 
-    /// As [`Unpacked::new`], but checks every record and requires an identity.
+    /// Like [`Unpacked::new`], but also parses every record, and fails unless `logdrive.id` headers
+    /// give all of them a record number.
     pub(crate) fn verified(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<Self, SplitError> {
         let unpacked = Self::new(header, body)?;
         unpacked.records().try_for_each(|record| record.map(drop))?;
@@ -81,8 +82,8 @@ impl Unpacked {
         RecordIter::new(&self.header, &self.raw)
     }
 
-    /// Returns whether identity headers cover all records, so that the records keep their numbers
-    /// when they are copied into another batch.
+    /// Returns whether `logdrive.id` headers give every record a record number, which it then keeps
+    /// when it is copied into another batch.
     pub(crate) fn has_identity(&self) -> bool {
         !self.runs.is_empty()
     }
@@ -111,8 +112,10 @@ impl Unpacked {
             .map_err(|problem| RecordError { index, problem })
     }
 
-    /// Returns an identity for the records of `part` that are under the same identity header as its
-    /// first record. The flag is true if that first record carries the header itself.
+    /// Returns the `logdrive.id` value for a copy of the records whose indices are in `part`. If
+    /// `part` spans several such headers, the value counts only the records under the first. The
+    /// `bool` is `true` if the record at `part.start` carries the original header. Returns `None`
+    /// if the batch has no valid `logdrive.id` headers.
     fn identity_of(&self, part: Range<u32>) -> Option<(BatchIdentity, bool)> {
         let run = self.runs.partition_point(|(first, _)| *first <= part.start).checked_sub(1)?;
         let (first, run) = self.runs[run];
@@ -129,9 +132,13 @@ impl Unpacked {
             .map_err(|problem| RecordError { index, problem })
     }
 
-    /// Appends the records whose indices are in `records` to the builder `to`. The first record
-    /// copied from each run gets an identity header, which covers the rest of that run up to the
-    /// index `identity_end`.
+    /// Appends the records whose indices are in `records` to the builder `to`, changed as `rewrite`
+    /// says.
+    ///
+    /// The records keep their record numbers: the first one copied from under each `logdrive.id`
+    /// header gets a new such header. The new header counts the remaining records under the
+    /// original one, but none from the index `identity_end` on. That index exceeds `records.end` if
+    /// the caller will append further records under the same header.
     pub(super) fn append(
         &self,
         to: &mut Builder,
@@ -154,8 +161,9 @@ impl Unpacked {
         Ok(())
     }
 
-    /// Appends one record with `identity` as its first header. The flag in `identity` says whether
-    /// the record already has an identity header, which is then replaced.
+    /// Appends the record at `index` to the builder `to`, changed as `rewrite` says. If `identity`
+    /// is given, it becomes the record's first header, `logdrive.id`. Its `bool` is `true` if the
+    /// record already has such a header, which is then replaced.
     fn rewrite(
         &self,
         to: &mut Builder,
@@ -175,8 +183,9 @@ impl Unpacked {
         Ok(())
     }
 
-    /// Builds one batch from the records in the index ranges `parts`. Each part starts with its own
-    /// identity header.
+    /// Builds one batch from the records in the index ranges `parts`, changed as `rewrite` says.
+    /// The first record of each range gets a `logdrive.id` header, so that all records keep their
+    /// record numbers.
     pub(crate) fn cut(
         &self,
         parts: &[Range<u32>],

@@ -60,8 +60,8 @@ pub fn write(out: &mut [u8], at: usize, zigzagged: u64) -> usize {
     write_long(out, at, zigzagged)
 }
 
-/// Encodes a zig-zagged integer below 2^21 as a little-endian word. Also returns its length in
-/// bits.
+/// Encodes a zig-zagged integer below 2^21 as a varint in the low bytes of a `u64`, first byte
+/// lowest. Returns that `u64` and the varint's length in bits: 8, 16 or 24.
 #[inline]
 pub const fn word(zigzagged: u64) -> (u64, usize) {
     if zigzagged < 1 << 7 {

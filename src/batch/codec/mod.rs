@@ -31,7 +31,8 @@ pub enum Codec {
     Gzip = 1,
     /// Snappy in xerial's framing, chunks of 32 KiB.
     Snappy = 2,
-    /// One LZ4 frame of independent 64 KiB blocks.
+    /// One LZ4 frame. logdrive writes independent blocks of 64 KiB, or of 256 KiB when it merges
+    /// batches.
     Lz4 = 3,
     /// One Zstandard frame (RFC 8878).
     Zstd = 4,
@@ -153,9 +154,9 @@ impl FromStr for Codec {
     }
 }
 
-/// A position in the uncompressed records at which the bytes probably repeat those at the previous
-/// hint with the same key. The compressor compares them anyway, so a wrong hint only worsens the
-/// compression.
+/// Tells the compressor where to look for a match. The uncompressed bytes at offset `at` probably
+/// repeat those at the previous hint with the same `key`, which is a hash of the constant text
+/// there. The compressor verifies the match, so a wrong hint only worsens the compression.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hint {
     pub(super) at: u32,
@@ -194,8 +195,8 @@ impl Compressor {
         }))
     }
 
-    /// Creates a compressor for merged batches. It uses the default level, except that LZ4 uses an
-    /// encoder with a better compression ratio.
+    /// Creates a compressor for the large batches that `Merger` builds from several smaller ones.
+    /// For LZ4, it uses larger blocks and compresses better. Other codecs use their default level.
     pub(crate) fn dense(codec: Codec) -> Result<Self, LevelError> {
         match codec {
             Codec::Lz4 => Ok(Self(State::Lz4(Box::new(lz4::Compressor::dense())))),

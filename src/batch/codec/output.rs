@@ -41,9 +41,9 @@ impl<'a> CappedOutput<'a> {
         Ok(())
     }
 
-    /// Calls `fill` with the earlier output, for back-references, and a buffer of `room` new bytes.
-    /// Keeps as many of the new bytes as `fill` reports to have written. `room` must not exceed
-    /// [`CappedOutput::remaining`].
+    /// Lets a decoder write directly into the output. `fill` receives the output so far, for
+    /// back-references, and `room` new zeroed bytes. It returns how many of those it has written,
+    /// and the rest are removed. `room` must not exceed [`CappedOutput::remaining`].
     pub(super) fn fill<E>(
         &mut self,
         room: usize,

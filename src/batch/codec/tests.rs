@@ -1,4 +1,4 @@
-//! Round trips, foreign frames and bombs, codec by codec.
+//! Tests for each codec: round trips, other producers' frames and decompression bombs.
 
 use std::io;
 use std::io::{Read, Write};
@@ -34,7 +34,7 @@ fn content(bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn names_and_numbers_map_back() {
+fn codec_names_and_numbers_round_trip() {
     for codec in Codec::ALL {
         assert_eq!(codec.name().parse(), Ok(codec));
         assert_eq!(Codec::from_number(codec.number()), Some(codec));
@@ -75,7 +75,7 @@ proptest! {
 }
 
 #[test]
-fn the_edges_of_blocks_and_of_the_limit() {
+fn block_boundaries_round_trip_and_the_limit_is_exact() {
     for bytes in [32 << 10, 64 << 10, (64 << 10) + 1, LIMIT] {
         let records = content(bytes);
         for codec in Codec::ALL {
@@ -90,7 +90,7 @@ fn the_edges_of_blocks_and_of_the_limit() {
 }
 
 #[test]
-fn a_body_has_one_frame_and_nothing_behind_it() {
+fn empty_bodies_and_trailing_bytes_are_rejected() {
     let body = compress(Codec::None, None, b"records");
     assert_eq!(body, b"records");
     for codec in [Codec::Gzip, Codec::Lz4, Codec::Zstd] {
@@ -121,7 +121,7 @@ fn assert_refused_within_the_limit(codec: Codec, bomb: &[u8]) {
 
 #[test]
 fn a_gzip_bomb_is_refused() {
-    // A flushed deflate stream ends at a byte, so that it can be repeated.
+    // A flushed deflate stream ends at a byte boundary, so it can be repeated.
     let mut encoder = flate2::write::DeflateEncoder::new(Vec::new(), flate2::Compression::best());
     encoder.write_all(&vec![0; 1 << 20]).unwrap();
     encoder.flush().unwrap();
@@ -149,7 +149,7 @@ fn snappy_bombs_are_refused() {
     let mut raw = vec![0x80, 0x80, 0x80, 0x80, 0x04, 0x00, 0x00];
     raw.extend([0xfe, 0x01, 0x00].repeat(GIB / 64));
     assert_refused_within_the_limit(Codec::Snappy, &raw);
-    // The same claim without the bytes for it: a lie, not worth an allocation.
+    // A block that is too short for its stated size is rejected without allocating.
     let mut out = Vec::new();
     let lie = decompress(Codec::Snappy, &raw[..100], usize::MAX, &mut out);
     assert!(matches!(lie, Err(DecompressError::Damaged { .. })), "{lie:?}");
@@ -212,7 +212,7 @@ fn a_zstd_frame_without_content_size_is_read() {
     assert_eq!(expand(Codec::Zstd, &encoder.finish().unwrap()).unwrap(), records);
 }
 
-/// An LZ4 frame as others write it; `flg` says what it contains.
+/// Builds an LZ4 frame as another producer might. The flags byte `flg` selects its optional parts.
 fn foreign_lz4(flg: u8, bd: u8, block_bytes: usize, records: &[u8]) -> Vec<u8> {
     let mut descriptor = vec![flg, bd];
     if flg & 8 != 0 {
@@ -276,7 +276,7 @@ fn a_wrong_content_size_of_an_lz4_frame_is_refused() {
 }
 
 #[test]
-fn a_damaged_lz4_block_shows_by_its_checksum() {
+fn the_block_checksum_detects_a_damaged_lz4_block() {
     let mut frame = foreign_lz4(0x70, 0x40, 64 << 10, b"a short literal");
     let literal = frame.len() - 9;
     frame[literal] ^= 1;

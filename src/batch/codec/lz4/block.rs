@@ -19,8 +19,9 @@ const SPARE_BYTES: usize = 64;
 pub(crate) type Narrow =
     Encoder<{ (64 << 10) + SPARE_BYTES }, { (128 << 10) + SPARE_BYTES }, { 1 << 13 }>;
 
-/// The encoder for blocks of 256 KiB, in which most bytes can use the format's full window of 64
-/// KiB. It also finds matches of five bytes.
+/// The encoder for blocks of 256 KiB, which compresses better than `Narrow`. A match cannot reach
+/// back beyond the start of its block, so larger blocks make more use of LZ4's 64 KiB window. It
+/// also finds matches from five bytes on, instead of eight.
 pub(crate) type Wide =
     Encoder<{ (256 << 10) + SPARE_BYTES }, { (512 << 10) + SPARE_BYTES }, { 1 << 15 }>;
 
@@ -33,20 +34,25 @@ const MATCH_BYTES_MIN: usize = 4;
 /// continues in extra bytes.
 const TOKEN_LENGTH_MAX: usize = 15;
 
-/// The distance between probes. It grows by one byte after every 64 misses.
+/// The initial distance in bytes between the input positions at which the search looks for a match.
+/// It grows by one after every 64 misses, so that incompressible data is skipped quickly.
 const STEP_BYTES: usize = 3;
-/// The distance from the end of a match to the next probe.
+/// The number of bytes after the end of a match at which the search for the next match starts.
 const LEAD_BYTES: usize = 2;
 /// Blocks shorter than this are not searched for matches, and are written as literals.
 const BLOCK_BYTES_MIN: usize = 128;
-/// The minimum gap between the last match and a hint that is searched for matches. A shorter gap is
-/// usually a number, which rarely repeats.
+/// The unmatched input between the previous match and a match that a `Hint` predicts is searched
+/// only if it has at least this many bytes. A shorter stretch is usually a number, which rarely
+/// repeats.
 const GAP_BYTES_MIN: usize = 14;
-/// The search for matches in the gap before a hint ends this many bytes before the hint.
+/// When the unmatched input before a `Hint` is searched, the search stops this many bytes before
+/// the hint's position.
 const GAP_END_BYTES: usize = 6;
-/// The number of entries in the table that maps hint keys to positions.
+/// The number of entries in `Encoder::hinted`, which maps the key of a `Hint` to the offset where
+/// that key last occurred.
 const KEYS: usize = 1 << 13;
-/// The number of bytes that are compared at once when a match at a hint is extended.
+/// The number of bytes that are compared at once to find the length of a match that a `Hint` has
+/// predicted. Such matches are constant text, which is often long.
 const PIECE_BYTES: usize = 32;
 
 /// An LZ4 block encoder. `IN` and `OUT` are the lengths of its input and output arrays, and `SLOTS`
@@ -56,8 +62,10 @@ pub(crate) struct Encoder<const IN: usize, const OUT: usize, const SLOTS: usize>
     /// `SPARE_BYTES`.
     padded: Box<[u8; IN]>,
     table: Box<[u16; SLOTS]>,
-    /// The position of the latest hint for each key. Each hint is stored twice: under its key, and
-    /// under its key plus the distance to the next hint.
+    /// Maps the key of a `Hint` to the input offset of the latest hint with that key. Each offset
+    /// is also stored under the key plus the distance to the next hint. That finds an earlier
+    /// record in which the value after the constant text had the same length, and so is more likely
+    /// to be equal.
     hinted: Box<[u16; KEYS]>,
     output: Box<[u8; OUT]>,
 }
@@ -69,8 +77,9 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Encoder<IN, OUT, SLO
         Self { padded: zeroed(), table: zeroed(), hinted: zeroed(), output: zeroed() }
     }
 
-    /// Encodes the first `length` bytes of `input` as an LZ4 block. Subtracting `origin` from a
-    /// hint's position gives its offset in `input`.
+    /// Encodes the first `length` bytes of `input` as an LZ4 block, and returns the block. The
+    /// positions in `hints` are relative to the whole batch body, in which `input` starts at offset
+    /// `origin`.
     pub(crate) fn encode(
         &mut self,
         input: &[u8],
@@ -118,7 +127,9 @@ struct Block<'a, const IN: usize, const OUT: usize, const SLOTS: usize> {
 }
 
 impl<const IN: usize, const OUT: usize, const SLOTS: usize> Block<'_, IN, OUT, SLOTS> {
-    /// Emits an LZ4 match (a back-reference) if the input at offset `at` repeats that at `before`.
+    /// Tries the match that a `Hint` predicts: if the input at offset `at` repeats that at the
+    /// earlier offset `before`, writes it as an LZ4 match. A long stretch of unencoded input before
+    /// `at` is first searched for other matches.
     #[inline(always)]
     fn follow(&mut self, at: usize, before: usize) {
         let (input, end) = (self.input, self.length - LITERALS_AT_END);
@@ -140,8 +151,8 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Block<'_, IN, OUT, S
         self.push_match(at, before, same);
     }
 
-    /// Finds and writes the matches that start between the end of the previous match and the input
-    /// offset `last`.
+    /// Searches the hash table for matches from the end of the previous match up to the input
+    /// offset `last`, and writes each one with the literals before it.
     #[inline(always)]
     fn search(&mut self, last: usize) {
         let mut from = (self.done + LEAD_BYTES).max(MATCH_BYTES_MIN);
@@ -174,12 +185,13 @@ fn zeroed<T: Clone + Default + std::fmt::Debug, const N: usize>() -> Box<[T; N]>
     vec![T::default(); N].try_into().expect("the vector has N elements")
 }
 
-/// Maps the hash of a prefix to its last position, modulo 64 KiB. An empty entry reads as 0.
+/// Maps the hash of the first few bytes at an input offset to the latest offset with that hash.
+/// Offsets are stored modulo 64 KiB, and an empty entry reads as offset 0.
 struct HashTable<'a, const SLOTS: usize>(&'a mut [u16; SLOTS]);
 
 impl<const SLOTS: usize> HashTable<'_, SLOTS> {
-    /// Returns the next position from `from` to `last` whose prefix occurred before, and the
-    /// position of that earlier occurrence.
+    /// Searches the input offsets from `from` to `last` for one whose first few bytes have occurred
+    /// before. Returns that offset and the offset of the earlier occurrence.
     #[inline(always)]
     fn find<const IN: usize>(
         &mut self,
@@ -202,8 +214,8 @@ impl<const SLOTS: usize> HashTable<'_, SLOTS> {
         None
     }
 
-    /// Stores `at` as the latest position of the prefix that starts there, and returns the position
-    /// that it replaces.
+    /// Hashes the bytes at input offset `at`, and stores `at` as the latest offset with that hash.
+    /// Returns the offset that was stored before, which is an unverified candidate for a match.
     #[inline(always)]
     fn insert<const IN: usize>(&mut self, input: &[u8; IN], at: usize) -> usize {
         let hash = seed(input, at).wrapping_mul(0x9e37_79b1_85eb_ca87);
@@ -223,8 +235,9 @@ struct Output<'a, const OUT: usize> {
 }
 
 impl<const OUT: usize> Output<'_, OUT> {
-    /// Writes a token and the literals from `start` to `end`. `beyond` is the length of the
-    /// following match minus [`MATCH_BYTES_MIN`].
+    /// Starts an LZ4 sequence by writing its token byte and the literals `input[start..end]`. The
+    /// token also holds the length of the match that follows; `beyond` is that length minus
+    /// [`MATCH_BYTES_MIN`].
     #[inline(always)]
     fn push_literals<const IN: usize>(
         &mut self,
@@ -299,7 +312,8 @@ const fn is_wide(input_bytes: usize) -> bool {
     input_bytes - SPARE_BYTES > 1 << 16
 }
 
-/// Returns the length of the prefix that is hashed.
+/// Returns how many bytes at a position are hashed to find a match, for the encoder whose input
+/// array has `input_bytes`. This is also the shortest match that the search finds.
 const fn seed_bytes(input_bytes: usize) -> usize {
     if is_wide(input_bytes) { 5 } else { 8 }
 }
@@ -309,7 +323,8 @@ fn seed<const IN: usize>(input: &[u8; IN], at: usize) -> u64 {
     load(input, at) << (64 - 8 * seed_bytes(IN))
 }
 
-/// Counts the equal bytes that precede the two positions, up to eight.
+/// Returns how far a match can be extended backwards: the number of bytes, up to eight, that are
+/// equal just before the offsets `at` and `before`. Returns 0 if `before` is less than eight.
 #[inline(always)]
 fn same_before<const IN: usize>(input: &[u8; IN], at: usize, before: usize) -> usize {
     if before < 8 {
@@ -318,8 +333,8 @@ fn same_before<const IN: usize>(input: &[u8; IN], at: usize, before: usize) -> u
     (load(input, at - 8) ^ load(input, before - 8)).leading_zeros() as usize / 8
 }
 
-/// Compares the input from `at` with the input from `before`. Returns the first position from `at`
-/// at which they differ, or `end` if that comes first.
+/// Extends a match forwards by comparing the input at offset `at` with that at the earlier offset
+/// `before`. Returns the offset, `at` or later, of the first byte that differs, but at most `end`.
 #[inline(always)]
 fn same_until<const IN: usize>(input: &[u8; IN], at: usize, before: usize, end: usize) -> usize {
     let mut same = 0;

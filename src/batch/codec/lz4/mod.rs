@@ -97,8 +97,9 @@ impl Compressor {
         Ok(())
     }
 
-    /// Compresses `input` into one block. `with_lookahead` is `input` plus the bytes that follow
-    /// it, which the encoder may read ahead.
+    /// Compresses `input` into one LZ4 block. `with_lookahead` is `input` plus the bytes that
+    /// follow it, which the encoder may read ahead. `hints` has the hints for this block, and the
+    /// offset of `input` in the batch body, to which their positions are relative.
     fn encode(
         &mut self,
         with_lookahead: &[u8],
