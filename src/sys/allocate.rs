@@ -67,9 +67,11 @@ pub(super) fn preallocate(file: &File, bytes: u64) -> io::Result<()> {
     }
 }
 
-/// Calls `allocate` for consecutive pieces of `length` bytes, with signals blocked during each.
-/// Until 2024, tmpfs undid a whole call when a signal arrived, so a profiler's timer could keep a
-/// large allocation from ever finishing. Small pieces bound the time that a signal waits.
+/// Calls `allocate(offset, bytes)` for each piece of the range `0..length`, with signals blocked
+/// during each call.
+///
+/// Until 2024, tmpfs undid a whole `fallocate` when a signal arrived, so a profiler's timer could
+/// keep a large allocation from ever finishing. Small pieces bound the time that a signal waits.
 fn allocate_in_pieces(
     length: libc::off_t,
     mut allocate: impl FnMut(libc::off_t, libc::off_t) -> io::Result<()>,
@@ -96,7 +98,7 @@ pub(crate) fn give_back(file: &File) -> io::Result<()> {
     os::deallocate(file, length)
 }
 
-/// The fallback for file systems without `fallocate`.
+/// Allocates the first `bytes` of a file by writing zeros, for file systems without `fallocate`.
 fn write_zeros(file: &File, bytes: u64) -> io::Result<()> {
     let zeros = [0u8; 64 * 1024];
     let mut at = 0;
@@ -126,7 +128,7 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     #[test]
-    fn what_is_given_back_keeps_its_length_and_no_block() {
+    fn freeing_a_files_blocks_keeps_its_length() {
         let dir = tempfile::tempdir().unwrap();
         let file = create_allocated(&dir.path().join("file"), 1 << 20).unwrap();
         assert!(file.metadata().unwrap().blocks() > 0);
@@ -135,7 +137,7 @@ mod tests {
         assert_eq!((metadata.len(), metadata.blocks()), (1 << 20, 0));
     }
 
-    /// Signals that a thread of the next test has taken.
+    /// The number of signals that the handler below has received.
     static TAKEN: AtomicU32 = AtomicU32::new(0);
 
     extern "C" fn take(_signal: libc::c_int) {
@@ -144,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn signals_neither_end_an_allocation_nor_wait_for_all_of_it() {
+    fn signals_are_delivered_between_pieces_and_do_not_abort_an_allocation() {
         // SAFETY: the handler calls only what a handler may.
         unsafe { libc::signal(libc::SIGUSR2, take as *const () as usize) };
         let length = 5 * PIECE_BYTES as libc::off_t / 2;
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn zeros_are_written_where_nothing_can_be_allocated() {
+    fn the_fallback_allocates_by_writing_zeros() {
         let file = tempfile::tempfile().unwrap();
         write_zeros(&file, 150_000).unwrap();
         let metadata = file.metadata().unwrap();

@@ -18,18 +18,21 @@ struct Append {
     frozen: AtomicUsize,
 }
 
-/// The appending half. It cannot be cloned, so there is only one writer.
+/// The only writer of an append-only mapping. It writes beyond the *frozen offset*, below which the
+/// bytes are immutable and visible to readers.
 #[derive(Debug)]
 pub(crate) struct AppendWriter(Arc<Append>);
 
-/// The reading half. It is cheap to clone, and keeps the mapping alive.
+/// A reader of the immutable part of an append-only mapping. It is cheap to clone, and keeps the
+/// mapping alive.
 #[derive(Clone, Debug)]
 pub(crate) struct AppendReader(Arc<Append>);
 
-/// Splits a mapping into a writer above the frozen offset and a reader below it.
+/// Turns a mapping into an append-only buffer, and returns its writer and a reader.
 ///
-/// Bytes below `first` can only be accessed as atomics. Bytes in `first..frozen` are readable at
-/// once.
+/// The bytes before `first` are a header, which can only be accessed as atomics. The bytes in
+/// `first..frozen` are already written: they are immutable, and readers can borrow them. The writer
+/// appends from `frozen` on.
 ///
 /// # Panics
 ///
@@ -60,8 +63,7 @@ impl AppendWriter {
         }
     }
 
-    /// Raises the frozen offset to `through`, which makes the bytes below it readable and
-    /// immutable.
+    /// Makes the bytes before offset `through` immutable and visible to readers.
     ///
     /// # Panics
     ///
@@ -74,14 +76,14 @@ impl AppendWriter {
         self.0.frozen.store(through, Ordering::Release);
     }
 
-    /// The mapping, for its atomics, populating and syncing.
+    /// Returns the underlying mapping, to access its atomic words, pre-fault pages or sync it.
     pub(crate) fn mapping(&self) -> &Mapping {
         &self.0.mapping
     }
 }
 
 impl AppendReader {
-    /// Borrows frozen bytes.
+    /// Borrows bytes that the writer has made immutable with `AppendWriter::freeze`.
     ///
     /// # Panics
     ///
@@ -102,7 +104,7 @@ impl AppendReader {
         }
     }
 
-    /// The mapping, for its atomics and syncing.
+    /// Returns the underlying mapping, to access its atomic words or sync it.
     pub(crate) fn mapping(&self) -> &Mapping {
         &self.0.mapping
     }
@@ -119,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pair_writes_above_and_reads_below_the_mark() {
+    fn writes_go_above_the_frozen_offset_and_reads_below_it() {
         let (mut writer, reader) = append_pair(Mapping::anonymous(4096).unwrap(), 64, 64);
         writer.write(64, &[b"one", b"two"]);
         assert!(std::panic::catch_unwind(|| reader.slice(64..70).to_vec()).is_err(), "not frozen");

@@ -14,7 +14,8 @@ unsafe extern "C" {
     fn pthread_setcancelstate(state: c_int, previous: *mut c_int) -> c_int;
 }
 
-/// Restores the thread's previous cancellation state when dropped.
+/// A guard that keeps `pthread_cancel` from taking effect on this thread. Dropping it restores the
+/// previous cancellation state and `errno`.
 #[must_use = "the thread can be cancelled again when this is dropped"]
 pub struct HeldOff {
     previous: c_int,

@@ -1,6 +1,7 @@
-//! Long-lived descriptors, which the host may close: daemons call `closefrom(3)`.
+//! Long-lived file descriptors, which the application may close behind our back. Daemons, for
+//! example, call `closefrom(3)`.
 //!
-//! Two measures keep us away from the files that the host opens afterwards:
+//! Two measures keep us away from the files that the application opens afterwards:
 //!
 //! * Every use, and the final `close`, first checks that the number still refers to our file.
 //! * The descriptor has a high number. The kernel assigns the lowest free one, so a close between
@@ -15,22 +16,27 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::sys::file_id::FileId;
 
-/// Our numbers start at three quarters of this, or of a lower `RLIMIT_NOFILE`. Higher ones would
-/// enlarge the kernel's table, which every `fork` copies.
+/// logdrive moves its descriptors to numbers from three quarters of this value upwards (768), or of
+/// `RLIMIT_NOFILE` if that is lower. Higher numbers would enlarge the kernel's descriptor table,
+/// which every `fork` copies.
 const NUMBER_RANGE: libc::rlim_t = 1024;
 
-/// Owns a file or a socket for as long as the host leaves it open.
+/// An owned file or socket that tolerates the application closing its descriptor, as daemons do
+/// with `closefrom(3)`. Each use first checks that the descriptor number still refers to the same
+/// file.
 #[derive(Debug)]
 pub(crate) struct Descriptor<T: AsFd> {
     inner: ManuallyDrop<T>,
-    /// `None` if `stat` failed.
+    /// The identity of the file when it was opened, or `None` if `stat` failed.
     id: Option<FileId>,
-    /// Never cleared, because we may open the same file on the same number again.
+    /// Whether the application was found to have closed the descriptor. It is never reset, because
+    /// logdrive may later reopen the same file under the same number, which then has another owner.
     is_lost: AtomicBool,
 }
 
 impl<T: AsFd + From<OwnedFd>> Descriptor<T> {
-    /// Moves `inner` to a high number, if one is free. That releases the file's record locks.
+    /// Takes ownership of `inner` and moves it to a high descriptor number, if one is free. Moving
+    /// closes the original descriptor, which releases this process's `fcntl` locks on the file.
     pub(crate) fn new(inner: T) -> Self {
         let inner = duplicate_high(inner.as_fd()).map_or(inner, T::from);
         let id = identify(inner.as_fd());
@@ -38,8 +44,9 @@ impl<T: AsFd + From<OwnedFd>> Descriptor<T> {
         Self { inner: ManuallyDrop::new(inner), id: id.ok(), is_lost: AtomicBool::new(is_lost) }
     }
 
-    /// Like [`Descriptor::new`], for a file that was just opened at `path` and that no other
-    /// process replaces. If the host has reused the number since then, the result is already lost.
+    /// Like [`Descriptor::new`], but takes the file's identity from `path`, where it was just
+    /// opened. This detects that the application has closed and reused the descriptor number even
+    /// before this call. No other process may replace the file at `path`.
     pub(crate) fn at(inner: T, path: &Path) -> Self {
         let mut descriptor = Self::new(inner);
         descriptor.id = FileId::at(path).or(descriptor.id);
@@ -52,7 +59,7 @@ impl<T: AsFd> Descriptor<T> {
     ///
     /// # Errors
     ///
-    /// The host has closed it.
+    /// Fails if the application has closed the descriptor.
     pub(crate) fn get(&self) -> io::Result<&T> {
         match self.is_lost() {
             true => Err(io::Error::other("the application has closed logdrive's descriptor")),
@@ -60,7 +67,8 @@ impl<T: AsFd> Descriptor<T> {
         }
     }
 
-    /// Returns whether the number is closed or refers to another file.
+    /// Returns whether the application has closed the descriptor, so that its number is now unused
+    /// or refers to another file.
     pub(crate) fn is_lost(&self) -> bool {
         let is_gone = || match identify(self.inner.as_fd()) {
             Ok(id) => self.id.is_some_and(|ours| ours != id),
@@ -77,7 +85,8 @@ impl<T: AsFd> Descriptor<T> {
         self.id
     }
 
-    /// The number, unchecked. Only for calls that cannot affect a foreign file.
+    /// Returns the descriptor number without checking that it still refers to our file. Use it only
+    /// for calls that would be harmless on one of the application's files, such as `poll`.
     pub(crate) fn number(&self) -> RawFd {
         self.inner.as_fd().as_raw_fd()
     }
@@ -133,8 +142,8 @@ fn identify(descriptor: BorrowedFd<'_>) -> io::Result<FileId> {
 pub(crate) mod tests {
     use super::*;
 
-    /// Puts a new file of the host's on `number`, and returns it. The number is never free in
-    /// between, so parallel tests cannot get it.
+    /// Simulates an application that closes descriptor `number` and reuses it for a new file, which
+    /// is returned. The number is never free in between, so parallel tests cannot get it.
     pub(crate) fn take_over(number: RawFd) -> File {
         let file = tempfile::tempfile().unwrap();
         // SAFETY: the previous owner of the number is expected to notice.

@@ -13,11 +13,12 @@ use crate::sys::file::effective_user;
 
 const FLAGS: libc::c_int = libc::O_NOFOLLOW | libc::O_CLOEXEC;
 
-/// An open directory. What root creates in it belongs to the directory's owner.
+/// An open directory. If this process runs as root, the files and subdirectories that it creates
+/// here are given to the directory's owner.
 pub(crate) struct Directory(File);
 
 impl Directory {
-    /// Fails if the last component of `path` is a symbolic link.
+    /// Opens the directory `path`. Fails if its last component is a symbolic link.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         OpenOptions::new().read(true).custom_flags(FLAGS | libc::O_DIRECTORY).open(path).map(Self)
     }
@@ -78,7 +79,9 @@ impl Directory {
         Ok(unsafe { File::from_raw_fd(opened) })
     }
 
-    /// In a user namespace, a file of the host's root would belong to nobody.
+    /// If this process runs as root, makes the directory's owner the owner of `file`. Inside a
+    /// container's user namespace, a file owned by the real root would appear to belong to
+    /// `nobody`.
     fn give_to_owner(&self, file: &File) -> io::Result<()> {
         let owner = self.0.metadata()?;
         match effective_user() {

@@ -24,7 +24,9 @@ macro_rules! lifetime_free {
 lifetime_free!(bool f32 f64 str String Box<str> Arc<str>);
 lifetime_free!(i8 i16 i32 i64 i128 isize u8 u16 u32 u64 u128 usize);
 
-/// A `&'r &'a T` without its type. The optimizer removes all comparisons.
+/// A reference to a value of any type `T`, stored with the type's ID so that `Erased::get` can
+/// downcast it. Unlike `dyn Any`, it does not require `T: 'static`. The optimizer resolves the type
+/// comparisons at compile time.
 #[derive(Clone, Copy)]
 pub(crate) struct Erased<'r, 'a> {
     id: TypeId,
@@ -39,7 +41,7 @@ impl<'r, 'a> Erased<'r, 'a> {
         Self { id: typeid::of::<T>(), reference, borrow: PhantomData }
     }
 
-    /// Returns the value if `T` is `U`, `&U`, `&mut U` or `&&U`.
+    /// Returns the value as a `&U` if its original type is `U`, `&U`, `&mut U` or `&&U`.
     #[inline(always)]
     pub(crate) fn get<U: LifetimeFree + ?Sized>(self) -> Option<&'a U> {
         // SAFETY: each branch reads `reference` as the type that it has, apart from the lifetimes

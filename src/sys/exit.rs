@@ -8,8 +8,9 @@ use crate::sys::{errno, stderr};
 static LAST_HANDLER: OnceLock<fn()> = OnceLock::new();
 static WARNS_OF_LATE_RECORDS: AtomicBool = AtomicBool::new(false);
 
-/// Destructors with a lower priority run later, and those up to 100 are not for applications. So
-/// this follows the exit handlers and the destructors of everything that links to this library.
+/// An ELF destructor that runs `LAST_HANDLER` at exit. Destructors with a lower priority run later,
+/// and priorities up to 100 are reserved for the system. With priority 100, this one therefore runs
+/// after the exit handlers and destructors of everything that links to this library.
 // SAFETY: the section holds pointers to functions without arguments, and this one cannot unwind.
 #[cfg_attr(target_os = "linux", unsafe(link_section = ".fini_array.00100"))]
 #[used]
@@ -21,8 +22,10 @@ extern "C" fn run_last_handler() {
     }
 }
 
-/// Registers an exit handler, and one that runs after the application's handlers and destructors.
-/// Call it once. Failure is harmless: records then wait for the next process.
+/// Registers `handler` with `atexit`, and `last_handler` to run after all the application's exit
+/// handlers and destructors. Call it once.
+///
+/// A failure is ignored, because undelivered records then stay stored for the next process.
 pub(crate) fn register(handler: extern "C" fn(), last_handler: fn()) {
     // A linker takes only the referenced objects from a static library.
     std::hint::black_box(&DESTRUCTOR);
@@ -31,7 +34,8 @@ pub(crate) fn register(handler: extern "C" fn(), last_handler: fn()) {
     unsafe { libc::atexit(handler) };
 }
 
-/// Enables the warning of [`warn_refused_after_exit`], once no thread is left to issue warnings.
+/// Enables the warning that [`warn_refused_after_exit`] prints. The exit handler calls this after
+/// stopping the background threads, which normally issue warnings.
 pub(crate) fn warn_of_late_records() {
     // Relaxed: publishes nothing.
     WARNS_OF_LATE_RECORDS.store(true, Ordering::Relaxed);

@@ -4,7 +4,8 @@
 //! checks that a release build has no trace of them. The environment selects a fault:
 //! `LOGDRIVE_CRASH_AT=NAME`, or `NAME:N` for the Nth pass from 1, and `LOGDRIVE_CANARY=NAME`.
 
-/// Declares an enum whose variants have names in the environment.
+/// Declares an enum whose variants each have a string name, by which an environment variable
+/// selects them.
 macro_rules! named {
     ($(#[$about:meta])* $name:ident { $($(#[$what:meta])* $variant:ident = $text:literal,)* }) => {
         $(#[$about])*
@@ -15,7 +16,7 @@ macro_rules! named {
             /// All variants.
             pub const ALL: &'static [$name] = &[$($name::$variant,)*];
 
-            /// Its name in the environment.
+            /// Returns the name that selects this variant in an environment variable.
             #[cfg(feature = "crash_points")]
             pub const fn name(self) -> &'static str {
                 match self { $($name::$variant => $text,)* }
@@ -25,7 +26,8 @@ macro_rules! named {
 }
 
 named! {
-    /// The points at which the process can be killed. Each follows the step that it describes.
+    /// The places where a crash test can kill the process. Each variant describes the step that has
+    /// just been completed.
     Point {
         /// The slot's directories, files and locks exist.
         SlotMade = "slot_made",
@@ -33,49 +35,53 @@ named! {
         SegmentCreated = "segment_created",
         /// The new segment's blocks are allocated.
         SegmentAllocated = "segment_allocated",
-        /// The `committed` word of a segment that is being activated is reset.
+        /// A segment is being prepared for writing, and its committed length is reset to zero.
         SegmentEmptied = "segment_emptied",
-        /// That segment has its new header.
+        /// A segment is being prepared for writing, and its new header is written.
         HeaderWritten = "header_written",
-        /// That segment has its new name.
+        /// A segment is being prepared for writing, and its file is renamed to its new name.
         SegmentNamed = "segment_named",
-        /// The directory with the new name is synced.
+        /// The spool directory is synced after a segment got its new name.
         DirectorySynced = "directory_synced",
-        /// A group is copied above `committed`.
+        /// A group of batches is copied into the segment, but is not yet committed.
         GroupCopied = "group_copied",
-        /// `committed` includes the group.
+        /// The segment's committed length is advanced to include a new group of batches.
         GroupCommitted = "group_committed",
-        /// The rings have released the space of the group's records.
+        /// The ring space of the records that were just committed to the spool is freed.
         RingsReleased = "rings_released",
-        /// The group is visible to the sender.
+        /// A newly committed group of batches is made visible to the sender.
         GroupPublished = "group_published",
-        /// A send state is written, except for the word that makes it valid.
+        /// A batch's send state, which holds its sequence number, is written to the spool except
+        /// for the checksum that makes it valid.
         HalfBound = "half_bound",
         /// A batch's sequence number is saved, but the batch is not sent.
         Bound = "bound",
-        /// An acknowledgement arrived and is stored.
+        /// A server's acknowledgement of a batch is stored in the spool.
         Acknowledged = "acknowledged",
-        /// The ledger counts a segment as released.
+        /// The record counts of a finished segment are saved in the spool's ledger file, but the
+        /// segment is not yet reused or removed.
         LedgerStored = "ledger_stored",
-        /// A released segment's file is removed.
+        /// The file of a segment that is no longer needed is removed.
         SegmentRemoved = "segment_removed",
-        /// A relocated segment's copy has replaced the original.
+        /// A segment that existed only in memory, or whose file had failed, is copied to a new file
+        /// that has taken the segment's name.
         SegmentCopied = "segment_copied",
-        /// A compacted copy is complete, under its temporary name.
+        /// Compaction has written its output file, which still has a temporary name.
         CompactionWritten = "compaction_written",
-        /// It has replaced the first of its segments; the others still exist.
+        /// Compaction's output file has replaced the first input segment. The other input segments
+        /// still exist.
         CompactionRenamed = "compaction_renamed",
-        /// A dead process's directory was read, nothing was changed.
+        /// Recovery has read a dead process's spool directory, but has changed nothing yet.
         RecoveryRead = "recovery_read",
         /// Recovery has removed or quarantined the files that it does not need.
         RecoveryCleaned = "recovery_cleaned",
         /// A dead process's slot is locked.
         SlotAdopted = "slot_adopted",
-        /// Records that a dead process left in its rings are committed.
+        /// Records that a dead process left in its rings are committed to the spool.
         AdoptedCommitted = "adopted_committed",
         /// The arena of a dead process is removed.
         ArenaRemoved = "arena_removed",
-        /// The spool files of a drained slot are removed.
+        /// The spool files of a slot that has no pending records left are removed.
         SpoolRemoved = "spool_removed",
         /// The slot's directory holds only its lock file.
         SlotEmptied = "slot_emptied",
@@ -83,15 +89,16 @@ named! {
 }
 
 named! {
-    /// Deliberate bugs, which show that the fault suite would detect them.
+    /// Deliberate bugs that a test can switch on, to prove that the fault-injection tests would
+    /// detect them.
     Canary {
-        /// A record is published without waiting for its bytes.
+        /// A record is made visible in its ring before its bytes are written.
         ReleaseStore = "release_store",
         /// Checksums are not verified.
         Checksum = "checksum",
-        /// A drop is not counted.
+        /// Dropped records are not counted in the statistics.
         Counter = "counter",
-        /// A batch is sent without saving its sequence number.
+        /// A batch is sent without first saving its sequence number in the spool.
         BindBeforeSend = "bind_before_send",
         /// A forked child does not detect the fork.
         ForkCheck = "fork_check",
@@ -100,12 +107,14 @@ named! {
     }
 }
 
-/// Kills the process with SIGKILL if this pass of `point` is selected.
+/// Marks a place where a crash test can kill the process. It does nothing in this build, which
+/// lacks the `crash_points` feature.
 #[cfg(not(feature = "crash_points"))]
 #[inline(always)]
 pub(crate) fn crash_point(_point: Point) {}
 
-/// Whether `canary` is selected.
+/// Returns whether a test has switched on the deliberate bug `canary`. Always false in this build,
+/// which lacks the `crash_points` feature.
 #[cfg(not(feature = "crash_points"))]
 #[inline(always)]
 pub(crate) fn is_broken(_canary: Canary) -> bool {

@@ -100,7 +100,7 @@ fn check_writable(dir: &Path) -> io::Result<()> {
     if is_denied { Err(error) } else { Ok(()) }
 }
 
-/// Returns false if the directory already exists.
+/// Creates the directory `path` with mode 0700. Returns false if it already exists.
 fn create_directory(path: &Path) -> io::Result<bool> {
     match DirBuilder::new().mode(0o700).create(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
@@ -157,13 +157,16 @@ fn for_each_parent(path: &Path, visit: &mut dyn FnMut(&File) -> io::Result<()>) 
 /// The file system types that matter for mappings and durability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FileSystemKind {
-    /// Has no writeback stalls, counts towards the memory limit, and is lost at a reboot.
+    /// tmpfs, which has no writeback stalls, counts towards the memory limit, and is lost at a
+    /// reboot.
     Tmpfs,
     /// ext2, ext3 or ext4: preallocation guarantees that later writes have space.
     Ext,
-    /// Like ext4, unless a file was cloned (reflink).
+    /// XFS: preallocation guarantees that later writes have space, unless the file shares blocks
+    /// with a reflink copy.
     Xfs,
-    /// Copy-on-write: preallocation does not cover an overwrite.
+    /// Btrfs, which is copy-on-write, so even overwriting preallocated space can fail on a full
+    /// disk.
     Btrfs,
     /// overlayfs, as in most containers. It behaves like the unknown file system below it.
     Overlay,
@@ -252,7 +255,7 @@ pub(crate) fn open_own_file(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Fails unless it is a regular file that this user owns.
+/// Fails unless `file` is a regular file that this user owns. `path` is for the error message.
 pub(super) fn check_own_file(file: &File, path: &Path) -> io::Result<()> {
     let metadata = file.metadata()?;
     if !metadata.is_file() || metadata.uid() != effective_user() {

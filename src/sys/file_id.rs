@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_keeps_it_under_another_name_and_a_copy_has_its_own() {
+    fn the_id_survives_a_rename_and_differs_for_a_copy() {
         let dir = tempfile::tempdir().unwrap();
         let [path, moved] = ["path", "moved"].map(|name| dir.path().join(name));
         fs::write(&path, b"bytes").unwrap();

@@ -18,17 +18,20 @@ use crate::sys::lock::whole_file;
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::per_process::PerProcess;
 
-/// The kernel tracks waiters by process, so it reports deadlocks between unrelated threads.
+/// The pause before retrying a lock after `EDEADLK` or `EINTR`. The kernel tracks lock waiters by
+/// process rather than by thread, so it can report a deadlock where there is none.
 const DEADLOCK_PAUSE: Duration = Duration::from_millis(1);
 
-/// A directory and a name in it.
+/// Identifies a lock file by its parent directory and its file name.
 type Key = (FileId, OsString);
 
 static ADMITTED: PerProcess<(Mutex<Vec<Key>>, Condvar)> = PerProcess::new();
 
-/// Holds the lock until it is dropped.
+/// An exclusive lock on a file, which excludes other threads as well as other processes. Dropping
+/// it releases the lock.
 pub(crate) struct FileLock {
-    /// Declared first, so that it is closed before the next thread is admitted.
+    /// The locked file. Fields are dropped in order, so it is closed before `_admission` lets the
+    /// next thread open it. Closing it later would release that thread's lock.
     file: Descriptor<File>,
     _admission: Admission,
 }

@@ -14,21 +14,26 @@ use crate::sys::faults;
 use crate::sys::faults::Canary;
 use crate::sys::os::{self, Advice};
 
-/// The start of the wiped page.
+/// The contents of a memory page that the kernel fills with zeros in a forked child
+/// (`MADV_WIPEONFORK`).
 #[repr(C)]
 struct Page {
-    /// The generation of this process, or 0 if it has none yet.
+    /// This process's result of `generation`, or 0 if none is assigned yet.
     word: AtomicU64,
-    /// Set when the page is mapped. Only the kernel clears it, which shows that it wipes the page.
+    /// Whether the `pthread_atfork` handler must reset `word` in a child. It starts as true, so it
+    /// is false only if the kernel has already zeroed the page.
     needs_handler: AtomicBool,
 }
 
-/// Null before the first call.
+/// The page that is used to detect forks. Null until the first call of `generation` maps it.
 static PAGE: AtomicPtr<Page> = AtomicPtr::new(ptr::null_mut());
-/// The highest generation of this process and its ancestors. Children inherit it.
+/// The highest fork generation that this process or an ancestor has assigned. A child inherits it,
+/// and takes the next number as its own generation.
 static HIGHEST: AtomicU64 = AtomicU64::new(0);
 
-/// Returns this process's generation, which is never 0 and differs from those of its ancestors.
+/// Returns this process's *fork generation*: a number that is never 0 and differs from that of
+/// every ancestor process. Code saves it and compares it later to detect that it runs in a forked
+/// child.
 ///
 /// The first call maps a page. Later calls take two loads.
 #[inline(always)]
@@ -43,7 +48,8 @@ pub fn generation() -> u64 {
     }
 }
 
-/// Returns whether a result of [`generation`] belongs to this process, without a function call.
+/// Returns whether `generation`, an earlier result of [`generation`], was obtained in this process
+/// rather than inherited through a fork. It is inlined for the log call.
 #[inline(always)]
 pub(crate) fn is_current(generation: u64) -> bool {
     // Relaxed: as in `generation`.
@@ -67,7 +73,8 @@ fn assign_generation() -> u64 {
         .map_or_else(|n| n, |_| next)
 }
 
-/// Returns the page, which the first call maps.
+/// Returns the page that is used to detect forks. The first call maps it and registers the
+/// `pthread_atfork` handler.
 fn page() -> &'static Page {
     if let Some(known) = mapped_page() {
         return known;
@@ -97,8 +104,11 @@ fn map_page() -> *mut Page {
     page
 }
 
-/// Runs in a forked child. If the kernel has wiped the page, an earlier handler of the application
-/// may already have logged, and the generation that it got must stay.
+/// The `pthread_atfork` handler that resets the fork generation in a child, for systems where the
+/// kernel does not zero the page.
+///
+/// It does nothing if the kernel has zeroed the page: an earlier fork handler of the application
+/// may already have logged, and the generation that was assigned then must not change.
 extern "C" fn wipe() {
     // Relaxed: the child has one thread.
     if let Some(page) = mapped_page().filter(|page| page.needs_handler.load(Ordering::Relaxed)) {
@@ -111,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parent_child_and_grandchild_have_different_numbers() {
+    fn parent_child_and_grandchild_have_different_generations() {
         let mine = generation();
         assert_eq!(generation(), mine);
         // SAFETY: the child only calls what is allowed after a fork: loads, stores, fork and _exit.
@@ -133,10 +143,9 @@ mod tests {
         assert_eq!(generation(), mine);
     }
 
-    /// `_Fork` runs no atfork handler, and glibc knows nothing of a raw `clone`: the wiped page
-    /// notices both.
+    /// `_Fork` and a raw `clone` run no atfork handlers, so only the zeroed page detects them.
     #[test]
-    fn a_child_that_no_handler_saw_has_another_number() {
+    fn a_fork_without_atfork_handlers_changes_the_generation() {
         unsafe extern "C" {
             fn _Fork() -> libc::pid_t;
         }

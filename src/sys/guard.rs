@@ -1,4 +1,4 @@
-//! Keeps a SIGBUS in one of our mappings from killing the host. A truncated file, a full
+//! Keeps a SIGBUS in one of our mappings from killing the application. A truncated file, a full
 //! copy-on-write disk or an I/O error instead yields a page of zeros, and marks the mapping as
 //! *dead*.
 //!
@@ -17,7 +17,8 @@ use crate::sys::errno;
 use crate::sys::os::{self, Advice};
 use crate::sys::set_once::SetOnce;
 
-/// The capacity of the table. Further mappings are unguarded.
+/// The maximum number of mappings that the SIGBUS handler protects. A fault in any further mapping
+/// is handled as if it were the application's.
 const ENTRIES_MAX: usize = 4096;
 
 /// The address range of one mapping. `end` is 0 in an unused entry.
@@ -37,15 +38,18 @@ const FREE: Entry = Entry {
 };
 
 static TABLE: [Entry; ENTRIES_MAX] = [FREE; ENTRIES_MAX];
-/// Entries from this index on were never used, which bounds the handler's search.
+/// The number of leading entries of `TABLE` that have ever been used. The SIGBUS handler searches
+/// only those.
 static USED: AtomicUsize = AtomicUsize::new(0);
-/// This is not a `Once`, because a child that was forked during the call would block on it.
+/// Whether the SIGBUS handler is installed. This is not a `Once`, because a child that was forked
+/// during the installation would block on it forever.
 static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
 /// The previous SIGBUS action. Empty until our handler is installed.
 static PREVIOUS: SetOnce<libc::sigaction> = SetOnce::new();
 static PAGE_BYTES: AtomicUsize = AtomicUsize::new(4096);
 
-/// Installs the handler, once per process. Until then, a fault in a mapping kills the host.
+/// Installs the SIGBUS handler, once per process. Without it, an I/O error in one of our mappings
+/// kills the application.
 pub(crate) fn install() {
     // Acquire: pairs with the store below.
     if IS_INSTALLED.load(Ordering::Acquire) {
@@ -77,12 +81,14 @@ pub(crate) fn install() {
     IS_INSTALLED.store(true, Ordering::Release);
 }
 
-/// A mapping's entry in the table. It must be dropped before the mapping.
+/// The registration of one mapping with the SIGBUS handler, which replaces faulting pages with
+/// zeros. It must be dropped before the mapping is unmapped.
 #[derive(Debug, Default)]
 pub(crate) struct Guarded(Option<usize>);
 
 impl Guarded {
-    /// Registers a range. If the table is full, the range stays unguarded.
+    /// Registers an address range with the SIGBUS handler. If `ENTRIES_MAX` ranges are already
+    /// registered, this one stays unprotected.
     pub(crate) fn new(start: *const u8, bytes: usize) -> Guarded {
         for (index, entry) in TABLE.iter().enumerate() {
             // Acquire: pairs with the store in `drop`, after which the previous owner is done.
@@ -101,7 +107,8 @@ impl Guarded {
         Guarded(None)
     }
 
-    /// Whether it has a table entry. Anonymous memory has none.
+    /// Whether the mapping is registered with the SIGBUS handler. False for anonymous memory, or if
+    /// the handler's table was full.
     pub(crate) fn is_registered(&self) -> bool {
         self.0.is_some()
     }
@@ -176,7 +183,8 @@ fn is_any_unreadable() -> bool {
     })
 }
 
-/// Maps a page of zeros at the faulting address.
+/// Replaces the page that contains `address` with a private page of zeros. Returns false if that
+/// fails.
 fn replace_page(address: usize) -> bool {
     // Relaxed: set before the handler was installed.
     let page_bytes = PAGE_BYTES.load(Ordering::Relaxed);
@@ -197,7 +205,8 @@ fn replace_page(address: usize) -> bool {
     mapped != libc::MAP_FAILED
 }
 
-/// Performs the action that was installed before ours.
+/// Passes a SIGBUS that is not ours to the handler or default action that was in place before our
+/// handler was installed.
 fn forward(signal: libc::c_int, info: *mut libc::siginfo_t, context: *mut libc::c_void) {
     let Some(previous) = PREVIOUS.get() else { return };
     match previous.sa_sigaction {
@@ -233,7 +242,7 @@ mod tests {
     use crate::sys::mapping::Mapping;
 
     #[test]
-    fn a_truncated_file_behind_a_mapping_is_zeros_and_a_flag() {
+    fn a_truncated_mapping_reads_as_zeros_and_is_marked_dead() {
         install();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
@@ -252,10 +261,10 @@ mod tests {
         assert!(!place_of_a_dead_one.is_dead());
     }
 
-    /// What a handler of the host's that came later than ours found.
+    /// The SIGBUS action that the application's handler replaced when it was installed after ours.
     static FOUND: SetOnce<libc::sigaction> = SetOnce::new();
 
-    /// As Python's faulthandler does it.
+    /// Restores the previous handler and raises the signal again, as Python's faulthandler does.
     extern "C" fn put_back_and_raise(signal: libc::c_int) {
         // SAFETY: restores what was there.
         unsafe { libc::sigaction(signal, FOUND.get().unwrap(), ptr::null_mut()) };
@@ -283,11 +292,11 @@ mod tests {
         unsafe { libc::raise(libc::SIGBUS) };
     }
 
-    /// Said by a child that survived a fault.
+    /// Printed by a child process that has survived a fault.
     const ALIVE: &str = "the host lives";
     const CHILD: &str = "LOGDRIVE_TEST_GUARD_CHILD";
 
-    /// Only as the child of the next test: faults where nothing of ours is mapped.
+    /// Runs only as a child process of the tests below, and causes a SIGBUS.
     #[test]
     fn child_process() {
         let Ok(kind) = std::env::var(CHILD) else { return };
@@ -315,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_of_the_host_go_to_the_host() {
+    fn faults_outside_our_mappings_are_forwarded_to_the_application() {
         use std::os::unix::process::ExitStatusExt;
         let run = |kind: &str| {
             let mut command = Command::new(std::env::current_exe().unwrap());
@@ -327,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_of_ours_that_a_later_handler_raises_again_is_ours() {
+    fn our_fault_is_handled_when_a_later_handler_raises_it_again() {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["--exact", "sys::guard::tests::child_process", "--nocapture"]);
         let output = command.env(CHILD, "later").output().unwrap();

@@ -6,17 +6,21 @@
 use std::cell::UnsafeCell;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// Entries start at multiples of this. An entry's index is its offset in these units.
+/// The size of the units in which an `Interner` allocates its storage. Each string starts at a unit
+/// boundary, and the number of that unit is the string's index.
 pub(crate) const UNIT_BYTES: usize = 32;
 const BUCKETS: usize = 2048;
 
-/// A set with room for `UNITS` units, at most 65,535.
+/// A lock-free, append-only set of byte strings, each identified by a 16-bit index. Its storage has
+/// `UNITS` units of `UNIT_BYTES` bytes, and `UNITS` is at most 65,535.
 pub(crate) struct Interner<const UNITS: usize> {
     units: UnsafeCell<[[u8; UNIT_BYTES]; UNITS]>,
     used: AtomicU16,
-    /// The length of the entry that starts at each unit, once it is complete. Otherwise 0.
+    /// For each storage unit, the length in bytes of the string that starts there. It is 0 if no
+    /// string starts there, or while the string is still being written.
     lengths: [AtomicU16; UNITS],
-    /// Hash chains. A link is an index + 1, or 0 at the end.
+    /// The first link of each hash chain, which continues in `links`. A link is a string's index
+    /// plus 1, or 0 at the end of the chain.
     buckets: [AtomicU16; BUCKETS],
     links: [AtomicU16; UNITS],
 }
@@ -37,7 +41,8 @@ impl<const UNITS: usize> Interner<UNITS> {
         }
     }
 
-    /// Returns the index of `bytes`, or `None` if they are empty or do not fit.
+    /// Adds `bytes` to the set unless they are already in it, and returns their index. Returns
+    /// `None` if they are empty or the set has no room for them.
     ///
     /// Threads that add the same bytes concurrently may get different indexes.
     pub(crate) fn intern(&self, bytes: &[u8]) -> Option<u16> {
@@ -60,7 +65,8 @@ impl<const UNITS: usize> Interner<UNITS> {
         self.search(bytes).ok()
     }
 
-    /// Returns the index of `bytes`, or the last link of their hash chain.
+    /// Returns the index of `bytes` if they are in the set. Otherwise the error is the empty link
+    /// at the end of their hash chain, where a new entry can be attached.
     fn search(&self, bytes: &[u8]) -> Result<u16, &AtomicU16> {
         let mut link = &self.buckets[twox_hash::XxHash32::oneshot(0, bytes) as usize % BUCKETS];
         // Acquire: pairs with the exchange in `intern`, so a linked entry is complete.

@@ -2,7 +2,8 @@
 
 use std::thread::LocalKey;
 
-/// Like [`LocalKey::with`], which the compiler does not inline with a large closure.
+/// Calls `body` with a thread-local value, or returns `None` if the value is already destroyed. It
+/// replaces [`LocalKey::with`], which the compiler does not inline if the closure is large.
 #[inline(always)]
 pub(crate) fn with<T, R>(
     key: &'static LocalKey<T>,

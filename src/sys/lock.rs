@@ -26,15 +26,16 @@ pub(crate) const LOCK_FILE: &str = "lock";
 /// Device and inode of a slot's directory.
 type DirectoryId = (u64, u64);
 
-/// A lock file, and what is needed to find its directory after a rename.
+/// A slot lock that this process holds. The directory's path and identity serve to find the lock
+/// file again, even after a rename, if the application closes its descriptor.
 struct Held {
     dir: PathBuf,
     dir_id: FileId,
     file: Descriptor<File>,
 }
 
-/// A forked child starts with an empty list, because it inherits no record locks, and another
-/// thread may have held the parent's mutex during the fork.
+/// The slot locks that this process holds. A forked child starts with an empty map, because it
+/// inherits no `fcntl` locks, and another thread may have held the parent's mutex during the fork.
 static HELD: PerProcess<Mutex<BTreeMap<DirectoryId, Held>>> = PerProcess::new();
 
 /// The ownership of one slot directory, held until dropped or until the process ends.
@@ -90,7 +91,7 @@ impl Drop for SlotLock {
     }
 }
 
-/// Reacquires the locks that the host has released by closing their descriptors.
+/// Takes any slot lock again that was lost because the application closed its file descriptor.
 pub(crate) fn restore() {
     for lock in held().values_mut().filter(|lock| lock.file.is_lost()) {
         let dir = reopen::find(&lock.dir, lock.dir_id);
@@ -120,8 +121,8 @@ fn directory_id(dir: &Path) -> io::Result<DirectoryId> {
     Ok((metadata.dev(), metadata.ino()))
 }
 
-/// Whether `path` still names the locked file. Its last owner may have removed the slot between our
-/// `open` and our lock, and a lock on a removed file protects nothing.
+/// Whether `path` still names the locked `file`. The slot's previous owner may have removed the
+/// file after we opened it and before we locked it, and a lock on a removed file protects nothing.
 fn is_still_at(file: &File, path: &Path) -> io::Result<bool> {
     let ours = file.metadata()?;
     match fs::symlink_metadata(path) {
@@ -131,7 +132,7 @@ fn is_still_at(file: &File, path: &Path) -> io::Result<bool> {
     }
 }
 
-/// A write lock over the whole file.
+/// Returns the `fcntl` request for an exclusive lock on a whole file.
 pub(super) fn whole_file() -> libc::flock {
     libc::flock {
         l_type: libc::F_WRLCK as libc::c_short,
@@ -174,7 +175,7 @@ mod tests {
     const CHILD_DIR: &str = "LOGDRIVE_TEST_LOCK_DIR";
 
     #[test]
-    fn the_same_process_never_gets_it_twice_and_never_loses_it_by_looking() {
+    fn a_process_cannot_lock_twice_and_probing_keeps_its_lock() {
         let dir = tempfile::tempdir().unwrap();
         assert!(!SlotLock::probe(dir.path()).unwrap(), "no lock file yet");
         let lock = SlotLock::acquire(dir.path()).unwrap().unwrap();
@@ -206,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn it_dies_with_its_process() {
+    fn the_lock_is_released_when_its_process_dies() {
         let dir = tempfile::tempdir().unwrap();
         let mut child = child(dir.path()).stdin(Stdio::piped()).spawn().unwrap();
         wait_for_line(&mut child, b"yes");
@@ -227,7 +228,8 @@ mod tests {
         assert!(SlotLock::acquire(dir.path()).is_err());
     }
 
-    /// Runs only as the child of the tests above: locks, says so, waits for its stdin to close.
+    /// Runs only as a child process of the tests above. Takes the lock, reports the result, and
+    /// waits for its standard input to close.
     #[test]
     fn child_process() {
         let Some(dir) = env::var_os(CHILD_DIR) else { return };

@@ -6,7 +6,8 @@
 use std::mem::MaybeUninit;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// This is not a `Once`, because a child that was forked during the call would block on it.
+/// Whether `pin` has been called. This is not a `Once`, because a child that was forked during the
+/// call would block on it forever.
 static IS_PINNED: AtomicBool = AtomicBool::new(false);
 
 /// Makes `dlclose` leave this code in place. Takes the dynamic loader's lock on the first call.

@@ -5,7 +5,10 @@
 use crate::sys::fork;
 use crate::sys::set_once::SetOnce;
 
-/// One `T` for this process and one for each ancestor that used it.
+/// A lazily initialized global of which each process has its own value: a forked child creates a
+/// new one instead of using its parent's.
+///
+/// It is a linked list of values, each tagged with the `fork::generation` of its process.
 pub(crate) struct PerProcess<T>(SetOnce<(u64, T, Box<PerProcess<T>>)>);
 
 impl<T> PerProcess<T> {

@@ -15,7 +15,8 @@ pub(crate) fn for_read<T>(address: *const T) {
     let _unused = address;
 }
 
-/// Like [`for_read`], and takes the line from other cores.
+/// Like [`for_read`], but requests the cache line in exclusive state, so that a later write need
+/// not wait for other cores to give up their copies.
 #[inline(always)]
 pub(crate) fn for_write<T>(address: *const T) {
     #[cfg(all(target_arch = "x86_64", not(miri)))]

@@ -10,12 +10,15 @@ use crate::sys::file::effective_user;
 use crate::sys::os;
 use crate::sys::per_process::PerProcess;
 
-/// Identifies this process, equally for every copy of the library in it: the PID, the start time,
-/// the PID namespace, and the stack address, which changes on `exec`.
+/// Returns a string that identifies this process even if its PID is reused. Every copy of the
+/// library in the process computes the same string, and caches it so that `chroot` cannot change
+/// it.
 ///
-/// Without `/proc`, it is the PID and a per-run number. That number also replaces a hidden stack
-/// address: under gVisor, the other fields repeat when a sandbox restarts. Cached, so that `chroot`
-/// cannot change it.
+/// It consists of the PID, the start time, the PID namespace and the stack address, which changes
+/// on `exec`.
+///
+/// If `/proc` hides the stack address, `os::run_id` takes its place, because under gVisor the other
+/// fields repeat when a sandbox restarts. Without `/proc`, only the PID and `os::run_id` are used.
 pub(crate) fn token() -> String {
     static TOKEN: PerProcess<String> = PerProcess::new();
     let own = || Stat::of(std::process::id()).map(|stat| stat.own_token(os::run_id()));
@@ -26,8 +29,10 @@ fn token_without_proc() -> String {
     format!("{} 0 0 {}", std::process::id(), os::run_id())
 }
 
-/// Returns whether the process is known to be running. If not, its file locks decide: nothing is
-/// known without `/proc`, or about another user's or PID namespace's process.
+/// Returns whether the process that `token` identifies is known to be running.
+///
+/// False does not prove that it is dead, so callers then check its file locks. Nothing is known
+/// without `/proc`, or about a process of another user or PID namespace.
 pub(crate) fn runs(token: &str) -> bool {
     let pid = token.split(' ').next().and_then(|pid| pid.parse().ok());
     token == self::token()
@@ -35,14 +40,15 @@ pub(crate) fn runs(token: &str) -> bool {
         || pid.and_then(token_of).is_some_and(|current| current == token)
 }
 
-/// The token of a process in our PID namespace, unless its stack address is hidden.
+/// Returns the identifying string (see `token`) of process `pid` in our PID namespace. Returns
+/// `None` if there is no such process, or if `/proc` hides its stack address.
 pub(crate) fn token_of(pid: u32) -> Option<String> {
     Stat::of(pid)?.token()
 }
 
 /// What `/proc` shows of a process.
 struct Stat {
-    /// The PID, the start time and the PID namespace.
+    /// The PID, the start time and the PID namespace, separated by spaces.
     prefix: String,
     stack: Option<u64>,
 }
@@ -71,15 +77,17 @@ impl Stat {
     }
 }
 
-/// Returns the effective user ID as the parent user namespace sees it, or our own if it is
-/// unmapped.
+/// Returns this process's effective user ID as seen from outside its user namespace, for example
+/// outside a rootless container. If the ID has no mapping, it is returned unchanged.
 pub(crate) fn user_outside() -> String {
     let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     let user = u64::from(effective_user());
     map.lines().find_map(|line| outside(line, user)).unwrap_or(user).to_string()
 }
 
-/// Translates `user` by one line of `uid_map`: first inner ID, first outer ID and count.
+/// Maps the ID `user` to the parent user namespace with one line of `/proc/self/uid_map`, which
+/// holds the first inner ID, the first outer ID and a count. Returns `None` if the line does not
+/// cover `user`.
 fn outside(line: &str, user: u64) -> Option<u64> {
     let mut numbers = line.split_whitespace().map(|number| number.parse::<u64>().ok());
     let (inside, outside, count) = (numbers.next()??, numbers.next()??, numbers.next()??);
@@ -94,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_is_found_in_the_line_that_has_it() {
+    fn a_user_id_is_mapped_by_the_uid_map_line_that_covers_it() {
         assert_eq!(outside("         0      12346          1", 0), Some(12346));
         assert_eq!(outside("1 100000 65536", 1000), Some(100_999));
         assert_eq!(outside("1 100000 65536", 0), None);
@@ -130,7 +138,7 @@ mod tests {
     fn a_process_runs_until_it_is_killed() {
         let mut echo = Command::new("cat");
         let mut child = echo.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        // Once it answers it has its own stack.
+        // Once the child responds, it has completed `exec` and has its own stack address.
         child.stdin.as_mut().unwrap().write_all(b"!").unwrap();
         child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
         let token = token_of(child.id()).unwrap();

@@ -1,4 +1,4 @@
-//! A file that is opened again if the host closes its descriptor.
+//! A file that is opened again if the application closes its descriptor.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,7 +12,8 @@ use crate::sys::file::open_own_file;
 use crate::sys::file_id::FileId;
 use crate::sys::mutex::Mutex;
 
-/// A file for positional reads and writes. It may be renamed within its directory.
+/// A file for positional reads and writes that is reopened if the application closes its
+/// descriptor. It is found again even if it was renamed within its directory.
 #[derive(Debug)]
 pub(crate) struct ReopeningFile {
     path: PathBuf,
@@ -25,8 +26,8 @@ impl ReopeningFile {
         Self { path: path.to_owned(), file: Mutex::new(Arc::new(Descriptor::at(file, path))) }
     }
 
-    /// Like [`allocate::create_allocated`], but also protects the allocation, which takes
-    /// milliseconds.
+    /// Creates a preallocated file like [`allocate::create_allocated`]. The allocation takes
+    /// milliseconds, and is retried if the application closes the descriptor meanwhile.
     pub(crate) fn create_allocated(path: &Path, bytes: u64) -> io::Result<Self> {
         let created = Self::new(allocate::create_allocated(path, 0)?, path);
         if let Err(error) = created.with(|file| allocate::preallocate(file, bytes)) {
@@ -37,11 +38,12 @@ impl ReopeningFile {
         Ok(created)
     }
 
-    /// Runs `operation`, which must be repeatable.
+    /// Runs `operation` on the file. If it fails because the application has closed the descriptor,
+    /// reopens the file and runs it once more, so it must be safe to repeat.
     ///
     /// # Errors
     ///
-    /// Its own, or those of reopening the file.
+    /// The error of `operation`, or of reopening the file.
     pub(crate) fn with<R>(
         &self,
         mut operation: impl FnMut(&File) -> io::Result<R>,
@@ -77,7 +79,8 @@ impl FileExt for ReopeningFile {
     }
 }
 
-/// Returns the present name of the file or directory `id`, which was at `path` or beside it.
+/// Returns the current path of the file or directory `id`: `path` itself, or another name in the
+/// same directory if it was renamed.
 pub(super) fn find(path: &Path, id: FileId) -> io::Result<PathBuf> {
     let is_it = |path: &Path| FileId::at(path) == Some(id);
     if is_it(path) {

@@ -1,4 +1,4 @@
-//! Signal masks, which keep the host's signals away from our threads.
+//! Signal masks, which keep the application's signals away from our threads.
 //!
 //! SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGSYS and SIGTRAP stay unblocked. They are synchronous, so
 //! blocking them would make a fault kill the process without running the host's handler. On the
@@ -43,16 +43,18 @@ impl Drop for Blocked {
     }
 }
 
-/// When dropped, discards a SIGXFSZ that our writes have raised, and restores the signal mask.
+/// A guard that blocks SIGXFSZ, the signal for exceeding `RLIMIT_FSIZE`. Dropping it discards a
+/// SIGXFSZ that our writes have raised, and restores the signal mask.
 #[must_use = "the signal is let through when this is dropped"]
 pub(crate) struct FileSizeGuard {
-    /// `None` if the signal was already pending. It may then be the host's, and is not discarded.
+    /// A set with only SIGXFSZ, which is discarded on drop. `None` if that signal was already
+    /// pending when the guard was created, since it may then be meant for the application.
     ours: Option<libc::sigset_t>,
     _blocked: Blocked,
 }
 
 /// Blocks SIGXFSZ in the calling thread, so that a write beyond `RLIMIT_FSIZE` fails instead of
-/// killing the host. The kernel sends this signal only to the writing thread (setrlimit(2)).
+/// killing the application. The kernel sends this signal only to the writing thread (setrlimit(2)).
 pub(crate) fn block_file_size_signal() -> FileSizeGuard {
     let mut set = MaybeUninit::<libc::sigset_t>::uninit();
     let mut pending = MaybeUninit::<libc::sigset_t>::uninit();
@@ -86,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_signal_of_a_file_that_is_too_large_does_not_get_through() {
+    fn sigxfsz_is_discarded_while_the_guard_is_held() {
         let held = block_file_size_signal();
         // SAFETY: the signal's number is valid; it is blocked, and taken back below.
         unsafe { libc::raise(libc::SIGXFSZ) };

@@ -12,13 +12,16 @@ use crate::sys::file_id::FileId;
 use crate::sys::fork;
 use crate::sys::stream::{borrow, fingerprint};
 
-/// The limit on duplicated descriptors. Further clients write through the original one.
+/// The maximum number of duplicates of standard output and standard error that a process holds.
+/// Further clients write through the original descriptor.
 const DUPLICATES_MAX: usize = 64;
 
-/// The duplicates that a forked child must close. An entry has a fingerprint in its high half and
-/// the descriptor in its low half, or is 0.
+/// Our duplicates of standard output and standard error, which a forked child must close. An entry
+/// has a hash of the file's device and inode in its high 32 bits and the descriptor number in its
+/// low 32 bits. An unused entry is 0.
 static DUPLICATES: [AtomicU64; DUPLICATES_MAX] = [const { AtomicU64::new(0) }; DUPLICATES_MAX];
-/// This is not a `Once`, because a child that was forked during registration would block on it.
+/// Whether `close_duplicates` is registered with `pthread_atfork`. This is not a `Once`, because a
+/// child that was forked during the registration would block on it forever.
 static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,16 +33,20 @@ enum Kind {
     Other,
 }
 
-/// The file, pipe or terminal behind a standard stream when a client was opened.
+/// Identifies the file, pipe or terminal that standard output or standard error referred to when a
+/// client was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StandardStream {
     number: RawFd,
-    /// `None` if it was not open for writing.
+    /// The identity of the file, pipe or terminal, or `None` if the descriptor was not open for
+    /// writing.
     id: Option<FileId>,
     kind: Kind,
-    /// Whether its orphaned records may go only to this very stream, and it takes no others.
+    /// Restricts adoption. If set, orphaned records that were meant for this exact file, pipe or
+    /// terminal are written to no other, and it receives none that were meant for another.
     is_private: bool,
-    /// The fork generation of the process that opened the client.
+    /// The `fork::generation` of the process that opened the client, which tells that process from
+    /// its forked children.
     opener: u64,
 }
 
@@ -59,14 +66,18 @@ impl StandardStream {
         Self { number, id, kind, is_private, opener: fork::generation() }
     }
 
-    /// The stream of a forked child. One that differs from the opener's serves another purpose,
-    /// such as a helper's results, so it is private.
+    /// Identifies the stream anew, in a forked child.
+    ///
+    /// If the child has redirected the descriptor, it probably carries other data, such as a
+    /// subprocess's results. The stream is then marked private, so that it receives no orphaned
+    /// records that were meant for another stream.
     pub(crate) fn identify_again(self) -> Self {
         let now = Self::identify(self.number, self.is_private);
         Self { is_private: self.is_private || now.id != self.id, opener: self.opener, ..now }
     }
 
-    /// `CLASS-ID`, as a slot stores it.
+    /// Returns the text that identifies this stream in a slot's files: `pipe`, `terminal` or
+    /// `private`, then a hyphen and the file's ID in hexadecimal.
     pub(crate) fn label(&self) -> String {
         let class = match self.kind {
             Kind::Pipe if !self.is_private => "pipe",
@@ -76,8 +87,11 @@ impl StandardStream {
         format!("{class}-{:x}", u128::from_le_bytes(self.id.unwrap_or_default().0))
     }
 
-    /// Whether the stream with the label `own` may receive the records that were meant for `left`.
-    /// A restarted container or shell has a new pipe or terminal, which continues the old one.
+    /// Whether orphaned records that were meant for the stream labelled `left` may be written to
+    /// the stream labelled `own`. Both are results of `label`.
+    ///
+    /// That is allowed for the same file. Unless they are private, it is also allowed between two
+    /// pipes or two terminals, because a restarted container or shell gets a new one.
     pub(crate) fn continues(own: &str, left: &str) -> bool {
         own.split_once('-')
             .zip(left.split_once('-'))
@@ -85,17 +99,21 @@ impl StandardStream {
     }
 }
 
-/// Writes to one stream, whatever the host does with its descriptor later.
+/// A handle to the file, pipe or terminal that a standard stream referred to when the client was
+/// opened. It never writes elsewhere, even if the application redirects the descriptor.
 pub(crate) struct PinnedStream {
     stream: StandardStream,
     original: ManuallyDrop<File>,
-    /// Our duplicate of the descriptor, its entry in [`DUPLICATES`] and that entry's value.
+    /// Our duplicate of the descriptor, if we have one, with the entry of [`DUPLICATES`] that lists
+    /// it and the value that was stored there.
     duplicate: Option<(Descriptor<File>, &'static AtomicU64, u64)>,
 }
 
 impl PinnedStream {
-    /// A forked child takes no duplicate of a pipe: if it becomes a daemon, the reader must see the
-    /// end of the file.
+    /// Creates a handle for `stream`, with its own duplicate of the descriptor if possible.
+    ///
+    /// A forked child does not duplicate a pipe. If it became a daemon, the duplicate would keep
+    /// the pipe's reader from ever seeing the end of the file.
     pub(crate) fn new(stream: StandardStream) -> Self {
         let original = borrow(stream.number);
         let may_hold = stream.kind != Kind::Pipe || stream.opener == fork::generation();
@@ -140,7 +158,8 @@ fn duplicate(original: &File) -> Option<(Descriptor<File>, &'static AtomicU64, u
     Some((duplicate, entry, value))
 }
 
-/// Runs in a forked child, which never uses its parent's pipelines.
+/// The `pthread_atfork` handler that closes our duplicates of standard output and standard error in
+/// a child. They belong to the parent's background threads, which do not exist in the child.
 extern "C" fn close_duplicates() {
     for entry in &DUPLICATES {
         // Relaxed: the child has one thread.

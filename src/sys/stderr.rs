@@ -1,4 +1,4 @@
-//! Writes to the host's standard error.
+//! Writes to the application's standard error.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -7,12 +7,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::sys::stream;
 
-/// The fingerprint of standard error when a client was last opened.
+/// A hash of the device and inode that standard error referred to when a client was last opened.
 static AT_OPEN: AtomicU32 = AtomicU32::new(0);
 
-/// Opens `/dev/null` in the place of each closed standard stream. Otherwise one of our files would
-/// get its descriptor, and the host would print into that file or replace it with `dup2`.
-/// Also notes which file standard error is.
+/// Opens `/dev/null` in place of standard input, output or error if they are closed. Otherwise one
+/// of our files would get that descriptor number, and the application would print into the file or
+/// replace it with `dup2`.
+///
+/// Also records which file standard error refers to, for `write` to check.
 pub(crate) fn occupy_closed_streams() {
     while let Ok(null) = File::open("/dev/null")
         && null.as_raw_fd() <= libc::STDERR_FILENO
@@ -23,10 +25,12 @@ pub(crate) fn occupy_closed_streams() {
     AT_OPEN.store(stream::fingerprint(libc::STDERR_FILENO).unwrap_or(0), Ordering::Relaxed);
 }
 
-/// Bypasses the standard library's lock, which a forked child could inherit locked.
+/// Writes `bytes` to standard error without taking the standard library's lock, which a forked
+/// child could inherit in the locked state.
 ///
-/// After a daemon closes the stream, a spool file or socket can get its number. Those are all
-/// close-on-exec. So is the real stream in Node.js, which its fingerprint tells apart.
+/// Fails with `EBADF` if descriptor 2 seems to have been closed and reused for a spool file or a
+/// socket: it is close-on-exec, and no longer the file that it was when a client was last opened.
+/// The flag alone is not enough, because Node.js sets it on the real standard error.
 pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
     // SAFETY: only reads the descriptor's flags. A failure returns -1, which has the flag set.
     let flags = unsafe { libc::fcntl(libc::STDERR_FILENO, libc::F_GETFD) };

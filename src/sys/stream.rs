@@ -1,4 +1,5 @@
-//! Writes to a pipe, terminal or other stream whose flags belong to the host.
+//! Writes to a pipe, terminal or other stream whose file status flags belong to the application, so
+//! that we cannot make it non-blocking.
 
 use std::fs::File;
 use std::mem::ManuallyDrop;
@@ -8,25 +9,30 @@ use std::time::Duration;
 
 /// The default capacity of a pipe.
 const PIPE_BYTES: usize = 64 << 10;
-/// No event reports that a pipe has a given amount of room.
+/// How long to sleep before checking again whether a pipe has room for a whole write. `poll` cannot
+/// wait for a given amount of room.
 const ROOM_PAUSE: Duration = Duration::from_millis(1);
 
-/// The descriptor `number` itself. Closing a duplicate would release the host's record locks.
+/// Wraps descriptor `number` in a `File` that is never closed. It is not duplicated, because
+/// closing the duplicate would release the application's `fcntl` locks on the file.
 pub(super) fn borrow(number: RawFd) -> ManuallyDrop<File> {
     // SAFETY: the file is never dropped, and calls on a closed number fail with `EBADF`.
     ManuallyDrop::new(unsafe { File::from_raw_fd(number) })
 }
 
-/// A digest of the device and inode behind `number`, which fits into an atomic. Async-signal-safe.
+/// Returns a 32-bit hash of the device and inode of descriptor `number`, or `None` if `stat` fails.
+/// Async-signal-safe.
 pub(super) fn fingerprint(number: RawFd) -> Option<u32> {
     let metadata = borrow(number).metadata().ok()?;
     let mixed = metadata.ino() ^ metadata.dev().rotate_left(48);
     Some((mixed ^ (mixed >> 32)) as u32)
 }
 
-/// Returns whether a write of `bytes` would make progress or fail, after waiting up to `timeout_ms`
-/// for that. A pipe must have room for all of them or be empty, so that the write neither blocks
-/// nor tears a line.
+/// Waits up to `timeout_ms` for `stream` to become writable. Returns true if a write of `bytes`
+/// bytes would now make progress or fail at once.
+///
+/// A pipe counts as writable only if it is empty or has room for all the bytes, so that the write
+/// does not block in the middle of a line.
 pub(crate) fn wait_writable(stream: &File, bytes: usize, timeout_ms: libc::c_int) -> bool {
     let mut entry = libc::pollfd { fd: stream.as_raw_fd(), events: libc::POLLOUT, revents: 0 };
     // SAFETY: `entry` is one valid entry.
@@ -51,13 +57,14 @@ fn fits(stream: &File, bytes: usize) -> bool {
     queued == 0 || 2 * queued as usize + bytes + 3 * libc::PIPE_BUF <= PIPE_BYTES
 }
 
-/// Which standard streams were closed before the Rust runtime opened `/dev/null` in their place.
+/// Records whether standard output and standard error were closed when the program started, before
+/// the Rust runtime opened `/dev/null` in their place.
 #[cfg(feature = "cli")]
 pub(crate) mod at_start {
     use std::os::fd::RawFd;
     use std::sync::atomic::{AtomicU8, Ordering};
 
-    /// One bit for each descriptor.
+    /// Bit `n` is set if descriptor `n` was closed when the program started.
     static CLOSED: AtomicU8 = AtomicU8::new(0);
 
     // SAFETY: the section holds pointers to functions, and this one cannot unwind.

@@ -18,7 +18,8 @@ use std::time::Duration;
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::os;
 
-/// The standard library's default stack size. The host's own default could be too small.
+/// The stack size of our threads, which is the Rust standard library's default. The application's
+/// default could be too small.
 const STACK_BYTES: usize = 2 << 20;
 /// The kernel's limit on a thread name, without the final NUL.
 const NAME_BYTES_MAX: usize = 15;
@@ -61,7 +62,7 @@ struct JoinState<T> {
 /// Whether a thread has finished, and its result.
 struct Completion<T> {
     is_finished: bool,
-    /// `None` if it panicked.
+    /// The thread's return value. `None` while it is running, or if it panicked.
     result: Option<T>,
 }
 
@@ -116,9 +117,11 @@ fn set_scheduling(attributes: *mut libc::pthread_attr_t) {
     set_affinity(attributes);
 }
 
-/// Requests the main thread's CPU set, which is the one that `taskset` and containers configure. It
-/// does so only if the caller's set differs, because a seccomp filter (systemd's `@resources`) may
-/// kill the process for calling `sched_setaffinity`.
+/// Sets `attributes` so that the new thread gets the main thread's CPU affinity, which is the one
+/// that `taskset` and containers configure.
+///
+/// Does nothing if the calling thread already has that affinity, because a seccomp filter (such as
+/// systemd's for `@resources`) may kill the process for calling `sched_setaffinity`.
 #[cfg(target_env = "gnu")]
 fn set_affinity(attributes: *mut libc::pthread_attr_t) {
     let (Some(main), Some(own)) = (affinity_of(std::process::id()), affinity_of(0)) else { return };
@@ -131,7 +134,8 @@ fn set_affinity(attributes: *mut libc::pthread_attr_t) {
     }
 }
 
-/// musl has no affinity attribute, so the thread inherits the caller's CPU set.
+/// Does nothing, because only glibc has a thread attribute for CPU affinity. The new thread
+/// inherits the caller's affinity.
 #[cfg(not(target_env = "gnu"))]
 fn set_affinity(_attributes: *mut libc::pthread_attr_t) {}
 
@@ -146,7 +150,8 @@ fn affinity_of(thread: u32) -> Option<libc::cpu_set_t> {
     (code == 0).then_some(cores)
 }
 
-/// Returns `start` with the error if the thread cannot be created.
+/// Creates a thread that runs `start`, after `set` has adjusted its attributes. On failure, `start`
+/// is returned with the error, so that the caller can try again.
 fn create(
     start: Box<Start>,
     set: impl FnOnce(*mut libc::pthread_attr_t),
@@ -237,7 +242,7 @@ mod tests {
     use std::sync::atomic::AtomicBool;
 
     #[test]
-    fn a_result_comes_back_from_a_thread_with_its_name() {
+    fn a_thread_has_its_name_and_join_returns_its_result() {
         let thread = start("logdrive-a-name-that-is-long", || {
             std::fs::read_to_string("/proc/thread-self/comm").unwrap()
         });
@@ -245,13 +250,13 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_leaves_no_result_and_no_dead_process() {
+    fn a_panic_ends_only_its_thread_and_join_returns_none() {
         let thread = start("test", || assert!(std::process::id() == 0, "on purpose")).unwrap();
         assert_eq!(thread.join(), None);
     }
 
     #[test]
-    fn a_thread_that_hangs_is_left_behind() {
+    fn join_within_detaches_a_thread_that_hangs() {
         let (end, may_end) = std::sync::mpsc::channel::<()>();
         let thread = start("test", move || may_end.recv()).unwrap();
         assert_eq!(thread.join_within(Duration::from_millis(1)), None);
@@ -260,7 +265,7 @@ mod tests {
         assert_eq!(thread.join_within(Duration::from_secs(60)), Some(5));
     }
 
-    /// The scheduling policy and the cores of the calling thread.
+    /// Returns the scheduling policy and the CPU affinity of the calling thread.
     fn place() -> (String, String) {
         let read =
             |file: &str| std::fs::read_to_string(format!("/proc/thread-self/{file}")).unwrap();
@@ -273,7 +278,7 @@ mod tests {
 
     #[allow(clippy::disallowed_methods, reason = "a thread of the host's, whose end is waited for")]
     #[test]
-    fn threads_of_a_spinning_one_are_ordinary_ones() {
+    fn new_threads_do_not_inherit_real_time_scheduling_or_affinity() {
         let everywhere = place();
         let host = std::thread::spawn(|| {
             // SAFETY: a set of bits, and a structure of numbers.
@@ -292,7 +297,8 @@ mod tests {
         assert_eq!(ours, everywhere);
     }
 
-    /// Refuses `sched_setaffinity` to the calling thread and those that it starts.
+    /// Installs a seccomp filter that forbids `sched_setaffinity` in the calling thread and the
+    /// threads that it starts.
     fn forbid_setting_cores() {
         let [load, equal, end] = [
             libc::BPF_LD | libc::BPF_W | libc::BPF_ABS,
@@ -318,7 +324,7 @@ mod tests {
 
     #[allow(clippy::disallowed_methods, reason = "a thread of the host's, whose end is waited for")]
     #[test]
-    fn an_ordinary_thread_starts_others_without_setting_their_cores() {
+    fn affinity_is_not_set_if_the_caller_has_that_of_the_main_thread() {
         let host = std::thread::spawn(|| {
             forbid_setting_cores();
             let start = Box::new(Start { name: CString::default(), body: Box::new(|| {}) });
@@ -328,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_stored_before_an_unpark_is_seen() {
+    fn stores_before_an_unpark_are_visible_to_the_thread() {
         for _ in 0..200 {
             let is_over = Arc::new(AtomicBool::new(false));
             let seen = is_over.clone();

@@ -12,10 +12,11 @@ use crate::sys::set_once::SetOnce;
 
 static KEY: SetOnce<libc::pthread_key_t> = SetOnce::new();
 
-/// The fallback if no pthread key is available.
-struct Early(Cell<Option<fn()>>);
+/// Runs the thread's exit hook from a thread-local destructor. This is the fallback if no pthread
+/// key is available, and may run before other thread-local destructors.
+struct FallbackHook(Cell<Option<fn()>>);
 
-impl Drop for Early {
+impl Drop for FallbackHook {
     fn drop(&mut self) {
         if let Some(hook) = self.0.get() {
             hook();
@@ -24,7 +25,7 @@ impl Drop for Early {
 }
 
 thread_local! {
-    static EARLY: Early = const { Early(Cell::new(None)) };
+    static FALLBACK_HOOK: FallbackHook = const { FallbackHook(Cell::new(None)) };
 }
 
 /// Registers `hook` to run when the calling thread ends, replacing any earlier hook.
@@ -36,10 +37,12 @@ pub(crate) fn call_at_end(hook: fn()) {
         // SAFETY: the key is never deleted.
         unsafe { libc::pthread_setspecific(key, hook as *const libc::c_void) == 0 }
     });
-    let _destroyed = EARLY.try_with(|early| early.0.set((!is_late).then_some(hook)));
+    let _destroyed = FALLBACK_HOOK.try_with(|early| early.0.set((!is_late).then_some(hook)));
 }
 
-/// This uses no `Once`, because a child that was forked during the call would block on it.
+/// Creates the process-wide pthread key whose destructor runs the hooks, or returns `None` if no
+/// key is available. This uses no `Once`, because a child that was forked during the call would
+/// block on it forever.
 fn create_key() -> Option<libc::pthread_key_t> {
     super::module::pin();
     let mut key = 0;
@@ -89,7 +92,7 @@ mod tests {
 
     #[allow(clippy::disallowed_methods, reason = "a thread of the host's, whose end is waited for")]
     #[test]
-    fn the_hook_is_called_once_and_behind_all_destructors() {
+    fn the_hook_runs_once_after_all_thread_local_destructors() {
         let thread = std::thread::spawn(|| {
             LAST.set(Some(Last));
             call_at_end(|| _ = ENDED.fetch_add(1, Ordering::Relaxed));

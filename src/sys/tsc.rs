@@ -23,8 +23,8 @@ mod counter {
 
 #[cfg(all(target_arch = "aarch64", target_os = "linux", not(miri)))]
 mod counter {
-    /// The architecture requires one system counter, at a fixed frequency, for all cores (Arm ARM,
-    /// "The Generic Timer in AArch64 state").
+    /// Always true: the Arm architecture requires one counter with a fixed frequency for all cores
+    /// (Arm ARM, "The Generic Timer in AArch64 state").
     pub(crate) fn is_invariant() -> bool {
         true
     }

@@ -47,10 +47,11 @@ pub struct Mapping {
 enum Allocation {
     /// All pages are allocated, or the mapping is anonymous.
     Complete,
-    /// On demand, with one `madvise` for a range.
+    /// Pages are allocated on demand, with one `madvise(MADV_POPULATE_WRITE)` for a whole range.
     ByRange,
-    /// On demand, with one system call for each page. Linux before 5.14 and gVisor lack that
-    /// `madvise`, and qemu-user ignores it.
+    /// Pages are allocated on demand, with one system call each. This is the fallback for Linux
+    /// before 5.14 and gVisor, which lack `MADV_POPULATE_WRITE`, and for qemu-user, which ignores
+    /// it.
     ByPage,
 }
 
@@ -83,13 +84,16 @@ impl Mapping {
         mapped.inspect_err(|_| discard(&file, path))
     }
 
-    /// Whether it was made by [`Mapping::create_sparse`].
+    /// Whether the mapping was made by [`Mapping::create_sparse`], so that its pages must be
+    /// allocated before use.
     pub(crate) fn is_sparse(&self) -> bool {
         self.allocation != Allocation::Complete
     }
 
-    /// Gives the pages of `range` memory, so that no access faults. Changes no byte, so other
-    /// threads may be writing there. Needs no descriptor, and is async-signal-safe.
+    /// Allocates memory for the pages of `range`, so that accessing them cannot raise SIGBUS.
+    ///
+    /// It changes no byte, so other threads may write to the range meanwhile. It needs no file
+    /// descriptor and is async-signal-safe.
     pub(crate) fn allocate(&self, range: Range<usize>) -> io::Result<()> {
         let _errno = errno::save();
         match self.allocation {
@@ -137,8 +141,8 @@ impl Mapping {
         self.file_id
     }
 
-    /// Whether [`guard`](crate::sys::guard) has caught a fault in it. Some pages are then zeros,
-    /// and writes may not reach the file.
+    /// Whether the SIGBUS handler in [`guard`](crate::sys::guard) has caught a fault in this
+    /// mapping. Some pages then read as zeros, and writes may not reach the file.
     pub fn is_dead(&self) -> bool {
         self.guarded.is_dead()
     }
@@ -189,7 +193,8 @@ impl Mapping {
         self.map.len()
     }
 
-    /// The first byte, for `ring::raw`: valid for [`Mapping::len`] bytes while `self` lives.
+    /// Returns a pointer to the first byte, which is valid for [`Mapping::len`] bytes while `self`
+    /// lives. The rings (`ring::raw`) access their memory through it.
     ///
     /// The caller must not create references to bytes that another thread may write.
     pub fn as_ptr(&self) -> *mut u8 {

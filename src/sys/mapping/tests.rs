@@ -1,11 +1,11 @@
-//! Tests of the mapping: bounds, what a file shows, the append pair, failed allocation.
+//! Tests of `Mapping`: bounds, file contents and allocation failures.
 
 use super::*;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
 #[test]
-fn what_is_stored_is_in_the_file_and_blocks_are_allocated() {
+fn writes_reach_the_file_and_its_blocks_are_allocated() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("file");
     let mut mapping = Mapping::create(&path, 8192).unwrap();
@@ -35,7 +35,7 @@ fn what_is_stored_is_in_the_file_and_blocks_are_allocated() {
 }
 
 #[test]
-fn create_takes_no_existing_file_and_open_no_link_and_no_empty_file() {
+fn create_rejects_existing_files_and_open_rejects_links_and_empty_files() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("file");
     fs::write(&path, b"").unwrap();

@@ -33,7 +33,8 @@ pub(crate) fn read_thread_name(buffer: &mut [u8; 64]) {
     };
 }
 
-/// The start time of the process in microseconds, or 0 if it is unavailable.
+/// Returns a number that distinguishes this process from an earlier one with the same PID: its
+/// start time in microseconds, or 0 if that is unavailable.
 pub(crate) fn run_id() -> u64 {
     // SAFETY: the structure consists of integers.
     let mut info = unsafe { std::mem::zeroed::<libc::proc_bsdinfo>() };

@@ -23,7 +23,8 @@ pub(crate) fn thread_id() -> u64 {
     unsafe { libc::syscall(libc::SYS_gettid) as u64 }
 }
 
-/// Writes the NUL-terminated name of the calling thread, or nothing.
+/// Writes the NUL-terminated name of the calling thread to `buffer`, which is left unchanged if
+/// that fails.
 pub(crate) fn read_thread_name(buffer: &mut [u8; 64]) {
     // SAFETY: the kernel writes at most 16 bytes.
     unsafe { libc::prctl(libc::PR_GET_NAME, buffer.as_mut_ptr()) };

@@ -11,22 +11,25 @@ use socket2::Socket;
 
 use crate::sys::os::Advice;
 
-/// Unsupported: the caller writes zeros instead.
+/// Fails with `ENOSYS`, because `fallocate` is specific to Linux. The caller writes zeros instead.
 pub(crate) fn allocate(_file: &File, _at: off_t, _length: off_t) -> io::Result<()> {
     Err(io::Error::from_raw_os_error(libc::ENOSYS))
 }
 
-/// Unsupported: the write itself finds out whether there is room.
+/// Fails with `ENOSYS`, because reserving disk space is specific to Linux. A full disk is then
+/// detected only by the write itself.
 pub(crate) fn reserve(_file: &File, _at: off_t, _length: off_t) -> io::Result<()> {
     Err(io::Error::from_raw_os_error(libc::ENOSYS))
 }
 
-/// Unsupported: the blocks are freed when the deleted file is unmapped.
+/// Fails with `ENOSYS`, because punching holes is specific to Linux. The file's blocks are then
+/// freed only once it is deleted and unmapped.
 pub(crate) fn deallocate(_file: &File, _length: off_t) -> io::Result<()> {
     Err(io::Error::from_raw_os_error(libc::ENOSYS))
 }
 
-/// Unsupported: callers touch pages themselves, and detect forks with `pthread_atfork`.
+/// Fails with `EINVAL`, because these `madvise` requests are specific to Linux. Callers then fault
+/// pages in by touching them, and detect forks with `pthread_atfork`.
 ///
 /// # Safety
 /// Always safe; the signature matches the Linux backend.
@@ -34,6 +37,7 @@ pub(crate) unsafe fn advise(_start: *mut u8, _bytes: usize, _advice: Advice) -> 
     Err(io::Error::from_raw_os_error(libc::EINVAL))
 }
 
+/// Replaces a mapped range with private zero pages. A single `mmap(MAP_FIXED)` suffices, because
 /// Darwin replaces a mapping atomically.
 ///
 /// # Safety
@@ -48,7 +52,8 @@ pub(crate) unsafe fn replace_with_zeros(start: *mut u8, bytes: usize) -> io::Res
     }
 }
 
-/// Unsupported: files are allocated before they are mapped.
+/// Fails with `ENOSYS`, because faulting a page in without risking SIGBUS is specific to Linux.
+/// Files are instead fully allocated before they are mapped.
 pub(crate) fn fault_in(_word: &AtomicU64) -> io::Result<()> {
     Err(io::Error::from_raw_os_error(libc::ENOSYS))
 }
