@@ -3,10 +3,10 @@
 use std::io;
 use std::time::Duration;
 
-/// Delay between attempts to bind.
+/// The delay between attempts to bind a listening socket to its address.
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The cause of a failed bind, with the usual fix.
+/// Returns a message for a failure to bind a listening socket, with the usual fix.
 pub(crate) fn explain(error: &io::Error) -> String {
     let fix = match error.kind() {
         io::ErrorKind::AddrInUse => "; stop the other process or choose another address",

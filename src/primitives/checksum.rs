@@ -1,8 +1,8 @@
 //! CRC-32C (Castagnoli): the checksum of Kafka's record batches and of our own frames.
 //!
 //! [`combine`] joins the checksums of two adjacent byte ranges without reading them again. The
-//! sender uses it to put a new header before a body that was checksummed when it was sealed, so
-//! that corruption since then cannot get a valid checksum.
+//! sender uses it to put a new header before a batch body that was checksummed when the batch was
+//! built, so that corruption since then cannot get a valid checksum.
 
 /// CRC-32C of `bytes`.
 pub fn crc32c(bytes: &[u8]) -> u32 {
@@ -14,7 +14,8 @@ pub fn extend(crc: u32, bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc, bytes)
 }
 
-/// CRC-32C of `a || b` from the checksum of each and the length of `b`.
+/// Returns the CRC-32C of two concatenated byte strings, given the checksum of each and the length
+/// in bytes of the second.
 ///
 /// Multiplies by x^(8·len) modulo the polynomial, as zlib's `crc32_combine` does; about 18
 /// carry-less multiplications of 32 bits, so its cost does not depend on the bytes.
@@ -25,7 +26,8 @@ pub fn combine(crc_a: u32, crc_b: u32, len_b: u32) -> u32 {
 /// The Castagnoli polynomial, bit-reversed.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// x^(2^k) modulo the polynomial for every k that `8 * u32` needs; reflected: x^0 is the top bit.
+/// Entry `k` is x^(2^k) modulo the CRC polynomial. The 35 entries cover the number of bits in
+/// `u32::MAX` bytes. The bit order is reversed, so the top bit is the coefficient of x^0.
 const X_TO_THE_2_TO_THE: [u32; 35] = {
     let mut table = [0u32; 35];
     table[0] = 1 << 30;
@@ -37,7 +39,8 @@ const X_TO_THE_2_TO_THE: [u32; 35] = {
     table
 };
 
-/// x^(8·bytes) modulo the polynomial.
+/// Returns x^(8·bytes) modulo the CRC polynomial. Multiplying a checksum by it shifts the checksum
+/// past that many bytes.
 fn power_of_x(bytes: u32) -> u32 {
     let mut product = 1u32 << 31;
     let mut rest = bytes;
@@ -72,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn check_value_of_the_catalogue() {
+    fn crc32c_matches_the_standard_check_value() {
         // "123456789" -> e3069283: the check value of CRC-32/ISCSI in the reveng catalogue.
         assert_eq!(crc32c(b"123456789"), 0xe306_9283);
         assert_eq!(extend(crc32c(b"1234"), b"56789"), 0xe306_9283);

@@ -12,29 +12,32 @@ use crate::primitives::ids::Moment;
 use crate::sys::set_once::SetOnce;
 use crate::sys::tsc;
 
-/// The measured tick rate may change by one part in this many. The first measurement is accurate to
-/// 0.03 %.
+/// A new measurement of the tick rate is rejected if it differs from the previous one by more than
+/// one part in this many (1 %). Even the first measurement is accurate to 0.03 %.
 const RATE_CHANGE_PARTS: u64 = 100;
 /// How many readings `read_with_ticks` chooses from.
 const READINGS: usize = 3;
 
-/// Converts ticks to wall-clock time, from the tick rate and an *anchor*: a simultaneous reading of
-/// both.
+/// Converts readings of `Clock::ticks` to wall-clock time. It holds the tick rate and a reference
+/// point at which the tick counter and the wall clock were read together.
 ///
 /// The arena's header has a copy, so that records recovered after a crash keep their timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Calibration {
-    /// Ticks at the anchor.
+    /// The tick counter at the reference point, when the wall clock was `wall_nanos`.
     pub ticks: u64,
-    /// Wall time at the anchor, nanoseconds since 1970.
+    /// The wall-clock time, in nanoseconds since 1970, when the tick counter was `ticks`.
     pub wall_nanos: u64,
     /// Nanoseconds per tick, as 32.32 fixed point.
     pub nanos_per_tick: u64,
 }
 
 impl Calibration {
-    /// Keeps the rate of `before` if the new one differs too much. The time stamp counter restarts
-    /// after a suspend, which invalidates a rate that is measured over the clock's whole life.
+    /// Returns this calibration, but with the tick rate of `before` if the two rates differ by more
+    /// than 1 %.
+    ///
+    /// The CPU's time stamp counter restarts after a system suspend, which invalidates a rate that
+    /// is measured since the clock's start.
     pub fn steadied(self, before: &Calibration) -> Calibration {
         let is_steady = self.nanos_per_tick.abs_diff(before.nanos_per_tick)
             <= before.nanos_per_tick / RATE_CHANGE_PARTS;
@@ -42,7 +45,8 @@ impl Calibration {
         Calibration { nanos_per_tick, ..self }
     }
 
-    /// Wall time of `ticks` in nanoseconds since 1970; exact at the anchor, saturating far from it.
+    /// Converts a reading of the tick counter to nanoseconds since 1970. The result saturates
+    /// instead of overflowing.
     pub fn wall_nanos_of(&self, ticks: u64) -> u64 {
         let scale = |delta: u64| {
             u64::try_from((u128::from(delta) * u128::from(self.nanos_per_tick)) >> 32)
@@ -89,8 +93,8 @@ impl Clock {
         Self { source, start, start_ticks }
     }
 
-    /// Reads the cheapest clock, in about 9 ns and without a system call. Monotonic within a
-    /// thread.
+    /// Returns a raw timestamp in ticks, which a `Calibration` converts to wall-clock time. It
+    /// takes about 9 ns and no system call, and is monotonic within a thread.
     #[inline(always)]
     pub fn ticks(&self) -> u64 {
         match self.source {
@@ -116,7 +120,8 @@ impl Clock {
             .map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
     }
 
-    /// Anchors ticks to wall time now, with the rate measured since the clock's start.
+    /// Returns a new calibration from the current tick counter and wall-clock time. Its tick rate
+    /// is the average since the clock's start.
     pub fn calibrate(&self) -> Calibration {
         let (ticks, (elapsed, wall_nanos)) =
             read_with_ticks(|| self.ticks(), || (self.moment(), self.wall_nanos()));
@@ -140,8 +145,10 @@ pub(crate) fn monotonic_nanos() -> u64 {
     start.map_or(0, |start| u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX))
 }
 
-/// Reads a clock and the tick counter at the same time. The fastest reading wins, because a
-/// preemption between the two would shift timestamps and distort the measured rate.
+/// Calls `ticks` and `read` as close together as possible, and returns both results.
+///
+/// It makes several attempts and keeps the quickest, because a preemption between the two calls
+/// would shift timestamps and distort the measured tick rate.
 fn read_with_ticks<T>(ticks: impl Fn() -> u64, read: impl Fn() -> T) -> (u64, T) {
     let [first, others @ ..] = [(); READINGS].map(|()| {
         let (before, value) = (ticks(), read());
@@ -216,7 +223,8 @@ pub fn parse_rfc3339(text: &[u8]) -> Option<u64> {
     u64::try_from(nanos).ok().filter(|_| has_marks)
 }
 
-/// Returns the days from 1970-01-01 to a date; the inverse of [`civil_date`], from the same source.
+/// Returns the number of days from 1970-01-01 to a date. It is the inverse of [`civil_date`], and
+/// also one of Howard Hinnant's algorithms.
 fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
     let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
@@ -293,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_that_begins_anew_keeps_its_rate() {
+    fn the_tick_rate_is_kept_when_the_counter_restarts() {
         let before = Calibration { ticks: 9_000, wall_nanos: 50_000, nanos_per_tick: 1 << 31 };
         let sharper = Calibration { nanos_per_tick: (1 << 31) + (1 << 20), ..before };
         assert_eq!(sharper.steadied(&before), sharper);

@@ -66,7 +66,8 @@ pub enum Event {
     SlotLeft {
         /// The client instance that wrote the spool.
         instance: InstanceId,
-        /// A reason from `slots_left` in the statistics.
+        /// Why the spool cannot be recovered: one of the reasons that the statistics list under
+        /// `slots_left`.
         reason: &'static str,
     },
 }

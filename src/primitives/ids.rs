@@ -31,7 +31,8 @@ impl fmt::Debug for InstanceId {
     }
 }
 
-/// The permanent identity of a batch, which survives retries, renumbering, relays and Kafka (I11).
+/// The permanent identity of a batch. It stays the same across retries, changes of Kafka sequence
+/// numbers and relays, and consumers can read it.
 ///
 /// It is sent as a header of the batch's first record. An instance numbers the records of all its
 /// streams consecutively from 0, in commit order, so readers can detect gaps and duplicates from
@@ -48,21 +49,23 @@ pub struct BatchIdentity {
     pub record_count: u32,
 }
 
-/// Index of a ring in its arena's directory.
+/// The index of a ring in its arena's table of rings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RingId(pub u32);
 
-/// The capacity of an arena's stream directory.
+/// The maximum number of streams of a client, which is the size of the arena's table of streams.
 pub const STREAMS_MAX: usize = 64;
 
-/// Index of a stream (a topic with its defaults) in its arena's directory.
+/// The index of a stream in its arena's table of streams. The two highest bits are flags.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StreamId(pub u16);
 
 impl StreamId {
-    /// Set in a ring record's stream if only a more verbose destination has enabled the call.
+    /// A flag in a record's stream ID: the record is below the main log level, and was accepted
+    /// only because an additional destination has a more verbose level.
     pub(crate) const BELOW_LEVEL: u16 = 1 << 15;
-    /// Set in the stream of a call that goes to the flight recorder.
+    /// A flag in a record's stream ID: the record goes to the flight recorder, which buffers
+    /// verbose records and sends them only after an error, a crash or `logdrive dump`.
     pub(crate) const RECORDED: u16 = 1 << 14;
 
     #[inline(always)]
@@ -70,77 +73,86 @@ impl StreamId {
         self.0 & Self::RECORDED != 0
     }
 
-    /// Given the key under which a thread finds its ring, returns the key for this stream's calls.
+    /// Returns the key under which a thread looks up the buffer for records with this stream ID.
+    /// That is `of_ring`, the key of its ordinary ring, or the bitwise complement of it for records
+    /// that go to the flight recorder's buffer.
     #[inline(always)]
     pub(crate) fn key(self, of_ring: u64) -> u64 {
         if self.is_recorded() { !of_ring } else { of_ring }
     }
 }
 
-/// Destinations of one client, including the main one.
+/// The maximum number of destinations of one client, including the main one.
 pub(crate) const DESTINATIONS_MAX: usize = 8;
 
 /// Length of the header of a Kafka record batch (magic 2). It is defined here because the spool
 /// stores batches without depending on their format.
 pub const BATCH_HEADER_BYTES: usize = 61;
 
-/// Identifies a source of records. The values are stored on disk and must never be reassigned.
+/// Identifies a kind of input from which the batcher takes records, such as the rings or the
+/// sidecar's tailed files. The values are stored on disk and must never be reassigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SourceId(pub u32);
 
 impl SourceId {
     /// The rings that log calls write to.
     pub const RINGS: Self = Self(0);
-    /// Tailed files. A position is a byte offset.
+    /// The files that the sidecar tails. A position has the byte offset in its high 48 bits. Its
+    /// low 16 bits are the low half of a checksum of the bytes before that offset.
     pub const FILES: Self = Self(1);
-    /// A fingerprint of the bytes before a file's position, which shows whether the file was
-    /// replaced.
+    /// The companion of `FILES`: a position has the same byte offset, with the high half of the
+    /// checksum of the bytes before it. The checksum shows whether the tailed file was replaced.
     pub const FILE_MARKS: Self = Self(2);
-    /// Network input. A position counts the messages of this run.
+    /// Messages that the sidecar receives from the network. A position counts the messages since
+    /// the sidecar started.
     pub const INBOX: Self = Self(3);
     /// The systemd journal. A position is an entry number.
     pub const JOURNAL: Self = Self(4);
-    /// The buffers of the flight recorder.
+    /// The per-thread buffers of the flight recorder, which holds verbose records and sends them
+    /// only after an error, a crash or `logdrive dump`.
     pub(crate) const RECORDER: Self = Self(5);
-    /// The record that reports a crash. Its only place is 1.
+    /// The single record that reports a process's crash. Position 1 means that the report is in the
+    /// spool, so that it is not written twice.
     pub(crate) const CRASH: Self = Self(6);
 }
 
-/// A part of a source that has its own read position, such as one ring or one file.
+/// Identifies one input that has its own read position, such as one ring or one tailed file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PartId {
-    /// The source.
+    /// The kind of input, such as the rings or tailed files.
     pub source: SourceId,
-    /// The part's index, which the source assigns.
+    /// The number of the ring, file or other input among those of its kind.
     pub index: u32,
 }
 
-/// How far a ring was consumed. Kept for compatibility; the spool stores [`SourcePosition`].
+/// How far a ring has been read. This type exists only for compatibility; the spool stores
+/// [`SourcePosition`] instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RingPosition {
-    /// The ring.
+    /// The ring that was read.
     pub ring: RingId,
-    /// Logical byte position; never wraps.
+    /// The number of bytes consumed from the ring in total. It does not wrap at the ring's end.
     pub position: u64,
 }
 
-/// A read position: all of the part's data before `place` is in the spool.
+/// How far one input, such as a ring or a tailed file, has been read. All its data before `place`
+/// is in the spool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourcePosition {
-    /// The part.
+    /// The ring, file or other input that the position refers to.
     pub part: PartId,
     /// The position in the source's own unit, such as bytes. It never decreases.
     pub place: u64,
 }
 
 impl SourcePosition {
-    /// Returns the position of a ring.
+    /// Creates the read position for byte position `place` in `ring`.
     pub fn of_ring(ring: RingId, place: u64) -> Self {
         Self { part: PartId { source: SourceId::RINGS, index: ring.0 }, place }
     }
 
-    /// Returns the part indices and positions that belong to `source`. Applying another source's
-    /// positions would skip unread records.
+    /// Returns the `(index, place)` of each position that belongs to the kind of input `source`.
+    /// The others must be left out, because applying them to this input would skip unread records.
     pub fn of_source(
         positions: &[Self],
         source: SourceId,
@@ -150,7 +162,8 @@ impl SourcePosition {
     }
 }
 
-/// Identifies a connection slot of the sender. A lane keeps its ID when it reconnects.
+/// Identifies a lane: one of the sender's connections. The ID stays the same when the lane
+/// reconnects, even to another server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LaneId(pub u32);
 
@@ -160,7 +173,8 @@ pub struct EndpointId(pub u32);
 
 /// A reading of the monotonic clock: nanoseconds since an arbitrary start.
 ///
-/// Sans-IO code takes it as an argument, so that tests can run in virtual time.
+/// State machines take it as an argument instead of reading a clock, so that tests can simulate
+/// time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Moment(pub u64);
 

@@ -9,16 +9,19 @@ use crate::primitives::ids::InstanceId;
 
 /// Name of the header of a record that reports a loss.
 pub(crate) const HEADER_NAME: &str = "logdrive.loss";
-/// Length of the header's value: u64 first record, u64 count and u32 cause, all big-endian, then
-/// the instance ID.
+/// The length of a `logdrive.loss` header value with one range of records. It holds the first
+/// record's number (u64), the count (u64) and the cause (u32), all big-endian, then the instance
+/// ID.
 pub(crate) const HEADER_BYTES: usize = 36;
 
-/// Bytes of each further range in the value: u64 first record, u64 count.
+/// The length of each additional range in a `logdrive.loss` header value: the first record's number
+/// (u64) and the count (u64).
 const RANGE_BYTES: usize = 16;
 
-/// The limit on drop reasons. A ledger has this many counters.
+/// The maximum number of `DropReason` variants. The spool's on-disk totals have one counter for
+/// each.
 pub(crate) const DROP_REASONS_MAX: usize = 16;
-/// The number of [`Cause::Damaged`]. Lower numbers are drop reasons.
+/// The numeric code of [`Cause::Damaged`]. Lower codes are reserved for drop reasons.
 const DAMAGED: u32 = DROP_REASONS_MAX as u32;
 
 /// Why records were dropped.
@@ -71,12 +74,12 @@ pub enum Cause {
     Dropped(DropReason),
     /// Their stored bytes were corrupt or missing.
     Damaged,
-    /// A cause that a later version has reported.
+    /// A numeric code that this version does not know, for example from a newer version.
     Unknown(u32),
 }
 
 impl Cause {
-    /// Decodes the number in a ledger or report.
+    /// Returns the cause for a numeric code that was stored on disk or in a loss report.
     pub fn from_number(number: u32) -> Self {
         match DropReason::ALL.get(number as usize) {
             Some(reason) => Cause::Dropped(*reason),
@@ -85,7 +88,7 @@ impl Cause {
         }
     }
 
-    /// Returns its number in ledgers and reports.
+    /// Returns the numeric code that represents this cause on disk and in loss reports.
     pub fn number(self) -> u32 {
         match self {
             Cause::Dropped(reason) => reason as u32,
@@ -134,7 +137,7 @@ impl Loss {
         touches
     }
 
-    /// Encodes the header value of a report of this loss.
+    /// Encodes this loss as the value of a loss report's `logdrive.loss` header.
     pub fn to_header(&self) -> [u8; HEADER_BYTES] {
         let mut value = [0; HEADER_BYTES];
         value[..8].copy_from_slice(&self.records.start.to_be_bytes());
@@ -144,7 +147,8 @@ impl Loss {
         value
     }
 
-    /// Decodes the first range of a loss report that `reporter` has written.
+    /// Decodes the first range of lost records in a `logdrive.loss` header value, or returns `None`
+    /// if the value is too short. `reporter` is the instance that wrote the loss report.
     ///
     /// A value without an instance ID refers to the reporter's own records. See also
     /// [`Loss::all_from_header`].
@@ -160,13 +164,15 @@ impl Loss {
         })
     }
 
-    /// Appends this range to a header value that has the same instance and cause, or is empty.
+    /// Appends this loss to the `logdrive.loss` header value in `value`. That must be empty, or
+    /// hold losses with the same instance and cause.
     pub(crate) fn append_to_header(&self, value: &mut Vec<u8>) {
         let bytes = if value.is_empty() { HEADER_BYTES } else { RANGE_BYTES };
         value.extend_from_slice(&self.to_header()[..bytes]);
     }
 
-    /// Every range in a header value.
+    /// Decodes all ranges of lost records in a `logdrive.loss` header value. `reporter` is the
+    /// instance that wrote the loss report, which is assumed if the value names none.
     pub fn all_from_header(value: &[u8], reporter: InstanceId) -> Vec<Self> {
         let Some(first) = Self::from_header(value, reporter) else { return Vec::new() };
         let (words, _) = value.get(HEADER_BYTES..).unwrap_or_default().as_chunks();
@@ -218,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_touches_and_has_one_cause_is_merged() {
+    fn only_adjacent_or_overlapping_losses_with_the_same_cause_are_merged() {
         let mut merged = loss(10..20, Cause::Damaged);
         assert!(merged.merge(&loss(20..25, Cause::Damaged)));
         assert!(merged.merge(&loss(5..12, Cause::Damaged)));

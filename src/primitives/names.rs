@@ -6,18 +6,22 @@
 pub(crate) const RESERVED_PREFIX: &str = "logdrive.";
 /// The record header with the severity's name.
 pub(crate) const SEVERITY_HEADER: &[u8] = b"severity";
-/// The record header with the time in nanoseconds since 1970, decimal; only with `timestamps=ns`.
+/// The record header with the timestamp as decimal nanoseconds since 1970. It is added only with
+/// the option `timestamps=ns`.
 pub(crate) const TIME_HEADER: &[u8] = b"time_ns";
 /// The attribute that holds a statement's format string; only with the `template` option.
 pub(crate) const TEMPLATE_NAME: &str = "template";
-/// In older rings and spools: the comma-separated names of the attributes whose values are JSON.
+/// The attribute in which older versions listed, separated by commas, the names of the attributes
+/// whose values are JSON. It is still read from their rings and spools.
 pub(crate) const TYPED_NAME: &str = "logdrive.typed";
-/// The header that starts the attributes of a stored record: see `record::stored`.
+/// The header that precedes a record's attributes in a stored batch. Its value has one type letter
+/// for each attribute; see `record::stored`.
 pub(crate) const TYPES_HEADER: &str = "logdrive.types";
-/// A map attribute that adds to the client's resource. In a stored record, the header that starts
-/// the resource.
+/// The name of a map attribute whose entries are added to the record's resource. In a stored batch,
+/// a header with this name precedes the resource attributes.
 pub(crate) const RESOURCE_NAME: &str = "logdrive.resource";
-/// A map attribute with the resource of another process. It replaces this host's name and pid.
+/// The name of a map attribute with the resource of another process, from which the record was
+/// received. Such a record does not get the local host name and process ID.
 pub(crate) const SENDER_RESOURCE_NAME: &str = "logdrive.sender";
 /// The attribute with the host name.
 pub(crate) const HOST_NAME: &str = "host.name";
@@ -28,7 +32,8 @@ pub(crate) const PROCESS_ID: &str = "process.pid";
 pub(crate) const SYSLOG_HEADER: &str = "logdrive.syslog";
 /// The attribute with the service name.
 pub(crate) const SERVICE_NAME: &str = "service.name";
-/// The resource attributes that identify a process. A record's own attributes can replace them.
+/// The names of the resource attributes that identify the process that logged a record. A record's
+/// own attributes can override them.
 pub(crate) const ORIGIN: [&str; 3] = [SERVICE_NAME, HOST_NAME, PROCESS_ID];
 /// Longest name of a topic: Kafka's `Topic.MAX_NAME_LENGTH`.
 pub const TOPIC_BYTES_MAX: usize = 249;
@@ -63,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafka_s_rule_for_topic_names() {
+    fn topic_names_follow_the_rules_of_kafka() {
         for good in ["a", "app-logs", "a.b_c-1", "...", &"x".repeat(249)] {
             assert!(is_topic(good), "{good}");
         }

@@ -12,7 +12,9 @@ thread_local! {
     static IS_OURS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Starts a marked thread, which inherits the caller's signal mask. The name is cut to 15 bytes.
+/// Starts a thread that is marked as logdrive's own, so that the `log`, `tracing` and `slog`
+/// adapters ignore what it logs. It inherits the caller's signal mask, and its name is cut to 15
+/// bytes.
 pub(crate) fn start<T: Send + 'static>(
     name: &str,
     body: impl FnOnce() -> T + Send + 'static,
@@ -23,12 +25,14 @@ pub(crate) fn start<T: Send + 'static>(
     })
 }
 
-/// Marks or unmarks the calling thread.
+/// Sets whether the calling thread counts as logdrive's own. The logging adapters ignore records
+/// from such threads.
 pub(crate) fn mark(is_ours: bool) {
     IS_OURS.set(is_ours);
 }
 
-/// Runs `body` as if on one of our threads, so that the adapters ignore what dependencies log.
+/// Runs `body` with the calling thread marked as logdrive's own, so that the logging adapters
+/// ignore whatever our dependencies log meanwhile.
 pub(crate) fn as_ours<T>(body: impl FnOnce() -> T) -> T {
     let was_ours = IS_OURS.replace(true);
     let result = body();
@@ -36,7 +40,8 @@ pub(crate) fn as_ours<T>(body: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Whether the calling thread is one of ours.
+/// Whether the calling thread is marked as logdrive's own, so that the logging adapters must ignore
+/// its records to avoid a feedback loop.
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub(crate) fn is_ours() -> bool {
     // The value has no destructor, so it stays readable while the thread exits.

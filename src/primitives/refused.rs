@@ -8,14 +8,16 @@ use std::fmt;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::{Cause, HEADER_BYTES, Loss};
 
-/// The header whose value is a [`Refused`] as text.
+/// The name of the header of a record that reports refused log calls. Its value is a [`Refused`] as
+/// text.
 pub(crate) const HEADER_NAME: &str = "logdrive.refused";
-/// The cause in the report's loss header.
+/// The cause in the `logdrive.loss` header of a record that reports refused log calls. Its code
+/// belongs to no real cause of loss.
 const CAUSE: Cause = Cause::Unknown(17);
 const REASON_BYTES_MAX: usize = 64;
 
-/// The calls that an instance has refused for one reason. The total is cumulative, so a repeated
-/// report changes nothing and a later one replaces a lost one.
+/// How many log calls an instance has refused for one reason. The total is cumulative, so a
+/// duplicate report of it is harmless, and a later report makes up for a lost one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refused {
     pub instance: InstanceId,
@@ -24,7 +26,8 @@ pub(crate) struct Refused {
 }
 
 impl Refused {
-    /// Parses a header value. Later versions may add reasons, and fields at the end.
+    /// Parses a `logdrive.refused` header value: `INSTANCE REASON TOTAL`. Unknown reasons and extra
+    /// fields at the end are accepted, since later versions may add them.
     pub(crate) fn parse(value: &[u8]) -> Option<Self> {
         let mut fields = str::from_utf8(value).ok()?.split(' ');
         let (instance, reason) = (InstanceId::parse(fields.next()?)?, fields.next()?);
@@ -41,7 +44,8 @@ impl fmt::Display for Refused {
     }
 }
 
-/// The value of the loss header in a report that is numbered by `reporter`.
+/// Returns the `logdrive.loss` header value for a record in which `reporter` reports refused log
+/// calls. Its range is empty, so older consumers skip the record and count nothing as lost.
 pub(crate) fn loss_header(reporter: InstanceId) -> [u8; HEADER_BYTES] {
     Loss { instance: reporter, records: 0..0, cause: CAUSE }.to_header()
 }

@@ -33,7 +33,8 @@ fn log(level: &str, text: &str) {
     stdio::remark(format_args!("{}", log_line(now, level, text)));
 }
 
-/// Escapes control characters, since messages quote file names and peers.
+/// Formats a log line as `TIME LEVEL TEXT`. Control characters are escaped, because the text may
+/// quote file names or data from peers.
 fn log_line(time: UtcMillis, level: &str, text: &str) -> String {
     let mut line = format!("{time} {level} ");
     for character in text.chars() {

@@ -5,7 +5,8 @@
 
 use std::cmp::Ordering;
 
-/// Stable sorts that allocate unless the elements are already in order.
+/// Stable sorts that share one compiled copy of the algorithm, to keep the binary small. They
+/// allocate unless the elements are already in order.
 pub(crate) trait Sort<T> {
     fn order_by(&mut self, compare: impl Fn(&T, &T) -> Ordering);
 
@@ -30,7 +31,8 @@ impl<T> Sort<T> for [T] {
     }
 }
 
-/// Builds a `BTreeMap` or `BTreeSet` without the sort that `collect` instantiates.
+/// Collects into a `BTreeMap` or `BTreeSet` by insertion. `Iterator::collect` would sort first,
+/// which adds a copy of the sort algorithm to the binary for each element type.
 pub(crate) trait CollectTree: Iterator + Sized {
     fn collect_tree<C: Default + Extend<Self::Item>>(self) -> C {
         let mut tree = C::default();
@@ -41,7 +43,9 @@ pub(crate) trait CollectTree: Iterator + Sized {
 
 impl<I: Iterator> CollectTree for I {}
 
-/// Returns, for each position in turn, the position to swap it with.
+/// Returns the swaps that sort `length` elements, which `compare` compares by index. The caller
+/// swaps element `i` with element `result[i]`, for each `i` in order. The result is empty if the
+/// elements are already sorted.
 #[inline(never)]
 fn sorting_swaps(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     if (1..length).all(|at| compare(at - 1, at).is_le()) {

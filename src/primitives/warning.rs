@@ -4,7 +4,8 @@ use std::fmt;
 
 use crate::primitives::event::Callback;
 
-/// Ends the `last_failure` of a server that has acknowledged records with a web page.
+/// The text at the end of a server's `last_failure` statistic if it has answered a request with a
+/// success status and an HTML page, which suggests a wrong URL or a login page.
 pub(crate) const WEB_PAGE_WARNING: &str = "the response is a web page, so records that count as \
     delivered may not be stored; check the URL and credentials";
 
@@ -69,7 +70,7 @@ pub enum WarningSink {
     Stderr,
     /// To the application's callback.
     Callback(Callback<Warning>),
-    /// A language binding polls for them. The callback signals that some are pending, and must not
-    /// block.
+    /// To a queue that a language binding polls. The callback only signals that warnings are
+    /// waiting, and must not block.
     Polled(Callback<()>),
 }
