@@ -27,7 +27,8 @@ pub enum Action {
         /// The lane on which to send the request.
         lane: LaneId,
     },
-    /// Resolve the host of `LoadBalancer::endpoint`, without blocking the sender's thread.
+    /// Look up this endpoint's host name, which `LoadBalancer::endpoint` returns, without blocking.
+    /// Report the result with `handle_resolved` or `handle_resolve_failed`.
     Resolve(EndpointId),
 }
 
@@ -46,7 +47,8 @@ impl Action {
 /// Why the load balancer closes a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum CloseReason {
-    /// The oldest batch was not acknowledged in time. The batches in flight are in doubt.
+    /// The oldest batch was not acknowledged in time. The outcome of the batches in flight is
+    /// unknown.
     AcknowledgementDeadline,
     /// The lane did not become ready within `connect_timeout`.
     ConnectDeadline,
@@ -61,7 +63,7 @@ pub enum CloseReason {
 }
 
 impl CloseReason {
-    /// Returns the message for the statistics.
+    /// Returns a description of the reason, as the statistics show it.
     pub fn text(self) -> &'static str {
         match self {
             Self::AcknowledgementDeadline => {

@@ -96,14 +96,15 @@ impl EndpointState {
         self.lookup_started_at.map(|lookup_started_at| lookup_started_at.after(RESOLVE_WAIT_MAX))
     }
 
-    /// Returns when to retry the lookup of an endpoint without addresses. For other endpoints,
-    /// connecting lanes trigger the lookups.
+    /// Returns when to look up the name again if the endpoint has no addresses and no lookup is
+    /// pending. Otherwise returns `None`: known addresses are refreshed only when a lane
+    /// reconnects.
     pub(super) fn timer(&self) -> Option<Moment> {
         (self.addresses == 0 && self.lookup_started_at.is_none()).then_some(self.not_before)
     }
 
-    /// Ends the pending lookup. Returns false, and leaves it pending, if `asked` is an outdated
-    /// host.
+    /// Marks the pending name lookup as finished and returns true. Does nothing and returns false
+    /// if the endpoint's host or port has changed since `asked` was looked up.
     pub(super) fn finish_lookup(&mut self, asked: &Endpoint) -> bool {
         let is_ours = self.endpoint == *asked;
         if is_ours {

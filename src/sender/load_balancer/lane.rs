@@ -14,12 +14,13 @@ use crate::sender::load_balancer::rebind_limit::RebindLimit;
 use crate::sender::load_balancer::server::Target;
 use crate::sender::load_balancer::{CloseReason, Options};
 
-/// In Kafka mode, a lane without a batch for this long is *quiet*, and sends heartbeats less often.
-/// A client of a large cluster has many quiet lanes.
+/// A connection to a Kafka broker that has had no batch for this long sends heartbeats less often.
+/// A client of a large cluster has many such connections.
 const QUIET_AFTER: Duration = Duration::from_secs(30);
 
-/// The round-trip time for which `in_flight_bytes_max` is sized. On a lane with a longer round
-/// trip, the limit may grow in proportion.
+/// The round-trip time that `Options::in_flight_bytes_max` assumes. A lane whose round trip is N
+/// times as long may have N times as many bytes in flight, up to `Options::in_flight_growth_max`
+/// times.
 const BASE_ROUND_TRIP_MS: u128 = 7;
 /// The heartbeat interval of a lane that has had no batch for `QUIET_AFTER`. These heartbeats only
 /// keep the connection open: Azure's load balancers drop an idle one after 4 minutes, and brokers
@@ -80,7 +81,8 @@ pub(super) struct InFlight {
 #[derive(Clone, Debug)]
 pub(super) struct Lane {
     pub(super) phase: Phase,
-    /// In Kafka mode, the only endpoint that the lane may connect to.
+    /// The only endpoint that this lane may connect to, if each endpoint has its own lane, as Kafka
+    /// brokers do. `None` if the lane may connect to any.
     pub(super) pinned: Option<EndpointId>,
     pub(super) target: Option<Target>,
     pub(super) in_flight: VecDeque<InFlight>,
@@ -93,10 +95,12 @@ pub(super) struct Lane {
     pub(super) last_activity: Moment,
     last_batch_at: Option<Moment>,
     pub(super) heartbeat_at: Option<Moment>,
-    /// The server throttles the lane until this time, so deadlines start no earlier.
+    /// The end of the period for which the server has throttled this lane. Acknowledgement
+    /// deadlines are counted from this time at the earliest.
     muted_until: Moment,
     pub(super) rebind_limit: RebindLimit,
-    /// Set from the start of a planned drain until the lane is ready again.
+    /// Whether the lane is in a planned reconnect, which lasts from the moment it stops taking
+    /// batches until its new connection is ready.
     pub(super) is_rebinding: bool,
     /// Whether the lane becomes idle, instead of reconnecting, when its connection closes.
     pub(super) is_retiring: bool,
@@ -225,7 +229,8 @@ impl Lane {
         self.heartbeat_at = None;
     }
 
-    /// Returns the times at which the lane's state may have to change.
+    /// Returns the lane's pending timers, such as the end of its backoff, its deadlines and its
+    /// next heartbeat. Unused entries are `None`.
     pub(super) fn timer(&self, options: &Options) -> [Option<Moment>; 3] {
         let acknowledgement = self.in_flight.front().map(|oldest| {
             oldest.since.after(options.acknowledgement_deadline + self.extra_deadline)
@@ -266,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quiet_lane_to_a_broker_is_only_kept_open() {
+    fn an_unused_lane_to_a_broker_sends_heartbeats_less_often() {
         let cluster = Options { one_lane_per_endpoint: true, ..Options::default() };
         let heartbeat = cluster.heartbeat_interval;
         let start = Moment(0);

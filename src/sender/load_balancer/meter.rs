@@ -78,7 +78,8 @@ impl Latency {
     }
 }
 
-/// An exponentially decaying sum of assigned bytes; see [`RECENT_HALF_LIFE`].
+/// The number of bytes recently assigned to a lane or server, as a sum that decays exponentially
+/// with [`RECENT_HALF_LIFE`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RecentLoad {
     bytes: f64,
@@ -98,7 +99,7 @@ impl RecentLoad {
         *self = Self { bytes: self.bytes(now) + f64::from(bytes), at: now };
     }
 
-    /// Raises the sum to at least `floor`.
+    /// Raises the recent load to `floor` bytes if it is lower.
     pub(super) fn raise(&mut self, now: Moment, floor: f64) {
         *self = Self { bytes: self.bytes(now).max(floor), at: now };
     }
@@ -114,8 +115,8 @@ fn halved(now: Moment, since: Moment, half_life: Duration) -> f64 {
 /// the 10 ms that count as fast. If the lane is still slow, only that batch is delayed.
 const LATENCY_HALF_LIFE: Duration = Duration::from_secs(2);
 
-/// The half-life of `RecentLoad`. It is much longer than the time between batches, and much shorter
-/// than a rebind interval.
+/// The time after which assigned bytes count only half towards `RecentLoad`. It is much longer than
+/// the time between batches, and much shorter than the time between rebinds.
 const RECENT_HALF_LIFE: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
@@ -124,9 +125,9 @@ mod tests {
     use crate::stats::ANSWER_SECONDS;
 
     #[test]
-    fn the_classes_of_answers_are_named_after_their_bounds() {
+    fn histogram_bucket_labels_match_their_bounds() {
         let bounds = BUCKET_BOUNDS.iter().map(|bound| bound.as_secs_f64().to_string());
-        let endpoints_by_id: Vec<String> = bounds.chain(["+Inf".to_owned()]).collect();
-        assert_eq!(endpoints_by_id, ANSWER_SECONDS);
+        let labels: Vec<String> = bounds.chain(["+Inf".to_owned()]).collect();
+        assert_eq!(labels, ANSWER_SECONDS);
     }
 }

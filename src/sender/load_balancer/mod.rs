@@ -92,10 +92,11 @@ pub(crate) const SERVERS_MAX: usize = 1024;
 
 /// How many removed servers are remembered.
 const REMOVED_KEPT_MAX: usize = 64;
-/// The lowest automatic number of lanes. A second lane keeps a single server busy while the first
-/// waits for its window or rebinds.
+/// The minimum number of lanes if their number is chosen automatically. With two, a single server
+/// stays busy while one lane is at its in-flight limit or reconnects.
 const AUTOMATIC_LANES_MIN: usize = 2;
-/// After each such period without a call of `scale_out`, one extra lane per server is removed.
+/// How long the lanes that `scale_out` has added are kept without being needed. After each such
+/// period without a call of `scale_out`, one of them per server is closed.
 const SCALE_IN_AFTER: Duration = Duration::from_secs(30);
 /// The divisor that limits concurrent rebinds: at most one in this many lanes rebinds at a time.
 const REBINDING_SHARE: usize = 4;
@@ -103,13 +104,15 @@ const REBINDING_SHARE: usize = 4;
 const LATENCY_TOLERANCE: u32 = 2;
 /// Latencies below this value count as equal, because their differences are scheduling noise.
 const LATENCY_FLOOR: Duration = Duration::from_millis(5);
-/// A lane's smallest share of `in_flight_bytes_total`: one full request.
+/// A lane may always have this many bytes in flight, even if its share of
+/// `Options::in_flight_bytes_total` is smaller. It is the size of one full request.
 const SHARE_BYTES_MIN: u64 = 1 << 20;
 
-/// The lanes of one sender and the servers that they can connect to.
+/// Decides which server each connection (lane) goes to, when it reconnects, and which lane gets the
+/// next batch. It does no I/O: the connection pool reports events and carries out its actions.
 ///
-/// `now` never decreases. Every event ends with `advance`, which handles all timers up to `now`.
-/// Only `set_phase` changes `Server::lanes`.
+/// Internally, `self.now` never decreases, and every event handler ends with `advance`, which
+/// handles all timers up to that time. Only `set_phase` changes `Server::lanes`.
 #[derive(Debug)]
 pub struct LoadBalancer {
     options: Options,
@@ -121,7 +124,8 @@ pub struct LoadBalancer {
     actions: VecDeque<Action>,
     is_shutting_down: bool,
     answers: AckHistogram,
-    /// The number of lanes that `scale_out` has added, and when they were last needed or reduced.
+    /// The number of lanes that `scale_out` has added, and the time from which `SCALE_IN_AFTER` is
+    /// counted: the last call of `scale_out`, or the last removal of unneeded lanes.
     extra_lanes: (usize, Moment),
     /// The earliest time at which `scale_out` may add lanes again.
     scales_out_at: Moment,
@@ -194,9 +198,11 @@ impl LoadBalancer {
         self.advance();
     }
 
-    /// Reports that the connection is closed, whether or not after an [`Action::Close`]. `clean`
-    /// means a graceful close. Returns the tokens that were in flight, oldest first; their outcome
-    /// is unknown.
+    /// Reports that the lane's connection is closed, whether or not an [`Action::Close`] asked for
+    /// it. `clean` is true for a graceful close.
+    ///
+    /// Returns the `Batch::token` of each batch that was in flight, oldest first. The outcome of
+    /// these batches is unknown.
     #[must_use = "the batches that were in flight have to be sent again"]
     pub fn handle_closed(&mut self, now: Moment, lane: LaneId, clean: bool) -> Vec<u64> {
         self.observe(now);
@@ -221,7 +227,8 @@ impl LoadBalancer {
         tokens
     }
 
-    /// Reports an acknowledgement. Returns false, and does nothing, if the batch is not in flight.
+    /// Reports that the server has acknowledged the batch whose `Batch::token` is `token`. Returns
+    /// false, and does nothing, if that batch is not in flight on this lane.
     pub fn handle_acknowledged(&mut self, now: Moment, lane: LaneId, token: u64) -> bool {
         self.observe(now);
         let now = self.now;
@@ -243,8 +250,9 @@ impl LoadBalancer {
         true
     }
 
-    /// Reports that a batch was refused or not sent, while the connection stays open. Returns
-    /// false, and does nothing, if the batch is not in flight on this lane.
+    /// Reports that a batch was rejected or could not be sent, while its connection stays open. The
+    /// batch then no longer counts as in flight. Returns false, and does nothing, if no batch with
+    /// this `token` is in flight on the lane.
     pub fn handle_returned(&mut self, now: Moment, lane: LaneId, token: u64) -> bool {
         self.observe(now);
         let Some((index, _)) = self.release(lane, token) else { return false };
@@ -262,7 +270,8 @@ impl LoadBalancer {
         self.advance();
     }
 
-    /// Reports that the server throttles the lane. Its deadlines do not start before `until`.
+    /// Reports that the server has throttled the lane and may not respond before `until`. The
+    /// lane's acknowledgement and heartbeat deadlines are counted from that time at the earliest.
     pub fn handle_silence(&mut self, now: Moment, lane: LaneId, until: Moment) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane) {
@@ -278,7 +287,7 @@ impl LoadBalancer {
         self.advance();
     }
 
-    /// Returns the next action for the driver.
+    /// Returns the next action that the connection pool must carry out, if there is one.
     pub fn poll_action(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
@@ -343,9 +352,11 @@ impl LoadBalancer {
         Limits { shortest: self.options.backoff_min, longest: self.options.backoff_max }
     }
 
-    /// Returns the backoff limits for `target`. While other servers are healthy, the delay is at
-    /// most the rebind interval, so that a recovered server gets its share back within that time.
-    /// While all are down, the full delay protects them from a reconnect storm.
+    /// Returns the minimum and maximum backoff after a failure of the server `target`.
+    ///
+    /// While another server is healthy, the maximum is capped at the rebind interval, so that a
+    /// recovered server gets its share of the load back within that time. While all servers are
+    /// down, the full backoff protects them from a reconnect storm.
     fn retry_limits(&self, target: Option<Target>) -> Limits {
         let limits = self.backoff_limits();
         let others_serve = self.servers.iter().any(|(other, server)| {
@@ -392,7 +403,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Records a lane's failure and starts its backoff. With `eject`, its server is ejected too.
+    /// Records a lane's failure and starts its backoff. If `eject` is set, its server also gets no
+    /// new connections until the server's own backoff has passed.
     fn record_failure(&mut self, index: usize, eject: bool) {
         let limits = self.retry_limits(self.lanes[index].target);
         let lane = &mut self.lanes[index];
@@ -406,7 +418,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Detaches the lane from its server, and returns the tokens that were in flight.
+    /// Detaches the lane from its server after its connection has ended. Returns the `Batch::token`
+    /// of each batch that was in flight.
     fn detach(&mut self, index: usize) -> Vec<u64> {
         // Pending actions for the closed connection must not apply to the next one.
         let lane = Self::lane_id(index);
@@ -474,15 +487,19 @@ impl LoadBalancer {
         self.lanes[self.lane_index(lane)?].latency.lowest
     }
 
-    /// Returns the batch size in bytes that the lane can deliver in a quarter of the
-    /// acknowledgement deadline, at the best rate that it has achieved.
+    /// Returns how many bytes the lane could deliver in a quarter of the acknowledgement deadline,
+    /// at the best rate measured on its connection. That is a batch size that is unlikely to time
+    /// out, or 0 before the first acknowledgement.
     pub(crate) fn proven_bytes(&self, lane: LaneId) -> usize {
         let rate = self.lane_index(lane).map_or(0.0, |index| self.lanes[index].proven_rate);
         (rate * (self.options.acknowledgement_deadline / 4).as_secs_f64()) as usize
     }
 
-    /// Gives the lane's newest batch, and those that queue behind it, `extra` time for the
-    /// acknowledgement. Returns the extension that is now in effect.
+    /// Extends the lane's acknowledgement deadline by `extra`, for the batch that was just
+    /// assigned.
+    ///
+    /// All batches in flight on a lane share one extension, so a longer one stays in effect while
+    /// earlier batches are in flight. Returns the extension that now applies.
     pub(crate) fn extend_deadline(&mut self, lane: LaneId, extra: Duration) -> Duration {
         let Some(index) = self.lane_index(lane) else { return extra };
         let lane = &mut self.lanes[index];
@@ -502,10 +519,10 @@ impl LoadBalancer {
     }
 }
 
-/// Endpoints and their servers.
+/// Methods that maintain the endpoints (host names) and their servers (resolved addresses).
 ///
-/// `EndpointState::addresses` counts the endpoint's servers that are not removed. A server is
-/// forgotten only when no lane uses it, and a failed lookup removes nothing.
+/// `EndpointState::addresses` counts an endpoint's servers that are not marked as removed. A
+/// removed server's state is deleted only when no lane uses it. A failed lookup removes no server.
 impl LoadBalancer {
     /// Replaces the endpoints. Lanes to unchanged endpoints stay connected, and the others drain.
     pub fn set_endpoints(
@@ -640,7 +657,7 @@ impl LoadBalancer {
     }
 }
 
-/// The number of lanes.
+/// Methods that adjust the number of lanes.
 ///
 /// Idle lanes are reused before new ones are added, so their number never exceeds the peak demand.
 impl LoadBalancer {
@@ -665,8 +682,11 @@ impl LoadBalancer {
         }
     }
 
-    /// Doubles the automatic number of lanes, up to `lanes_max`, if the servers are healthy and
-    /// their windows have room. Called when the backlog does not fit in the current requests.
+    /// Adds lanes when the backlog does not fit in the current requests. It doubles the number of
+    /// connected lanes, up to `lanes_max`.
+    ///
+    /// Does nothing if the number of lanes is fixed, a new lane is still connecting, every server
+    /// in use is at its in-flight limit, or `throttle` has suspended growth.
     pub fn scale_out(&mut self, now: Moment) {
         self.observe(now);
         let is_connected = |lane: &Lane| lane.is_rebinding || lane.phase == Phase::Ready;
@@ -685,8 +705,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Halves the lanes that `scale_out` has added, and suspends it for `SCALE_IN_AFTER`. Called
-    /// when a server is overloaded.
+    /// Reacts to an overloaded server: closes half of the lanes that `scale_out` has added, and
+    /// keeps it from adding more for `SCALE_IN_AFTER`.
     pub(crate) fn throttle(&mut self, now: Moment) {
         self.observe(now);
         if self.extra_lanes.0 > 0 {
@@ -825,7 +845,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Requests lookups for the endpoints that a lane may use, subject to their rate limits.
+    /// Requests a name lookup for the endpoint `pinned`, or for all endpoints if it is `None`.
+    /// Skips those whose lookup is pending or rate-limited.
     fn request_lookups(&mut self, pinned: Option<EndpointId>) {
         for (id, name) in &mut self.endpoints_by_id {
             if pinned.is_none_or(|endpoint| endpoint == *id) && name.start_lookup(self.now) {
@@ -860,8 +881,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Returns the time until which a lane waits for pending name lookups, or `None` if none is
-    /// pending.
+    /// Returns how long a connecting lane waits for the name lookup of the endpoint `pinned`, or of
+    /// all endpoints if that is `None`. Returns `None` if no such lookup is pending.
     fn lookup_deadline(&self, pinned: Option<EndpointId>) -> Option<Moment> {
         self.endpoints_by_id
             .iter()
@@ -905,14 +926,16 @@ impl LoadBalancer {
     }
 }
 
-/// Rebinding: moving a lane to another server.
+/// Methods for rebinding: a lane *drains* (takes no new batches and waits for its
+/// acknowledgements), closes, and reconnects, possibly to another server.
 ///
-/// A lane drains for these reasons, in order of priority: its server was removed; it has reached
-/// its limit of bytes, records or time; an eligible server has at least two lanes fewer.
+/// In order of priority, a lane rebinds because its server was removed, because it has reached its
+/// limit of bytes, records or time, or because an available server has at least two lanes fewer
+/// than its own.
 ///
-/// At most `max(1, lanes / 4)` lanes are rebinding at a time, counted from the start of the drain
-/// until they are ready again. The last ready lane of several drains only if its server was
-/// removed.
+/// At most `max(1, lanes / 4)` lanes rebind at a time, counted from the start of the drain until
+/// they are ready again. If there are several lanes but only one is ready, it rebinds only if its
+/// server was removed.
 impl LoadBalancer {
     /// Rebinds a lane as soon as the limit on concurrent rebinds allows, for example because its
     /// credentials were replaced or will expire.
@@ -926,7 +949,8 @@ impl LoadBalancer {
         self.advance();
     }
 
-    /// Starts to drain a lane at once, regardless of the limit on concurrent rebinds.
+    /// Rebinds a ready lane at once, regardless of the limit on concurrent rebinds. The lane takes
+    /// no new batches, and closes when those in flight are answered.
     pub fn drain(&mut self, now: Moment, lane: LaneId) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane)
@@ -945,7 +969,8 @@ impl LoadBalancer {
             .map(|(index, _)| Self::lane_id(index))
     }
 
-    /// Starts as many drains as the limit allows, then closes the lanes that have drained.
+    /// Stops assigning batches to the lanes that are due to rebind, as far as the limit on
+    /// concurrent rebinds allows. Then closes the draining lanes that have nothing left in flight.
     fn advance_rebinding(&mut self) {
         while self.may_rebind_another() {
             let Some(index) = self.lane_to_rebind() else { break };
@@ -1008,7 +1033,8 @@ impl LoadBalancer {
         })
     }
 
-    /// Whether an eligible server has at least two lanes fewer than this lane's server.
+    /// Whether moving this lane would improve the balance: a server that can take another lane has
+    /// at least two lanes fewer than this lane's server.
     fn is_crowded(&self, lane: &Lane) -> bool {
         let own_lanes = self.lanes_on(lane.target);
         lane.pinned.is_none()
@@ -1031,21 +1057,23 @@ impl LoadBalancer {
 /// latency  = max(smoothed acknowledgement latency, age of the oldest unacknowledged batch)
 /// ```
 ///
-/// This is Finagle's Peak EWMA (cost = smoothed latency * pending) with a tolerance. Without it, a
-/// server that is 1 % faster would get all of a light load. Lanes are few, so all are compared.
-/// Only our own load counts, which is never stale, so clients do not herd. Ties go to the server
-/// and then the lane with the fewest recent bytes, and then are broken randomly. Equal servers
-/// therefore get equal shares after a few batches.
+/// This is Finagle's Peak EWMA (cost = smoothed latency * pending load), except that a latency of
+/// up to twice the best one is not penalized. Otherwise a server that is 1 % faster would get all
+/// of a light load. There are few lanes, so all are compared. Only this client's own load counts,
+/// which is always current, so clients do not all rush to the same server.
 ///
-/// A lane is skipped if it is not ready, or if its window or its server's is full. A *stalled*
-/// lane, whose oldest batch is older than half the acknowledgement deadline, is skipped unless all
-/// are stalled. Batches are never queued here.
+/// Ties go to the server with the fewest recently assigned bytes, then to the lane with the fewest,
+/// and are then broken randomly. Equal servers therefore get equal shares after a few batches.
+///
+/// A lane is skipped if it is not ready, or if it or its server is at its in-flight limit. A
+/// *stalled* lane, whose oldest batch is older than half the acknowledgement deadline, is skipped
+/// unless all lanes are stalled. Batches are never queued here.
 impl LoadBalancer {
     /// Reserves the best lane for a batch, which then counts as in flight. Returns `None` if no
     /// lane can take it; try again after the next event.
     ///
-    /// If `endpoints` is set, only their lanes are considered. `accepts` returns whether a lane's
-    /// connection has room.
+    /// If `endpoints` is set, only lanes to those endpoints are considered. The caller's `accepts`
+    /// returns whether a lane's connection can take another request.
     pub fn assign(
         &mut self,
         now: Moment,
@@ -1100,8 +1128,11 @@ impl LoadBalancer {
         ready.map(|(index, _)| Self::lane_id(index))
     }
 
-    /// Raises the recent load of a newly ready lane to that of the least loaded other lane.
-    /// Otherwise the new lane would win every tie in `assign` until it had caught up.
+    /// Raises the count of recently assigned bytes of a newly connected lane, and of its server, to
+    /// the lowest count among the other ready lanes and their servers.
+    ///
+    /// `assign` breaks ties by that count, so the new lane would otherwise win every tie until it
+    /// had caught up.
     fn level_recent_load(&mut self, index: usize) {
         let now = self.now;
         let others = || {

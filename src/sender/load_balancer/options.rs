@@ -69,7 +69,8 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Clamps the options to valid ranges, so that no timer is due at the moment it is set.
+    /// Returns the options clamped to valid ranges. Durations are at least 1 ms, so that no timer
+    /// is already due when it is set.
     pub(super) fn bounded(self) -> Self {
         let at_least = |duration: Duration| duration.max(Duration::from_millis(1));
         let moves = !self.one_lane_per_endpoint;

@@ -33,7 +33,7 @@ impl RebindLimit {
         self.records = self.records.map(|left| left.saturating_sub(u64::from(records)));
     }
 
-    /// Makes a rebind due immediately.
+    /// Marks the limit as reached, so that the lane is due to rebind from `now` on.
     pub(super) fn exhaust(&mut self, now: Moment) {
         self.until = Some(now);
     }
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whichever_comes_first_spends_the_quota() {
+    fn the_first_limit_that_is_reached_makes_a_rebind_due() {
         let options = Options {
             rebind_bytes: Some(1000),
             rebind_records: Some(100),

@@ -104,8 +104,11 @@ impl Server {
         self.window.has_room(self.in_flight_batches, self.in_flight_bytes)
     }
 
-    /// Excludes the server from new connections for its backoff delay, after the failure of a lane
-    /// that began to connect at `connect_started_at`.
+    /// Records a connection failure, and excludes the server from new connections for its backoff
+    /// delay.
+    ///
+    /// `connect_started_at` is when the failed connection was started. If that was before the
+    /// server was last excluded, it counts as the same outage and does not extend the backoff.
     pub(super) fn eject(
         &mut self,
         now: Moment,
@@ -137,7 +140,9 @@ impl Server {
         self.in_flight_bytes -= u64::from(bytes);
     }
 
-    /// Records an acknowledgement. Call it after [`Self::release`].
+    /// Records that a batch that was in flight from `since` is acknowledged, which makes the server
+    /// healthy and adjusts its in-flight limit. `deadline` is the acknowledgement deadline. Call it
+    /// after [`Self::release`].
     pub(super) fn acknowledge(
         &mut self,
         now: Moment,

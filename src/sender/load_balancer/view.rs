@@ -20,7 +20,8 @@ pub struct LaneView {
     pub in_flight_batches: usize,
     /// The total size of the lane's unacknowledged batches, in bytes.
     pub in_flight_bytes: u64,
-    /// The smoothed time from `assign` to the acknowledgement, on the lane's current connection.
+    /// The smoothed time from assigning a batch to its acknowledgement, on the lane's current
+    /// connection. `None` before the first acknowledgement.
     pub latency: Option<Duration>,
     /// The totals that were acknowledged on all connections of the lane.
     pub acknowledged: Totals,
@@ -43,7 +44,8 @@ pub struct ServerView {
     pub in_flight_batches: usize,
     /// The total size of the unacknowledged batches on all lanes to the server, in bytes.
     pub in_flight_bytes: u64,
-    /// The smoothed time from `assign` to the server's acknowledgement.
+    /// The smoothed time from assigning a batch to this server until its acknowledgement. `None`
+    /// before the first acknowledgement.
     pub latency: Option<Duration>,
     /// The totals that the server has acknowledged.
     pub acknowledged: Totals,

@@ -1,4 +1,4 @@
-//! Equal receivers get equal shares; unequal ones get what they can take.
+//! Equal receivers get equal shares of the load, and slower ones get less.
 
 use super::simulation::*;
 use crate::sender::load_balancer::Options;

@@ -8,7 +8,7 @@ use crate::sender::load_balancer::server::ServerState;
 use crate::sender::load_balancer::{Action, Endpoint, LoadBalancer, Options, Target};
 
 #[test]
-fn a_hundred_changed_answers_lose_nothing_and_stall_nobody() {
+fn a_hundred_dns_changes_cause_no_loss_and_no_stall() {
     for seed in SEEDS {
         let mut network = Network::new(seed, 8);
         network.endpoints_by_id.insert(EndpointId(0), vec![0, 1, 2]);
@@ -44,7 +44,7 @@ fn a_hundred_changed_answers_lose_nothing_and_stall_nobody() {
 }
 
 #[test]
-fn a_hanging_resolver_holds_a_moving_lane_for_a_second_and_the_others_not_at_all() {
+fn a_hanging_resolver_delays_only_the_rebinding_lane_by_one_second() {
     let mut network = Network::new(SEEDS[0], 4);
     let options = Options { rebind_interval: Some(seconds(4)), ..Options::default() };
     network.add_host(options, milliseconds(10));
@@ -58,7 +58,7 @@ fn a_hanging_resolver_holds_a_moving_lane_for_a_second_and_the_others_not_at_all
 }
 
 #[test]
-fn names_that_do_not_resolve_keep_connections_and_are_asked_with_backoff() {
+fn failed_lookups_keep_connections_and_are_retried_with_backoff() {
     let mut network = Network::new(SEEDS[1], 2);
     let options = Options { rebind_interval: Some(seconds(10)), ..Options::default() };
     network.add_host(options, milliseconds(50));
@@ -85,11 +85,10 @@ fn a_name_that_resolves_late_is_used_without_any_rebinding() {
     assert!(ratio(&shares) <= 1.2, "{shares:?}");
 }
 
-/// A resolver may take its time, and the driver looks names up on its own account as well, of which
-/// the balancer does not know: meanwhile a discovery may give the endpoint's number to another
-/// host.
+/// Discovery may give an endpoint's ID to another host while a lookup of the old host is pending.
+/// That includes lookups that the connection pool starts without the load balancer's knowledge.
 #[test]
-fn an_answer_about_the_host_that_an_endpoint_had_before_is_not_taken_for_that_of_its_new_one() {
+fn a_lookup_result_for_an_endpoints_previous_host_is_ignored() {
     for was_known in [false, true] {
         let named = |host: &str| Endpoint { id: EndpointId(0), host: host.to_owned(), port: 9092 };
         let (former, present) = (named("former"), named("present"));
@@ -99,7 +98,7 @@ fn an_answer_about_the_host_that_an_endpoint_had_before_is_not_taken_for_that_of
         let resolve = Action::Resolve(EndpointId(0));
         assert_eq!(balancer.poll_action(), Some(resolve));
         if was_known {
-            // No question of the balancer's is open then.
+            // The load balancer then has no lookup pending.
             balancer.handle_resolved(now, &former, &[address(0)]);
         }
         while balancer.poll_action().is_some() {}
@@ -137,7 +136,7 @@ fn kafka_mode_keeps_one_lane_per_endpoint_and_obeys_the_leaders() {
     assert_eq!(target, Some(Target { endpoint: EndpointId(2), address: address(2) }));
     assert_eq!(balancer.assign(now, batch, Some(&[EndpointId(7)]), |_| true), None);
     assert!(balancer.handle_acknowledged(now, lane, 1));
-    // A broker goes, another comes.
+    // One broker is removed and another is added.
     balancer
         .set_endpoints(now, &endpoints([EndpointId(0), EndpointId(2), EndpointId(5)].iter()))
         .unwrap();
@@ -154,7 +153,7 @@ fn kafka_mode_keeps_one_lane_per_endpoint_and_obeys_the_leaders() {
 }
 
 #[test]
-fn wrong_lists_of_endpoints_are_refused_whole() {
+fn an_invalid_endpoint_list_is_rejected_as_a_whole() {
     let mut network = Network::new(SEEDS[0], 1);
     network.add_host(Options::default(), milliseconds(50));
     let now = network.now;

@@ -6,7 +6,7 @@ use crate::sender::load_balancer::server::ServerState;
 use crate::sender::load_balancer::{Action, Batch, CloseReason, LaneState, Options};
 
 #[test]
-fn a_dead_receiver_takes_nothing_and_the_others_do_not_notice() {
+fn a_dead_receiver_gets_no_batches_and_does_not_affect_the_others() {
     for seed in SEEDS {
         let mut network = Network::new(seed, 3);
         network.add_host(Options::default(), milliseconds(5));
@@ -17,7 +17,7 @@ fn a_dead_receiver_takes_nothing_and_the_others_do_not_notice() {
         assert!(shares[1] == 0 && shares[0] > 0 && ratio(&[shares[0], shares[2]]) <= 1.2);
         assert!(network.hosts[0].longest_wait <= milliseconds(5), "seed {seed}: a stall");
         network.restart(1);
-        // One backoff at the longest, then the ramp.
+        // Allow for the longest backoff, and then for slow start.
         network.run(seconds(11));
         let shares = network.shares_over(seconds(10));
         assert!(ratio(&shares) <= 1.2, "seed {seed}: {shares:?}");
@@ -44,7 +44,7 @@ fn a_frozen_receiver_fails_over_within_the_deadline_and_is_probed_with_one_batch
             .collect();
         assert!(closes[0].since(frozen_at) <= seconds(11), "seed {seed}: {closes:?}");
         assert!(host.longest_wait <= milliseconds(5), "seed {seed}: a healthy lane waited");
-        // A window at first, one batch with each probe.
+        // At most one lane's in-flight limit at first, then one batch per probe.
         assert!(host.doubtful < 5 + closes.len(), "seed {seed}: {}", host.doubtful);
         network.restart(0);
         network.settle();
@@ -52,7 +52,7 @@ fn a_frozen_receiver_fails_over_within_the_deadline_and_is_probed_with_one_batch
 }
 
 #[test]
-fn a_single_frozen_receiver_gets_everything_when_it_thaws_by_restarting() {
+fn a_single_frozen_receiver_gets_all_batches_after_its_restart() {
     let mut network = Network::new(SEEDS[0], 1);
     network.add_host(Options::default(), milliseconds(50));
     network.run(seconds(3));
@@ -60,7 +60,7 @@ fn a_single_frozen_receiver_gets_everything_when_it_thaws_by_restarting() {
     network.run(seconds(60));
     let host = &network.hosts[0];
     let closes = host.closes.len();
-    // The windows of both lanes at first, one batch with each probe.
+    // At most the in-flight limits of both lanes at first, then one batch per probe.
     assert!(closes >= 3 && host.doubtful < 2 * 5 + closes, "{closes} probes, {}", host.doubtful);
     network.kill(0);
     network.run(seconds(30));
@@ -87,7 +87,7 @@ fn a_stalled_lane_gets_nothing_new_even_when_the_healthy_one_is_full() {
 }
 
 #[test]
-fn a_receiver_that_wanted_silence_is_not_late_before_its_end() {
+fn deadlines_do_not_start_until_a_throttle_period_ends() {
     let mut network = Network::new(SEEDS[0], 1);
     network.add_host(Options { lanes: 1, ..Options::default() }, milliseconds(5));
     network.run(seconds(3));
@@ -126,7 +126,7 @@ fn an_idle_lane_that_misses_its_heartbeat_is_closed() {
 
 #[test]
 fn only_an_acknowledgement_ends_the_backoff() {
-    // The receiver accepts and dies again at once, for ever: attempts must thin out all the same.
+    // The receiver keeps accepting connections and failing at once. The backoff must still grow.
     for seed in SEEDS {
         let mut network = Network::new(seed, 1);
         network.add_host(Options::default(), milliseconds(100));

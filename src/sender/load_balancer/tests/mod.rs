@@ -1,4 +1,4 @@
-//! The balancer in virtual time, by theme. Every failure names the seed of its run.
+//! Tests of the load balancer in simulated time. Every failure names its random seed.
 
 mod balance;
 mod discovery;

@@ -1,4 +1,4 @@
-//! Random events in any order, fitting or not: nothing panics, and what the module promises holds.
+//! Applies random events in any order, valid or not, and checks the load balancer's invariants.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -70,7 +70,7 @@ fn options() -> impl Strategy<Value = Options> {
         })
 }
 
-/// What the driver believes: where each token is.
+/// A model of the connection pool, which tracks the lane that each batch is in flight on.
 struct Model {
     options: Options,
     balancer: LoadBalancer,
@@ -206,7 +206,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn any_sequence_of_events_keeps_the_promises(
+    fn any_sequence_of_events_preserves_the_invariants(
         options in options(),
         seed in any::<u64>(),
         steps in prop::collection::vec(step(), 1..300),
@@ -217,7 +217,7 @@ proptest! {
             model.apply(step);
             model.check();
         }
-        // However it got there, it ends: what is in flight is handed back or drained.
+        // From any state, a shutdown completes: batches in flight are returned or drained.
         model.apply(&Step::Shutdown);
         for _ in 0..50 {
             model.obey();

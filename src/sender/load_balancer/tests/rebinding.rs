@@ -1,4 +1,4 @@
-//! Lanes move on, drained, a few at a time, and newcomers get their share.
+//! Lanes drain and rebind a few at a time, and new receivers get their share of the load.
 
 use super::simulation::*;
 use crate::primitives::ids::EndpointId;
@@ -57,8 +57,8 @@ fn a_restarted_receiver_gets_its_share_within_one_period() {
     }
 }
 
-/// Whatever the rebinding rules: a receiver that was down for some seconds, as in a restart, is
-/// back in business when the longest pause between two tries has passed.
+/// Regardless of the rebind options, a receiver that was down for a few seconds gets its share
+/// again once the longest backoff has passed.
 #[test]
 fn a_restarted_receiver_has_its_share_after_the_longest_backoff() {
     for seed in SEEDS {
@@ -92,7 +92,7 @@ fn an_added_receiver_gets_its_share_within_one_period() {
     }
 }
 
-/// With 8 lanes and 5 receivers no instant is even; over a few periods the sum is.
+/// 8 lanes cannot be spread evenly over 5 receivers, but the totals over several periods are even.
 #[test]
 fn fewer_lanes_than_receivers_visit_all_of_them_evenly() {
     for seed in SEEDS {
@@ -119,18 +119,18 @@ fn with_fewer_lanes_a_new_receiver_has_its_share_after_one_period() {
         assert!(shares[4] > 0, "seed {seed}: nobody went there: {shares:?}");
         fraction += shares[4] as f64 / shares.iter().sum::<u64>() as f64;
     }
-    // A fifth is fair; its first period includes the time until the first lane comes.
+    // An even share is a fifth, but the first period includes the wait for the first lane.
     let mean = fraction / RUNS as f64;
     assert!((0.15..=0.3).contains(&mean), "it took {mean} of the load");
 }
 
 #[test]
-fn crowded_lanes_make_room_for_a_new_receiver_without_any_quota() {
+fn lanes_move_to_a_new_receiver_even_without_rebind_limits() {
     let mut network = Network::new(SEEDS[2], 2);
     let options = Options { lanes: 4, ..Options::default() };
     network.add_host(options, milliseconds(10));
     network.run(seconds(5));
-    // Nothing rebinds here, so the names are learned from a lane that fails.
+    // No lane rebinds here, so only a lane's failure triggers a new name lookup.
     network.add_receiver();
     network.add_receiver();
     network.endpoints_by_id.insert(EndpointId(0), (0..4).collect());
@@ -144,7 +144,7 @@ fn crowded_lanes_make_room_for_a_new_receiver_without_any_quota() {
     network.settle();
 }
 
-/// With a rebind period below `backoff.max` the last pause would be longer than the period.
+/// If the rebind period is below `backoff.max`, the backoff must be capped at that period.
 #[test]
 fn a_returned_receiver_has_its_share_within_a_short_rebind_period() {
     for seed in 1..=30 {
@@ -155,7 +155,7 @@ fn a_returned_receiver_has_its_share_within_a_short_rebind_period() {
         network.kill(0);
         network.run(seconds(60));
         network.restart(0);
-        // A period, and what reconnecting and the ramp-up take.
+        // Allow for one period, plus reconnecting and slow start.
         network.run(milliseconds(2_500));
         let shares = network.shares_over(seconds(2));
         assert!(ratio(&shares) <= 1.5, "seed {seed}: {shares:?}");
@@ -164,7 +164,7 @@ fn a_returned_receiver_has_its_share_within_a_short_rebind_period() {
 
 /// A broker's only lane would drain, close and come back to the same broker.
 #[test]
-fn in_kafka_mode_no_quota_moves_a_lane_and_new_credentials_do() {
+fn in_kafka_mode_rebind_limits_are_ignored_but_renew_reconnects() {
     let mut network = Network::new(SEEDS[1], 2);
     (0..2).for_each(|id| drop(network.endpoints_by_id.insert(EndpointId(id), vec![id as usize])));
     let options = Options {

@@ -1,7 +1,9 @@
-//! A network in virtual time: receivers that answer late, die, freeze or crawl, names that change,
-//! and hosts (a balancer with a trivial driver each) that offer batches at a steady rate.
+//! A simulated network with receivers that can be slow, fail or freeze, and names whose addresses
+//! change. Each host has a load balancer with a minimal driver, and offers batches at a steady
+//! rate.
 //!
-//! Invariants: one seed, one run; each batch is queued at its host, in flight on one lane, or done.
+//! The seed determines the whole run. Each batch is queued at its host, in flight on one lane, or
+//! acknowledged.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashSet, VecDeque};
@@ -19,10 +21,10 @@ pub(super) struct Receiver {
     pub(super) latency: Duration,
     pub(super) bytes_per_second: u64,
     busy_until: Moment,
-    /// Rises when the receiver dies, which ends the connections made before.
+    /// Incremented when the receiver is killed, which breaks all earlier connections.
     life: u32,
     pub(super) bytes: u64,
-    /// Attempts to connect, by second.
+    /// The number of connection attempts in each second.
     pub(super) connects: Vec<u32>,
 }
 
@@ -43,12 +45,12 @@ pub(super) struct Host {
     offer_every: Duration,
     pub(super) done: HashSet<u64>,
     pub(super) closes: Vec<(Moment, CloseReason)>,
-    /// Batches whose fate was unknown when a lane was closed for a clean reason.
+    /// The number of batches that were still in flight when a lane was closed as planned.
     pub(super) doubtful_by_rebinding: usize,
     pub(super) doubtful: usize,
     /// The longest that a batch waited for a lane, since the test last set it to zero.
     pub(super) longest_wait: Duration,
-    /// The most lanes that were on their way at one time.
+    /// The highest number of lanes that were rebinding at the same time.
     pub(super) moving_most: usize,
 }
 
@@ -435,5 +437,5 @@ pub(super) const fn milliseconds(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// One of these for each test that draws anything.
+/// The seeds with which each randomized test runs.
 pub(super) const SEEDS: [u64; 4] = [1, 0xfeed, 42_424_242, u64::MAX];

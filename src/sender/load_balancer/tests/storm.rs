@@ -4,7 +4,7 @@ use super::simulation::*;
 use crate::sender::load_balancer::Options;
 
 #[test]
-fn a_thousand_fleets_reconnect_within_the_formula_and_evenly() {
+fn a_thousand_clients_reconnect_evenly_at_the_rate_that_backoff_predicts() {
     const FLEETS: u32 = 1000;
     const RECEIVERS: usize = 3;
     let seed = SEEDS[1];
@@ -19,13 +19,13 @@ fn a_thousand_fleets_reconnect_within_the_formula_and_evenly() {
     network.run(seconds(60));
     for (number, receiver) in network.receivers.iter().enumerate() {
         let connects = &receiver.connects[killed_at..];
-        // Full jitter: ceilings 0.1, 0.2, .. 6.4, then 10 s, with half of it as the mean. So in the
-        // first second each balancer has at most its first tries (the sum of their means passes 1 s
-        // with the fifth), and from the tenth on about one in 5 s.
+        // With full jitter, the delay's upper bound is 0.1, 0.2, ... 6.4 and then 10 s, and its
+        // mean is half of that. So each balancer makes at most about five attempts in the first
+        // second, and about one every 5 s from the tenth second on.
         assert!(connects[..2].iter().all(|count| *count <= 5 * FLEETS), "{number}: {connects:?}");
         let later = &connects[10..30];
         assert!(later.iter().all(|count| *count <= FLEETS * 2 / 5), "{number}: {connects:?}");
-        // After the restart nobody tries more often than before it.
+        // The rate of attempts does not rise after the restart.
         assert!(
             connects[31..].iter().all(|count| *count <= FLEETS * 2 / 5),
             "{number}: {connects:?}"
