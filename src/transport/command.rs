@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_command_prints_is_taken_and_failures_say_nothing_of_it() {
+    fn output_is_captured_and_never_appears_in_errors() {
         assert_eq!(&output("printf abc").unwrap()[..], b"abc");
         let text = output("printf canary; exit 3").unwrap_err().to_string();
         assert!(text.contains('3') && !text.contains("canary"), "{text}");
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_a_command_started_ends_with_it() {
+    fn a_timeout_kills_the_whole_process_group() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("number");
         let command = format!("sleep 300 & echo $! > {}; wait", path.display());

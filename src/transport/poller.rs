@@ -22,8 +22,10 @@ use crate::transport::socket::{self, Socket};
 const EVENTS_MAX: usize = 256;
 const WAKER: Token = Token(usize::MAX);
 
-/// One end of the wake-up socket pair. Unlike an eventfd, a socket has an inode that identifies it,
-/// and closing one end wakes the thread that waits on the other.
+/// One end of the socket pair through which a `Waker` wakes the poller.
+///
+/// An eventfd would not do, because the application may close our descriptors. A socket has its own
+/// inode, which reveals that, and closing one end wakes the thread that waits on the other.
 type End = Descriptor<socket2::Socket>;
 
 /// Wakes a [`Poller`] from any thread, with two system calls. Cheap to clone.
@@ -66,8 +68,10 @@ impl Queue {
         Ok((Self { poll: ManuallyDrop::new(poll), woken }, waker))
     }
 
-    /// Returns whether the application has closed our descriptors. All epoll instances share one
-    /// inode, so ours is recognized by having `woken` registered.
+    /// Returns whether the application has closed the queue's descriptors.
+    ///
+    /// `stat` cannot tell, because all epoll instances share one inode. Instead, this checks that
+    /// the wake-up socket `woken` is still registered with the epoll descriptor.
     fn is_lost(&self) -> bool {
         let Ok(woken) = self.woken.get() else { return true };
         let registry = self.poll.registry();
@@ -149,8 +153,8 @@ impl Poller {
     /// Waits for a socket event, a wake-up or `timeout`, then calls `handle` for each ready socket.
     /// It may return early.
     ///
-    /// If the application closes our descriptors while a forked child has copies, only `timeout`
-    /// ends the wait.
+    /// If the application closes the poller's descriptors while a forked child still has copies of
+    /// them, the close goes unnoticed and the wait lasts until `timeout`.
     pub(crate) fn wait(
         &mut self,
         timeout: Option<Duration>,

@@ -89,7 +89,8 @@ impl Socket {
         }
     }
 
-    /// Treats the peer as a proxy: [`Socket::connected`] opens `tunnel` before the TLS handshake.
+    /// Makes this a connection through an HTTP proxy: [`Socket::connected`] sends the CONNECT
+    /// request `tunnel` before any TLS handshake.
     #[cfg(feature = "http")]
     pub(crate) fn tunnel(&mut self, tunnel: Tunnel) {
         self.tunnel = Some(Box::new(tunnel));
@@ -270,7 +271,7 @@ mod tests {
 
     const OPTIONS: SocketOptions = SocketOptions { user_timeout: Duration::from_secs(5) };
 
-    /// Calls `ready` until it yields something; the deadline makes a hang a failure.
+    /// Calls `ready` until it returns a value, and fails the test after a deadline.
     fn wait_for<T>(mut ready: impl FnMut() -> Option<T>) -> T {
         for _ in 0..10_000 {
             if let Some(value) = ready() {
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn an_accepted_connection_does_not_outlive_a_peer_that_owes_an_acknowledgement() {
+    fn an_accepted_connection_has_a_tcp_user_timeout() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let _peer = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (stream, _) = listener.accept().unwrap();

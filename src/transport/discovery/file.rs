@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_read_anew_each_time_as_people_save_it() {
+    fn the_file_is_reread_on_each_fetch_and_common_formats_are_accepted() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("receivers");
         let mut source = FileSource::new(path.clone(), 514);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_line_is_named_and_the_others_count() {
+    fn a_malformed_line_is_reported_and_the_others_are_used() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("receivers");
         std::fs::write(&path, b"a:1\nb:0\nc:2\n\xff\n").unwrap();

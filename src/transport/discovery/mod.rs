@@ -46,7 +46,7 @@ pub(crate) trait Source: Send {
     }
 }
 
-/// Why a source returned no list. The previous list stays in use.
+/// Why the server list could not be fetched. The previous list stays in use.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DiscoveryError {
     #[error("discovery.file: {0}")]
@@ -65,7 +65,7 @@ pub(crate) enum DiscoveryError {
     /// The DNS or ZooKeeper query failed.
     #[error("{place}: {reason}")]
     Refused {
-        /// The name or node that was queried.
+        /// The DNS name or ZooKeeper node that was queried.
         place: String,
         reason: String,
     },
@@ -178,7 +178,7 @@ mod tests {
     use crate::transport::Poller;
     use std::sync::mpsc;
 
-    /// Answers what it is sent, and an error when nothing was sent.
+    /// A source that returns the lists that the test sends it, or an error if there is none.
     struct Told(mpsc::Receiver<Hosts>);
 
     impl Source for Told {
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_list_wakes_and_a_failure_takes_nothing_away() {
+    fn a_changed_list_wakes_the_poller_and_a_failure_keeps_the_list() {
         let mut poller = Poller::new().unwrap();
         let (sender, receiver) = mpsc::channel();
         let first = vec![("a".to_owned(), 1)];

@@ -26,7 +26,7 @@ use crate::transport::host::own_name;
 
 /// How long one name server may take, over all its retries.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an address may take to accept a connection before the next one is tried.
+/// The connect timeout when probing whether an SRV target is reachable.
 const REACH_TIMEOUT: Duration = Duration::from_secs(1);
 const DNS_PORT: u16 = 53;
 const RESOLV_CONF: &str = "/etc/resolv.conf";
@@ -112,8 +112,10 @@ fn search_names(config: &Config, name: &str) -> Vec<String> {
     names
 }
 
-/// Returns the targets of the best priority that has a reachable one, or of the best priority if
-/// none is reachable. A target of `.` means that the service does not exist.
+/// Returns the hosts of the most preferred (lowest) SRV priority that has a reachable host. If none
+/// is reachable, returns those of the most preferred priority.
+///
+/// Records with the target `.`, which means that the service is not offered, are ignored.
 fn best_targets(records: &[Srv]) -> Hosts {
     let mut by_priority = BTreeMap::<u16, Hosts>::new();
     for record in records {
@@ -145,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn spares_are_for_when_nobody_before_them_can_be_reached_and_a_dot_is_nobody() {
+    fn backup_targets_are_used_only_if_preferred_ones_are_unreachable_and_dot_is_ignored() {
         let host = |name: &str, port| (name.to_owned(), port);
         // A bound socket refuses connections until it listens. Closing a listener is not reliable:
         // another test's forked child may still hold it, or another test may get its port.
@@ -171,7 +173,7 @@ mod tests {
         assert_eq!(best_targets(&[]), []);
     }
 
-    /// A name server that refuses everything (RCODE 5), for one question.
+    /// Starts a name server that answers one query with REFUSED (RCODE 5).
     fn refusing_server() -> SocketAddr {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_servers_are_those_of_the_c_library() {
+    fn search_names_and_name_servers_follow_resolv_conf() {
         let parse = |text: &str| Config::parse(text).unwrap();
         let cluster = parse("search shop.svc. svc\noptions ndots:5\nnameserver 10.0.0.10");
         let short = search_names(&cluster, "_logs._tcp.receivers");

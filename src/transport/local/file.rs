@@ -30,8 +30,8 @@ pub(super) struct LogFile {
     syncs: bool,
     archive: Archive,
     clock: Clock,
-    /// The end of the record range of a journal receipt that is no longer needed, so that its entry
-    /// can be reused.
+    /// The record ID just past the last finished batch. The journal's entry for that batch is no
+    /// longer needed to prevent duplicates, so the next write may reuse it.
     obsolete: Option<RecordId>,
 }
 
@@ -49,9 +49,11 @@ impl LogFile {
         self.archive.take_error()
     }
 
-    /// Skips the leading `lines` that the journal shows to be in the file already. If there are
-    /// none, appends the lines that fit before the next rotation. Returns the number of bytes
-    /// skipped or appended, or 0 if the call is cancelled.
+    /// Writes a prefix of `lines`, which hold consecutive records from `first` on, and returns its
+    /// length in bytes, or 0 if the call is cancelled.
+    ///
+    /// If the journal shows that the first lines are already in the file, they are only skipped.
+    /// Otherwise as many lines are appended as fit before the next rotation, but at least one.
     pub(super) fn write(
         &mut self,
         path: &Path,
@@ -118,8 +120,8 @@ impl LogFile {
         self.begin(path, journal, intent, Opened::create(path)?, rest)
     }
 
-    /// Saves the write's file and offset in the journal, and then appends `lines`. If the file does
-    /// not end with a newline, one is added first.
+    /// Records in the journal where `lines` will be written, so that a crash can be recovered from,
+    /// and then appends them to `log`. If the file does not end with a newline, one is added first.
     fn begin(
         &self,
         path: &Path,
@@ -180,8 +182,8 @@ impl Opened {
         Self::open(path, true)
     }
 
-    /// Opens the file `id` if it is in the directory of `path`. Otherwise opens `path`, which may
-    /// be a copy of it.
+    /// Opens the file with the identity `id`, which may have been renamed within the directory of
+    /// `path`. If it is not there, opens or creates `path`, which may be a copy of it.
     fn find(path: &Path, id: FileId) -> io::Result<Self> {
         let siblings = fs::read_dir(directory(path)).into_iter().flatten().flatten();
         let found = siblings.map(|it| it.path()).find(|path| FileId::at(path) == Some(id));

@@ -21,11 +21,11 @@ pub(super) const SUFFIX: &str = "logdrive";
 /// The first bytes of a journal. The last of them is the format version.
 const MAGIC: [u8; 4] = *b"LDJ1";
 const HEADER_BYTES: usize = 128;
-/// The size of a receipt in the journal. It divides the page size, so killing the process cannot
-/// leave a partly written receipt.
+/// The size of one `Receipt` (a range of written records) in the journal file. It divides the page
+/// size, so killing the process cannot leave a partly written entry.
 const RECEIPT_BYTES: usize = 64;
-/// The number of receipts in the journal. When the table is full, the least recently updated
-/// receipt is replaced.
+/// The number of `Receipt` entries (ranges of written records) in the journal. When all are in use,
+/// the least recently updated one is replaced.
 const RECEIPTS_MAX: usize = 1024;
 const LINES_OFFSET: usize = HEADER_BYTES + RECEIPTS_MAX * RECEIPT_BYTES;
 
@@ -55,15 +55,16 @@ impl Receipt {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Intent {
     pub(super) is_pending: bool,
-    /// The log file that is written. The lines stored in the journal, from byte `skipped` on,
-    /// belong at `offset` in that file.
+    /// The log file that is being appended to. The journal's copy of the lines, without its first
+    /// `skipped` bytes, must be written at byte `offset` of this file.
     pub(super) file: FileId,
     pub(super) offset: u64,
     pub(super) skipped: u64,
-    /// The receipt for the completed write, and its index in the table.
+    /// The range of records that is in the log file once this write completes. It is then stored in
+    /// entry `index` of the journal's table.
     pub(super) receipt: Receipt,
     pub(super) index: u64,
-    /// The length and checksum of the stored lines.
+    /// The length in bytes of the journal's copy of the lines. `crc` is its CRC-32C.
     pub(super) length: u64,
     pub(super) crc: u64,
 }
@@ -94,7 +95,8 @@ impl Intent {
     }
 }
 
-/// A locked journal.
+/// The locked journal of a log file. This hidden file holds a copy of the latest write and the
+/// ranges of records already written, so that a crash neither loses nor duplicates lines.
 pub(super) struct Journal {
     lock: FileLock,
     /// An in-memory copy of the journal's header and receipt table.
@@ -136,9 +138,11 @@ impl Journal {
         Ok((u64::from(crc32c(&lines)) == intent.crc).then_some(lines))
     }
 
-    /// Returns the receipt that covers the record `first` or ends just before it, with its index in
-    /// the table. If there is none, returns an empty receipt and the index to overwrite: that of
-    /// the receipt that ends at `obsolete`, or else of the oldest.
+    /// Returns the entry whose range of written records contains `first` or ends just before it,
+    /// with its index in the journal's table.
+    ///
+    /// If there is none, returns an empty range that starts at `first`, and the index of the entry
+    /// to overwrite. That is the entry whose range ends at `obsolete`, or else the oldest one.
     pub(super) fn receipt(&self, first: RecordId, obsolete: Option<RecordId>) -> (usize, Receipt) {
         let table = self.head[HEADER_BYTES..].chunks(RECEIPT_BYTES);
         let (receipts, (instance, number)) = (table.map(Receipt::decode).enumerate(), first);
@@ -152,8 +156,9 @@ impl Journal {
         })
     }
 
-    /// Stores the lines of a write, which becomes pending when its intent is saved. No other write
-    /// may be pending.
+    /// Copies the `lines` of the next write into the journal, and returns the write's description.
+    /// The caller fills in the log file and offset and passes it to `save`, which makes the write
+    /// pending. No other write may be pending.
     pub(super) fn stage(&self, lines: &[u8], index: usize, receipt: Receipt) -> io::Result<Intent> {
         self.lock.file()?.write_all_at(lines, LINES_OFFSET as u64)?;
         let (index, length, crc) = (index as u64, lines.len() as u64, crc32c(lines).into());
@@ -165,7 +170,8 @@ impl Journal {
         self.store(0, &intent.encode())
     }
 
-    /// Stores the receipt for a completed write, and marks the write as no longer pending.
+    /// Completes a write: stores the range of records that is now in the log file, and marks the
+    /// write as no longer pending.
     pub(super) fn commit(&mut self, intent: Intent) -> io::Result<()> {
         self.store(HEADER_BYTES + intent.index as usize * RECEIPT_BYTES, &intent.receipt.encode())?;
         self.save(&Intent { is_pending: false, ..intent })

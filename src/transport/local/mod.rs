@@ -92,10 +92,12 @@ impl Sink {
         }
     }
 
-    /// Tells the sink that a batch is completely written. `end` is the ID after its last record.
+    /// Tells the sink that a batch is completely written. `end` is the record ID just past the
+    /// batch's last record.
     ///
-    /// A log file's journal remembers the batch, so that it is not written twice after a crash. The
-    /// next write may overwrite that entry, so the spool must store the batch's outcome first.
+    /// A log file's journal has an entry for the batch, so that it is not written twice after a
+    /// crash. After this call, the next write may overwrite that entry, so the spool must have
+    /// marked the batch as delivered by then.
     pub(crate) fn finish_batch(&mut self, end: RecordId) {
         self.file.finish_batch(end);
     }
@@ -116,8 +118,11 @@ impl LocalTarget {
         }
     }
 
-    /// Replaces a path that leads to a standard stream by that stream. Opening the path would give
-    /// a second offset in a regular file, at which the application's output overwrites ours.
+    /// Turns a path that leads to standard output or standard error, such as `/dev/stdout`, into
+    /// `Stdout` or `Stderr`. Other targets are unchanged.
+    ///
+    /// If the stream is redirected to a regular file, opening the path would create a second file
+    /// offset, and the application's output would overwrite ours.
     pub(crate) fn resolved(self) -> Self {
         let Self::File(path) = &self else { return self };
         let stream = links(path).find_map(|hop| {
@@ -159,9 +164,11 @@ fn links(path: &Path) -> impl Iterator<Item = PathBuf> {
     std::iter::successors(Some(path.to_owned()), follow).take(SYMBOLIC_LINKS_MAX + 1)
 }
 
-/// Gives `file`, which was opened at `path`, the owner of `model` and its permissions within
-/// `mode_max`, so that a write by root does not lock the service out. Failures are ignored: only
-/// root may give a file away, and not every file system has permissions.
+/// Copies the owner, group and permissions of `model` to `file`, which was opened at `path`. The
+/// permissions are masked with `mode_max`.
+///
+/// This keeps a file that root has created accessible to the service's own user. Failures are
+/// ignored: only root may change a file's owner, and not every file system has permissions.
 fn copy_access(file: &fs::File, path: &Path, model: &fs::Metadata, mode_max: u32) {
     // The directory's owner could have linked the name to another user's file.
     let is_plain = |it: &fs::Metadata| it.nlink() == 1 && FileId::at(path) == Some(FileId::of(it));

@@ -19,16 +19,18 @@ pub(super) struct Stream {
     /// The FIFO or device, which stays open between writes. Otherwise a FIFO's reader would see the
     /// end of the file.
     kept: Option<Descriptor<File>>,
-    /// Whether a failure has left a line unterminated.
+    /// Whether a failed or cancelled write has left a partial line, so that the next write must
+    /// begin with a newline.
     is_torn: bool,
 }
 
-/// A function that returns the stream to write to, after checking that its descriptor still refers
-/// to that stream.
+/// A closure that returns the file to write to, or an error if the application has closed or
+/// redirected its descriptor. It is called again before each write.
 type Access<'a> = &'a dyn Fn() -> io::Result<&'a File>;
 
 impl Stream {
-    /// Like [`Stream::write`], to a standard stream.
+    /// Writes leading whole lines to standard output or standard error, as [`Stream::write`] does.
+    /// Returns the number of bytes written.
     pub(super) fn write_pinned(
         &mut self,
         stream: &PinnedStream,
@@ -38,7 +40,8 @@ impl Stream {
         self.write(&|| stream.get(), lines, is_cancelled)
     }
 
-    /// Like [`Stream::write`], to the FIFO or device at `path`.
+    /// Writes leading whole lines to the FIFO or device at `path`, as [`Stream::write`] does.
+    /// Returns the number of bytes written.
     pub(super) fn write_special(
         &mut self,
         path: &Path,

@@ -25,7 +25,7 @@ impl Site {
         Self { path: dir.path().join("app.log"), dir }
     }
 
-    /// A process that writes `lines` and ends.
+    /// Simulates a process that writes `lines` and exits.
     fn write(&self, rotation: Rotation, (instance, mut number): RecordId, mut lines: &str) {
         let mut sink = Sink::new(LocalTarget::File(self.path.clone()), rotation, false);
         while !lines.is_empty() {
@@ -41,7 +41,7 @@ impl Site {
         file.unwrap().write_all(text.as_bytes()).unwrap();
     }
 
-    /// What a process leaves that is killed after writing `bytes` of [`LINES`].
+    /// Leaves the files as if a process was killed after writing `bytes` of [`LINES`].
     fn kill_after(&self, bytes: usize) {
         self.append("old\n");
         let mut journal = Journal::lock(&companion(&self.path, journal::SUFFIX)).unwrap();
@@ -112,7 +112,7 @@ fn an_interrupted_write_loses_no_line_when_another_program_changes_the_file() {
 }
 
 #[test]
-fn a_receipt_outlives_its_file_and_a_busy_neighbour() {
+fn a_receipt_survives_the_loss_of_its_file_and_many_writes_by_another_process() {
     let site = Site::new();
     site.write(Rotation::default(), (DEAD, 0), LINES);
     let mut sink = Sink::new(LocalTarget::File(site.path.clone()), Rotation::default(), false);

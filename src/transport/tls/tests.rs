@@ -1,5 +1,5 @@
-//! Sessions over real sockets: bytes both ways, ends of every kind, and material that cannot be
-//! used.
+//! Tests of TLS sessions over real sockets: data transfer, closing, and invalid certificates or
+//! keys.
 
 #![cfg(feature = "tls")]
 
@@ -19,7 +19,7 @@ use crate::transport::{Socket, SocketOptions};
 
 const OPTIONS: SocketOptions = SocketOptions { user_timeout: Duration::from_secs(30) };
 
-/// Authorities, and the identity of `localhost` that comes from them.
+/// Returns a CA bundle, and a certificate and key for `localhost` that the CA has signed.
 fn material() -> Material {
     material_of(&PKCS_ECDSA_P256_SHA256)
 }
@@ -42,12 +42,12 @@ fn material_for(algorithm: &'static SignatureAlgorithm, hosts: &[&str]) -> Mater
     Material { authorities: Some(issuer.pem().into_bytes()), identity: Some(identity) }
 }
 
-/// A client's and a server's socket that have shaken hands, or why they did not.
+/// Returns a client and a server socket after their handshake, or the handshake's error.
 fn pair(material: &Material, name: &str) -> io::Result<(Socket, Socket)> {
     pair_of(material, material, name)
 }
 
-/// As [`pair`], of a client that shows nothing.
+/// Like [`pair`], for a client without a certificate.
 fn one_sided(material: Material, name: &str) -> io::Result<(Socket, Socket)> {
     let client = Material { identity: None, ..material.clone() };
     pair_of(&client, &Material { authorities: None, ..material }, name)
@@ -82,7 +82,7 @@ fn read(socket: &mut Socket, count: usize) -> Vec<u8> {
     all
 }
 
-/// The next end or error; nothing else comes.
+/// Reads until the end of the stream or an error. No data may arrive.
 fn end(socket: &mut Socket) -> io::Result<usize> {
     loop {
         if let Some(count) = socket.receive(&mut [0; 100])? {
@@ -133,15 +133,15 @@ fn a_half_closed_connection_ends_with_the_fin_that_follows_close_notify() {
 }
 
 #[test]
-fn an_announced_end_is_one_and_a_dropped_socket_is_an_error_that_says_nothing() {
+fn close_notify_ends_the_stream_and_a_dropped_socket_is_an_error() {
     let (client, mut server) = pair(&material(), "localhost").unwrap();
     let mut client = client;
     client.close();
     drop(client);
     assert_eq!(end(&mut server).unwrap(), 0);
     let (client, mut server) = pair(&material(), "localhost").unwrap();
-    // What a forked child does with its parent's sockets, and what an attacker does to cut an
-    // answer off.
+    // A close without close_notify, as when a forked child drops its parent's sockets or an
+    // attacker truncates a response.
     drop(client);
     let error = end(&mut server).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
@@ -157,7 +157,7 @@ fn a_wrong_name_and_a_foreign_authority_are_refused() {
     assert!(error.to_string().contains("invalid peer certificate"), "{error}");
 }
 
-/// A self-signed certificate, which is all that the bundle has.
+/// Returns a self-signed certificate that is also the only entry of its CA bundle.
 fn self_signed(is_ca: IsCa, host: Option<&str>, last_year: i32) -> Material {
     let hosts: Vec<_> = host.into_iter().map(str::to_owned).collect();
     let mut params = CertificateParams::new(hosts).unwrap();
@@ -173,7 +173,7 @@ fn self_signed(is_ca: IsCa, host: Option<&str>, last_year: i32) -> Material {
 }
 
 #[test]
-fn a_certificate_that_is_its_own_bundle_is_believed_in_every_common_form() {
+fn a_self_signed_certificate_in_the_bundle_is_trusted_in_every_common_form() {
     let authority = IsCa::Ca(BasicConstraints::Unconstrained);
     for is_ca in [authority, IsCa::ExplicitNoCa, IsCa::NoCa] {
         for host in [Some("localhost"), None] {
@@ -189,7 +189,7 @@ fn a_certificate_that_is_its_own_bundle_is_believed_in_every_common_form() {
 }
 
 #[test]
-fn forms_that_other_libraries_take_are_refused_with_what_mends_them() {
+fn defects_that_other_libraries_tolerate_are_rejected_with_a_fix() {
     let authority = IsCa::Ca(BasicConstraints::Unconstrained);
     let foreign = self_signed(authority, Some("localhost"), 4000);
     let theirs = Material { authorities: material().authorities, ..foreign };
@@ -203,14 +203,14 @@ fn forms_that_other_libraries_take_are_refused_with_what_mends_them() {
 }
 
 #[test]
-fn keys_of_both_curves_are_taken_and_of_no_other() {
+fn only_p256_and_p384_curve_keys_are_accepted() {
     pair(&material_of(&PKCS_ECDSA_P384_SHA384), "localhost").unwrap();
     let error = Acceptor::new(&material_of(&PKCS_ED25519)).unwrap_err();
     assert!(error.to_string().contains("unsupported key type"), "{error}");
 }
 
 #[test]
-fn material_that_cannot_be_used_is_named_and_not_repeated() {
+fn errors_name_the_invalid_file_without_quoting_it() {
     let good = material();
     let other = material();
     let with = |certificates: &[u8], key: &[u8]| Material {
@@ -239,7 +239,7 @@ fn material_that_cannot_be_used_is_named_and_not_repeated() {
 }
 
 #[test]
-fn files_are_taken_as_people_have_them_or_explained_by_name() {
+fn common_file_formats_are_accepted_and_others_are_named_in_the_error() {
     let good = material().identity.unwrap();
     let text = String::from_utf8(good.certificates.clone()).unwrap();
     let indented: String = text.lines().map(|line| format!("    {line}\r\n")).collect();
