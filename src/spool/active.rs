@@ -26,8 +26,7 @@ use crate::sys::faults::{Point, crash_point};
 pub(super) struct ActiveSegment {
     pub(super) store: StoreWriter,
     pub(super) number: u64,
-    /// The position of the segment's first group in the stream of all bytes that this process has
-    /// committed.
+    /// The number of bytes that this process committed to earlier segments.
     pub(super) start: u64,
     /// The offset after the last committed group.
     pub(super) end: usize,
@@ -66,15 +65,15 @@ impl ActiveSegment {
         self.has_failed.store(true, Ordering::Release);
     }
 
-    /// Appends and commits a group. With `durable`, also syncs it.
+    /// Appends and commits a group of batches, and syncs it to the disk if `durable` is set.
     ///
-    /// Returns the result of [`StoreWriter::write`]. After an error the group is not committed, and
-    /// the segment takes no more groups.
+    /// For an unmapped file, returns the written bytes, as [`StoreWriter::write`] does. After an
+    /// error the group is not committed, and the segment takes no more writes.
     pub(super) fn commit(
         &mut self,
         instance: InstanceId,
         group: &Group<'_>,
-        plan: &Plan,
+        plan: &PreparedGroup,
         durable: bool,
     ) -> io::Result<Option<CopiedRange>> {
         let group_bytes = plan.header.group_bytes as usize;
@@ -99,13 +98,13 @@ impl ActiveSegment {
         committed
     }
 
-    /// Copies the group into the segment after the `committed` offset, where the reader does not
-    /// see it yet.
+    /// Copies the group into the segment after its committed data, where the reader does not see it
+    /// yet. For an unmapped file, returns the written bytes.
     pub(super) fn append(
         &mut self,
         instance: InstanceId,
         group: &Group<'_>,
-        plan: &Plan,
+        plan: &PreparedGroup,
     ) -> io::Result<Option<CopiedRange>> {
         let address = Address { instance, segment: self.number };
         let group_header = plan.header.encode(&address, self.end, &plan.positions);
@@ -133,8 +132,9 @@ impl ActiveSegment {
         self.store.write(self.end, &parts)
     }
 
-    /// Syncs the appended group, and only then raises and syncs the `committed` offset. A power
-    /// loss in between leaves a complete group above `committed`, which recovery accepts.
+    /// Syncs the group that was just appended, and only then updates and syncs the segment's
+    /// committed length. A power loss in between leaves a complete group beyond that length, which
+    /// recovery accepts.
     fn sync_appended(&mut self, group_bytes: usize) -> io::Result<()> {
         let end = self.end + group_bytes;
         self.store.sync(self.synced..end)?;
@@ -179,23 +179,24 @@ impl ActiveSegment {
 }
 
 /// The headers of a validated group that is about to be written.
-pub(super) struct Plan {
+pub(super) struct PreparedGroup {
     pub(super) header: GroupHeader,
     pub(super) positions: Vec<SourcePosition>,
     pub(super) frames: Vec<FrameHeader>,
 }
 
-impl Plan {
-    /// Checks that a group continues at `next` and is not too large, and computes its headers.
+impl PreparedGroup {
+    /// Computes the headers for `group`. Fails if the group is too large, or its record numbers do
+    /// not continue at `next.record`.
     ///
-    /// `unpublished` has the source positions of earlier groups that the sources have not stored
-    /// yet. This group repeats those positions, so that recovery needs only the newest group.
+    /// `unpublished` holds input read positions from earlier commits, which the inputs may not have
+    /// saved yet. The header repeats them, so that recovery needs to read only the newest group.
     pub(super) fn new(
         group: &Group<'_>,
         next: &Next,
         unpublished: &[SourcePosition],
         segment_bytes: u64,
-    ) -> Result<Plan, CommitError> {
+    ) -> Result<PreparedGroup, CommitError> {
         let mut expected = next.record;
         let misnumbered = |expected, found| Err(CommitError::Misnumbered { expected, found });
         if group.first_record != expected || group.batches.is_empty() {
@@ -234,12 +235,12 @@ impl Plan {
             record_count: expected - group.first_record,
             batches_before: next.batches,
         };
-        Ok(Plan { header, positions, frames })
+        Ok(PreparedGroup { header, positions, frames })
     }
 }
 
-/// Merges two lists of source positions, keeping the highest position for each part of a source,
-/// such as a ring.
+/// Merges two lists of input read positions. If both have a position for the same ring or file, the
+/// higher one is used.
 fn merge(earlier: &[SourcePosition], later: &[SourcePosition]) -> Vec<SourcePosition> {
     if earlier.is_empty() {
         return later.to_vec();

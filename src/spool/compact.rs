@@ -24,18 +24,21 @@ use crate::spool::segment::SegmentBytes;
 use crate::spool::segment_state::{LogPosition, SegmentState};
 use crate::spool::{BATCH_HEADER_BYTES, Batch};
 
-/// The size of a compacted segment without batches: its header page and summary, rounded up.
+/// The fixed cost in bytes of a compacted segment file: its header page and its trailing `Summary`,
+/// rounded up.
 const OVERHEAD_BYTES: u64 = 8 << 10;
 /// One compaction reads at most this many full segments, which bounds the sender's pause.
 const SEGMENTS_MAX: u64 = 8;
 const RANGE_BYTES: usize = 16;
 
-/// Chooses the next segments to compact, and returns their indices in `tracked`. Candidates are
-/// segments of which at most half is still needed, and small neighbours, which keeps the number of
-/// files low.
+/// Chooses consecutive segments to compact, and returns their indices in `tracked`, or `None` if
+/// compaction would free too little space.
 ///
-/// A segment that is still being delivered will soon be released, so it is skipped unless
-/// `is_urgent` is set. The `evicted` segment is compacted however many records it still has.
+/// A segment qualifies if it is small, or if at most half of it is still pending. In the second
+/// case it is skipped while it is being delivered, unless `is_urgent` is set.
+///
+/// `evicted` is the number of a segment whose records were just dropped to meet the quota. It
+/// qualifies however much of it is still pending.
 pub(super) fn choose(
     tracked: &VecDeque<SegmentState>,
     segment_bytes: u64,
@@ -67,8 +70,9 @@ pub(super) fn choose(
 /// The outcomes of the records that a compacted segment omits.
 #[derive(Debug, Default)]
 pub(super) struct Summary {
-    /// The first record of the replaced segments, and the position after their last one.
+    /// The number of the first record in the segments that were compacted.
     pub(super) first_record: u64,
+    /// The position after the last record in the segments that were compacted.
     pub(super) end: LogPosition,
     pub(super) counts: OutcomeCounts,
     pub(super) lost: LostRanges,
@@ -78,8 +82,9 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    /// Encodes the summary as a checksum, a ledger entry and the record ranges of the copied
-    /// batches. The ledger entry's generation field holds `first_record`.
+    /// Encodes the summary as a checksum, the counts and the record ranges of the copied batches.
+    /// The counts reuse the ledger's encoding, with `first_record` in place of its generation
+    /// number.
     fn encode(&self, address: &Address) -> Vec<u8> {
         let account = Ledger {
             instance: address.instance,
@@ -96,9 +101,11 @@ impl Summary {
         [&checksum::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
     }
 
-    /// Returns the summary of a fully loaded segment, if the segment is compacted and the summary
-    /// is valid. Both the header and the committed length give the summary's offset, so corruption
-    /// of either is tolerated.
+    /// Reads the summary at the end of a compacted segment, whose entire file is in `bytes`.
+    /// Returns `None` if the segment is not compacted or the summary is corrupt.
+    ///
+    /// The summary's offset is tried both from the header and from the length of the committed
+    /// data, so that corruption of one of them is tolerated.
     pub(super) fn read(bytes: &SegmentBytes) -> Option<Self> {
         let by_header = bytes.segment.compacted().map(|it| it.summary_offset as usize);
         let starts = [by_header, bytes.segment.committed().map(|it| DATA_START + it)];
@@ -127,8 +134,8 @@ impl Summary {
     }
 }
 
-/// A stored batch with mixed keys, re-encoded without the contents of the records that already have
-/// an outcome.
+/// A smaller encoding of a partly completed `MIXED_KEYS` batch, for compaction. It omits the
+/// contents of the records that already have an outcome.
 pub(crate) struct ThinnedFrame {
     /// The range from the first to the last record that has no outcome yet.
     pub(crate) records: Range<u64>,
@@ -145,7 +152,8 @@ pub(super) struct CompactedFile {
 }
 
 impl CompactedFile {
-    /// Starts an empty copy of the segments whose records begin at `first_record`.
+    /// Starts writing a compacted segment to the empty `file`. `first_record` is the number of the
+    /// first record in the segments that it will replace.
     pub(super) fn new(file: Box<dyn DiskFile>, address: Address, first_record: u64) -> Self {
         let summary = Summary { first_record, ..Summary::default() };
         Self { file, address, end: DATA_START, summary }

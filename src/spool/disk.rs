@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_that_passes_costs_nothing_and_one_that_stays_is_told() {
+    fn a_read_is_tried_three_times_before_its_error_is_returned() {
         let mut tries = 0;
         let mut read = |failures: u32| {
             tries = 0;

@@ -9,7 +9,8 @@ use crate::sys::mutex::Mutex;
 /// time.
 #[derive(Debug, Default)]
 pub struct DiskStatus {
-    /// Set by the writer or the reader, and cleared by the writer.
+    /// Whether new segments are allocated in memory because the disk is failing. The writer or the
+    /// reader sets this flag, and only the writer clears it.
     is_memory_mode: AtomicBool,
     /// The number of times that memory mode was entered.
     memory_entries: AtomicU64,

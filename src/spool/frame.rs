@@ -89,10 +89,11 @@ impl Frame {
         checksum::crc32c(self.body()) == self.header.body_crc
     }
 
-    /// Returns the send state that was last saved with this batch, if any: the producer ID and
-    /// sequence number under which it is sent, or its progress if it is delivered in parts.
+    /// Returns the send state that was last saved with this batch, if any. It holds either the
+    /// producer ID and sequence number that a resend must reuse, or the progress of a partial
+    /// delivery.
     pub fn binding(&self) -> Option<SendState> {
-        self.bytes.segment.progress(self.offset).binding()
+        self.bytes.segment.frame_state(self.offset).binding()
     }
 
     /// Returns the size of the stored batch in bytes, including its headers and padding.

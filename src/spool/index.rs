@@ -13,8 +13,8 @@ use crate::spool::frame::Frame;
 use crate::spool::segment_state::FrameTotals;
 
 const RUN_FRAMES_MAX: u64 = 256;
-/// Once this many entries, of about 56 bytes each, are in memory, the entries of further runs are
-/// dropped and later reread from their segments.
+/// The number of index entries (about 56 bytes each) to keep in memory. Beyond it, the entries of
+/// newer batches are evicted, and read again from their segments when needed.
 const LOADED_MAX: usize = 1 << 14;
 const MILLIS_PER_DAY: i64 = 86_400_000;
 /// The offset of the first record's timestamp in a Kafka batch header.
@@ -33,13 +33,13 @@ pub(crate) enum Queueing {
     ByKey,
 }
 
-/// Selects which of a topic's stored batches a queue holds.
+/// Distinguishes the queues of one topic, when its batches are divided by key or by day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum QueueClass {
     /// The batches without keys, or all batches if the topic has only one queue.
     Plain,
     Keyed,
-    /// The batches whose latest timestamp falls on this day, in days since 1970.
+    /// The batches whose latest timestamp falls on the given day, counted in days since 1970.
     Day(i64),
 }
 
@@ -61,18 +61,17 @@ impl Queueing {
     }
 }
 
-/// The location and metadata of a stored batch that has pending records. The location is valid
-/// until the next compaction.
+/// An index entry: the location and metadata of a stored batch that has pending records. Compaction
+/// moves batches, so the location is valid only until the next compaction.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Entry {
     pub(crate) first_record: u64,
     pub(crate) record_count: u32,
-    /// The size of the stored batch in bytes. `body_bytes` counts only its compressed records.
+    /// The size of the stored batch in bytes, including its headers and padding.
     pub(crate) bytes: u32,
     pub(crate) body_bytes: u32,
     pub(crate) batch_number: u64,
-    /// The timestamp of the first record, in milliseconds since 1970. `max_ms` is the latest
-    /// timestamp in the batch.
+    /// The timestamp of the batch's first record, in milliseconds since 1970.
     pub(crate) first_ms: i64,
     pub(crate) max_ms: i64,
     pub(super) segment: u64,
@@ -120,24 +119,26 @@ pub(super) struct Run {
     pub(super) first: Entry,
     pub(super) last: Entry,
     pub(super) totals: FrameTotals,
-    /// The first record number of each batch of this queue after `first` that is already resolved.
-    /// Reloading the run cannot rely on the stored state words instead, because a corrupt word
-    /// would make a resolved batch look pending.
+    /// The batches after `first` that have left the queue, each identified by its first record
+    /// number. They are skipped when the entries are read again from the segment. The outcomes in
+    /// the segment cannot serve this purpose, because a corrupt outcome reads as pending.
     pub(super) resolved: Vec<u64>,
-    /// The index entries of the run's batches. Empty if they were dropped to save memory.
+    /// The index entry of each batch from `first` to `last`. Empty if the entries were evicted to
+    /// save memory, in which case they must be read again from the segment.
     entries: VecDeque<Entry>,
 }
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// The runs in record order. Each key is at most its run's first record number, and above the
-    /// previous run's records.
+    /// The queue's batches in record order, divided into `Run`s. The map key is the record number
+    /// at which a run started when it was created, and does not change as its batches are removed.
     runs: BTreeMap<u64, Run>,
     bytes: u64,
 }
 
 impl Queue {
-    /// Returns the first run that ends after `record`, with its key in `runs`.
+    /// Returns the first `Run` of batches that contains `record` or comes after it, with its key in
+    /// `runs`.
     fn run_from(&mut self, record: u64) -> Option<(u64, &mut Run)> {
         let at_or_before = self.runs.range(..=record).next_back();
         let covering = at_or_before.filter(|(_, run)| run.last.records().end > record);
@@ -154,7 +155,8 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// Adds a pending batch, which must follow all other batches of its queue and segment.
+    /// Appends a pending batch to the queue `key`. Batches must be inserted in record order within
+    /// each queue and segment.
     pub(super) fn insert(&mut self, key: QueueKey, entry: Entry) {
         let queue = self.queues.entry(key).or_default();
         queue.bytes += u64::from(entry.bytes);
@@ -177,8 +179,9 @@ impl Index {
         self.loaded += 1;
     }
 
-    /// Notes a batch whose records all have an outcome, so that reloading a run does not add it.
-    /// Call this instead of [`Index::insert`] for such a batch.
+    /// Records that a recovered batch is already complete, so that it is not queued when the
+    /// entries around it are read again from the segment. Call this instead of [`Index::insert`]
+    /// for a batch whose records all have an outcome.
     pub(super) fn skip(&mut self, key: &QueueKey, entry: &Entry) {
         let queue = self.queues.get_mut(key);
         if let Some((_, run)) =
@@ -189,8 +192,9 @@ impl Index {
         }
     }
 
-    /// Returns the queue's first pending batch that ends after `record`. If its entry is not in
-    /// memory, the error is the run that the caller must load first.
+    /// Returns the queue's first pending batch that contains `record` or comes after it, or `None`
+    /// if there is none. If its entry was evicted from memory, returns as the error the `Run` that
+    /// the caller must load before it tries again.
     pub(super) fn find(
         &mut self,
         key: &QueueKey,
@@ -207,7 +211,8 @@ impl Index {
         Ok(run.entries.get_mut(index))
     }
 
-    /// Fills an unloaded run with the entries that were read from its segment.
+    /// Puts the evicted index entries of `run` back in memory. `entries` are those that were read
+    /// again from its segment.
     pub(super) fn load(&mut self, key: &QueueKey, run: &Run, entries: Vec<Entry>) {
         if self.loaded >= 2 * LOADED_MAX {
             let runs = self.queues.values_mut().flat_map(|queue| queue.runs.values_mut());
@@ -230,7 +235,8 @@ impl Index {
         }
     }
 
-    /// Removes a frame that [`Index::find`] has just returned.
+    /// Removes a batch from its queue. `entry` must just have been returned by [`Index::find`],
+    /// which ensures that it is in memory.
     pub(super) fn remove(&mut self, key: &QueueKey, entry: &Entry) {
         let Some(queue) = self.queues.get_mut(key) else { return };
         let Some((start, run)) = queue.run_from(entry.first_record) else { return };
@@ -249,8 +255,8 @@ impl Index {
         }
     }
 
-    /// Removes all batches of a range of whole segments, given the range of `records` in those
-    /// segments.
+    /// Removes all batches within `records` from every queue. The range must begin and end at
+    /// segment boundaries.
     pub(super) fn remove_segments(&mut self, records: &Range<u64>) {
         self.queues.retain(|_, queue| {
             for (_, run) in queue.runs.extract_if(records.clone(), |_, _| true) {

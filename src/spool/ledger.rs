@@ -1,5 +1,5 @@
-//! The ledger: the permanent record counts of released segments, in a file with two checksummed
-//! slots.
+//! The ledger: the permanent record counts of released segments, in a file that holds two
+//! checksummed copies (slots).
 //!
 //! Invariants:
 //!
@@ -23,26 +23,29 @@ use crate::spool::types::DROP_REASONS_MAX;
 /// The name of the ledger file in the spool's directory.
 pub(crate) const LEDGER_FILE: &str = "ledger";
 
-/// The record counts of all released segments of an instance.
+/// The persistent record counts of the segments that have been released, that is, freed after all
+/// their records got an outcome.
 ///
 /// `records` equals `counts.records()`, unless `account_unknown` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ledger {
     pub instance: InstanceId,
-    /// Segments up to this number are released.
+    /// The number of the last released segment, or 0 if there is none. That segment and all earlier
+    /// ones hold nothing that is still needed.
     pub released_through: u64,
-    /// The number of the first group after the released segments.
+    /// The number of the first group (one commit of batches) that is not in a released segment.
     pub next_group: u64,
-    /// The count of records in released segments, which is also the next record's number.
+    /// The number of records in released segments. Records are numbered from 0, so this is also the
+    /// number of the first record after those segments.
     pub records: u64,
     /// The number of batches in released segments.
     pub batches: u64,
     /// The outcomes of the records in released segments.
     pub counts: OutcomeCounts,
-    /// The most recent ranges of lost records in released segments.
+    /// The number ranges of the most recently dropped or damaged records in released segments.
     pub lost: LostRanges,
-    /// Whether `records` is unknown, because an earlier ledger was unreadable and no segment has
-    /// been released since.
+    /// Whether the record counts are unknown, because the previous ledger file was missing or
+    /// unreadable. The next release of a segment clears this flag.
     pub account_unknown: bool,
 }
 
@@ -62,8 +65,8 @@ impl OutcomeCounts {
         self.delivered + self.unconfirmed + dropped + self.damaged
     }
 
-    /// Adds `records` to the count for `state`, which must be a `STATE_*` value other than
-    /// `STATE_STORED`.
+    /// Adds `records` to the counter of the outcome `state`, which is a `STATE_*` value. It must
+    /// not be `STATE_STORED`, because pending records have no counter here.
     pub(crate) fn count(&mut self, state: u8, records: u64) {
         match state {
             STATE_DELIVERED => self.delivered += records,
@@ -72,8 +75,8 @@ impl OutcomeCounts {
         }
     }
 
-    /// Subtracts the counts of `other`, except for `damaged`. The subtraction saturates, because
-    /// the counts were read from a file that may have changed.
+    /// Subtracts the counts of `other`, except for `damaged`. Each count stops at 0, because
+    /// `other` may have been read from a file that was corrupted after the counts were added.
     pub(crate) fn subtract(&mut self, other: &OutcomeCounts) {
         self.delivered = self.delivered.saturating_sub(other.delivered);
         self.unconfirmed = self.unconfirmed.saturating_sub(other.unconfirmed);
@@ -242,7 +245,7 @@ pub(super) const LEDGER_BYTES: usize = 4096;
 const SLOT_OFFSETS: [u64; 2] = [0, 2048];
 const WORDS: usize = 32;
 const COUNT_WORDS: usize = 9 + DROP_REASONS_MAX;
-/// A lost range is stored as its start, its end and its cause.
+/// The number of 64-bit words that store one range of lost records: its start, end and cause.
 const LOST_WORDS: usize = 3;
 const WORD_COUNT: usize = COUNT_WORDS + LOST_WORDS * RANGES_MAX;
 pub(super) const SLOT_BYTES: usize = WORDS + 8 * WORD_COUNT;
@@ -300,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_good_slot_holds() {
+    fn the_newest_valid_copy_is_used() {
         let dir = tempfile::tempdir().unwrap();
         let options = Options { sync: Sync::Batch, ..Options::default() };
         let directory = Directory::new(Arc::new(SystemDisk), dir.path(), &options);
@@ -313,7 +316,7 @@ mod tests {
         let (mut file, newest) = open().unwrap();
         assert_eq!(newest, ledger(3));
 
-        // Torn while the next one is written: the one before still holds.
+        // If either copy is corrupt, the other one is used.
         file.store(&ledger(4)).unwrap();
         let bytes = std::fs::read(&path).unwrap();
         for offset in SLOT_OFFSETS {

@@ -62,8 +62,9 @@ pub(super) struct SegmentLog {
     pub(super) unreadable: UnreadableRanges,
     pub(super) damages: VecDeque<Damage>,
     pub(super) error: Option<SpoolError>,
-    /// The value of `DiskStatus::memory_entries` when every segment was last known to be in a
-    /// working file. A higher current value means that segments may need new files.
+    /// How many times the spool had fallen back to memory (`DiskStatus::memory_entries`) when all
+    /// segments were last known to be in working files. If that counter is higher now, some
+    /// segments may have to be copied to new files.
     handled_failures: u64,
 }
 
@@ -137,8 +138,8 @@ impl SegmentLog {
         record(segments.start)..record(segments.end)
     }
 
-    /// Notes `records` of the segment at index `at` as damaged. With `is_deferred`, the damage is
-    /// not reported until the segment is released.
+    /// Marks `records` as damaged in the segment `tracked[at]`, and queues a damage report. With
+    /// `is_deferred`, the report is left until the segment is released.
     pub(super) fn record_damage(&mut self, at: usize, records: Range<u64>, is_deferred: bool) {
         let (instance, cause) = (self.ledger.instance, Cause::Damaged);
         self.tracked[at].lost.add(Loss { instance, records: records.clone(), cause });
@@ -147,8 +148,11 @@ impl SegmentLog {
         }
     }
 
-    /// Notes ranges of already indexed records as damaged, in the segment at index `at`.
-    /// `is_unread` means that the cause is a read error rather than corruption.
+    /// Marks each record range in `all` as damaged, in the already indexed segment `tracked[at]`.
+    ///
+    /// `is_unread` means that the cause is a read error rather than corruption. If this process
+    /// wrote the segment, the report then waits until the segment is released, because a later
+    /// process may still be able to read it.
     pub(super) fn record_all_damage(
         &mut self,
         at: usize,
@@ -167,8 +171,8 @@ impl SegmentLog {
 
 /// Reading segments.
 impl SegmentLog {
-    /// Adds the segments that the writer has started since the last call to `tracked`. Returns the
-    /// position up to which the stream of committed bytes may be read.
+    /// Appends the segments that the writer has started since the last call to `tracked`. Returns
+    /// the total number of bytes that the writer has made visible to the reader.
     pub(super) fn receive(&mut self) -> u64 {
         // Loaded first, so that every segment up to this position is already in the queue.
         let published = self.shared.published();
@@ -179,7 +183,7 @@ impl SegmentLog {
         published
     }
 
-    /// Returns the segment at index `at`, opening it if necessary. Fails if its file is shorter
+    /// Returns the segment `tracked[at]`, opening it if necessary. Fails if its file is shorter
     /// than `end` bytes.
     pub(super) fn open(&mut self, at: usize, end: usize) -> io::Result<Arc<Segment>> {
         if let Content::Closed { path, .. } = &self.tracked[at].content {
@@ -194,8 +198,9 @@ impl SegmentLog {
         segment.cloned().ok_or_else(|| UnexpectedEof.into())
     }
 
-    /// Scans and verifies the recovered file at index `at`, without keeping it open. Returns `None`
-    /// if the file is unreadable, in which case it is quarantined.
+    /// Scans the recovered segment `tracked[at]` and verifies its checksums, without keeping the
+    /// file open. Returns `None` if there is no file to scan, or if the file is permanently
+    /// unreadable, in which case it is quarantined.
     pub(super) fn scan_file(&mut self, at: usize) -> Result<Option<Scan>, Unavailable> {
         let Content::Closed { path, file_bytes, .. } = &self.tracked[at].content else {
             return Ok(None);
@@ -216,8 +221,9 @@ impl SegmentLog {
         Ok(None)
     }
 
-    /// Lists the group headers and batches in a byte range of the segment at index `at`. `trust`
-    /// can skip checksums only if this process wrote the segment and its mapping is intact.
+    /// Lists the group headers and batches in a byte range of the segment `tracked[at]`. Checksums
+    /// are verified regardless of `trust`, unless this process wrote the segment and its mapping is
+    /// intact.
     pub(super) fn scan(
         &mut self,
         at: usize,
@@ -242,8 +248,9 @@ impl SegmentLog {
         self.scan(at, range, Trust::Nothing)
     }
 
-    /// Like [`SegmentLog::scan`], for bytes that are already indexed. Returns `None` if the bytes
-    /// are permanently unreadable.
+    /// Like [`SegmentLog::scan`], but for bytes that were indexed earlier. It also quarantines
+    /// corrupt bytes and counts failed reads. Returns `None` if the bytes are permanently
+    /// unreadable.
     pub(super) fn rescan(
         &mut self,
         at: usize,
@@ -342,8 +349,8 @@ impl SegmentLog {
 
 /// Releasing segments.
 impl SegmentLog {
-    /// Adds the counts of all segments to the ledger, for a spool that is drained and will be
-    /// removed.
+    /// Stores the final record counts of all remaining segments in the ledger, before a fully
+    /// drained spool is removed. `end` is the position after the last record.
     pub(super) fn release_all(&mut self, end: LogPosition) -> Result<(), SpoolError> {
         // Nothing could be delivered again, so a full disk need not accept a ledger first.
         let has_no_file =
@@ -417,8 +424,8 @@ impl SegmentLog {
         }
     }
 
-    /// Returns the ledger as it will be after the oldest `segments` are released. `end` is the
-    /// position after the last of them.
+    /// Returns the ledger as it will be once the first `segments` entries of `tracked` are
+    /// released. `end` is the position after the last record in those segments.
     fn ledger_after(&self, segments: usize, end: LogPosition) -> Ledger {
         let mut ledger = Ledger {
             next_group: end.group,
@@ -437,9 +444,11 @@ impl SegmentLog {
         ledger
     }
 
-    /// Frees the in-memory segments whose records all have an outcome, in any order and even if the
-    /// ledger cannot be written. Their counts stay in `tracked`, where adjacent entries are merged,
-    /// until the ledger stores them.
+    /// Frees each in-memory segment whose records all have an outcome.
+    ///
+    /// Unlike files, these segments are freed in any order, and even if the ledger cannot be
+    /// written. Their record counts stay in `tracked` until the ledger stores them. Adjacent freed
+    /// entries are merged, so that the list stays short.
     fn free_memory(&mut self) {
         let mut at = 0;
         while at < self.tracked.len() && self.tracked[at].end.is_some() {
@@ -461,8 +470,9 @@ impl SegmentLog {
         }
     }
 
-    /// Replaces `segments` with the compacted file `copy`, and frees their files. Returns the
-    /// copy's contents, which are not indexed yet.
+    /// Replaces the segments at the indices `segments` of `tracked` with the compacted file at the
+    /// path `copy`, and frees their files. Returns a scan of the new file, which the caller must
+    /// index.
     pub(super) fn replace(&mut self, segments: Range<usize>, copy: &Path) -> io::Result<Scan> {
         let (at, address) = (segments.start, self.address(segments.start));
         // The copy is read as recovery would read it, before it replaces anything.
@@ -535,8 +545,9 @@ impl SegmentLog {
         !status.is_memory_mode() && status.memory_entries() == self.handled_failures
     }
 
-    /// Marks the open segments whose files were removed for copying to new files, and switches the
-    /// spool to memory mode.
+    /// Handles the removal of the spool's files by another program. Switches the spool to memory
+    /// mode, and marks each open segment whose file is gone, so that it is later copied to a new
+    /// file.
     pub(super) fn find_lost_names(&mut self) {
         self.receive();
         let Directory { disk, path, .. } = &self.directory;
@@ -548,8 +559,10 @@ impl SegmentLog {
         self.shared.disk_status().enter_memory_mode(&why);
     }
 
-    /// Switches the spool to `dir` because the old directory is no longer accessible. Once the
-    /// segments have been copied, the old directory's ledger marks them as released.
+    /// Switches the spool to `dir` because the old directory is no longer accessible.
+    ///
+    /// The segments are copied later. They are then marked as released in the old directory's
+    /// ledger, so that no other process sends them again.
     pub(super) fn move_to(&mut self, dir: &Path, why: &str) {
         self.receive();
         self.tracked.iter().filter_map(SegmentState::segment).for_each(|s| s.mark_failed());
@@ -587,8 +600,8 @@ impl SegmentLog {
         }
     }
 
-    /// Recreates the ledger file if it is missing, because the writer takes a missing ledger as a
-    /// sign that the spool's files were removed.
+    /// Recreates the ledger file if it is missing. Otherwise `Writer::has_lost_its_files` would
+    /// keep reporting that the spool's files were removed.
     fn restore_ledger(&mut self) {
         if !self.directory.has(LEDGER_FILE) {
             let stored = self.store_ledger(&self.ledger.clone());
@@ -617,8 +630,8 @@ impl SegmentLog {
         }
     }
 
-    /// Copies the segment at index `at` to a new file. If `Frame` handles still refer to the
-    /// original, it stays in use, and later state changes are written to both.
+    /// Copies the segment `tracked[at]` to a new file. If loaded batches still refer to the
+    /// original, it stays open, and later outcomes and send states are written to both.
     fn relocate(&mut self, at: usize) {
         self.loaded = None;
         let Content::Open(segment) = &mut self.tracked[at].content else { return };

@@ -26,9 +26,9 @@ impl LostRanges {
         self.0.push(loss);
     }
 
-    /// Removes a range that will be reported in another way.
-    pub(crate) fn forget(&mut self, told: &Loss) {
-        self.0.retain(|known| known != told);
+    /// Removes the range that equals `loss`, if there is one, so that it is not reported twice.
+    pub(crate) fn forget(&mut self, loss: &Loss) {
+        self.0.retain(|known| known != loss);
     }
 
     pub(crate) fn extend(&mut self, others: &LostRanges) {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_takes_in_all_that_it_touches() {
+    fn a_loss_is_merged_with_all_adjacent_ranges() {
         let mut ranges = LostRanges::default();
         [10..20, 30..40, 5..5, 20..30].into_iter().for_each(|records| ranges.add(lost(records)));
         assert_eq!(ranges.into_iter().collect::<Vec<_>>(), [lost(10..40)]);

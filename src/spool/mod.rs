@@ -121,10 +121,10 @@ pub struct Recovered {
     pub reader: Reader,
     /// The instance that wrote the spool.
     pub instance: InstanceId,
-    /// How far each source, such as a ring, had been consumed according to the newest segment. This
-    /// includes every position that the sources had not stored before the crash. Store the
-    /// positions in the sources before using the reader, because releasing the segment discards
-    /// them.
+    /// How far each input, such as a ring, had been copied into the spool before the crash.
+    ///
+    /// The inputs may not have saved these read positions yet. Save them there before using the
+    /// reader, which may free the segment that holds the only copy.
     pub positions: Vec<SourcePosition>,
     /// The number that the next committed group of batches gets.
     pub next_group: u64,
@@ -219,8 +219,8 @@ fn recover_on(disk: Arc<dyn Disk>, dir: &Path, options: &Options) -> Result<Reco
         Some((file, ledger)) => (Some(file), ledger),
         None => match replace_ledger(&directory, instance, &mut quarantine, &mut ordered.report) {
             Ok((file, ledger)) => (Some(file), ledger),
-            // A disk that is still full must not hold up the rings. Without segments, there is no
-            // sequence number or release that the file would have to keep.
+            // A full disk must not prevent recovery of the rings. Without segments, the ledger file
+            // has no sequence numbers or counts to store, so it can be omitted.
             Err(SpoolError::Io { source, .. })
                 if ordered.tracked.is_empty() && is_full(&source) =>
             {
@@ -279,8 +279,8 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
     Ok(true)
 }
 
-/// Returns the writer and reader of a spool. The next group of batches is committed at position
-/// `end`, in a new segment with the number `segment`.
+/// Builds the writer and the reader of a created or recovered spool. The writer continues numbering
+/// at `end`, and its first segment gets the number `segment`.
 fn start(log: SegmentLog, options: &Options, segment: u64, end: LogPosition) -> (Writer, Reader) {
     let next = Next { segment, group: end.group, record: end.record, batches: end.batches };
     let (directory, shared) = (log.directory.clone(), Arc::clone(&log.shared));
@@ -288,7 +288,8 @@ fn start(log: SegmentLog, options: &Options, segment: u64, end: LogPosition) -> 
     (writer, Reader::new(log, end))
 }
 
-/// Quarantines an unreadable ledger and creates one whose counts are marked as unknown.
+/// Replaces a missing or unreadable ledger file with one whose counts are marked as unknown. An
+/// unreadable file is quarantined.
 fn replace_ledger(
     directory: &Directory,
     instance: InstanceId,

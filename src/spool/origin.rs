@@ -7,8 +7,8 @@
 
 use crate::primitives::checksum;
 
-/// The bit that marks a stored word as an origin. Earlier releases stored a partition index in the
-/// same field.
+/// The bit that is set in every encoded `Origin`. It distinguishes the value from the partition
+/// index that older logdrive versions stored in the same field.
 const KNOWN: u32 = 1 << 31;
 const CLUSTER_MASK: u32 = 0x7fff;
 const TOPIC_MASK: u32 = 0xffff;
@@ -42,12 +42,13 @@ impl Origin {
         self.cluster != 0
     }
 
-    /// Encodes the origin as the 32-bit word that is stored in the spool.
+    /// Encodes both hashes as the 32-bit word that is stored in the spool.
     pub(super) fn word(self) -> u32 {
         KNOWN | u32::from(self.cluster) << 16 | u32::from(self.topic)
     }
 
-    /// Decodes the stored form. A word from an earlier release gives an unknown origin.
+    /// Decodes the result of `Origin::word`. Older logdrive versions stored a partition index in
+    /// the same field, which decodes as an unknown cluster and topic.
     pub(super) fn from_word(word: u32) -> Self {
         if word & KNOWN == 0 {
             return Self::default();
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_known_of_both_can_differ() {
+    fn origins_differ_only_in_ids_that_both_know() {
         let id = Some(&[7; 16]);
         let here = Origin::new(Some("here"), id);
         for same in [Origin::new(Some("here"), None), Origin::new(None, id), Origin::default()] {
@@ -77,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_stored_whole_and_nothing_is_read_out_of_what_older_versions_stored() {
+    fn an_origin_round_trips_and_a_legacy_value_decodes_as_unknown() {
         for origin in [Origin::new(Some("here"), Some(&[7; 16])), Origin::default()] {
             assert_eq!(Origin::from_word(origin.word()), origin);
         }

@@ -12,14 +12,16 @@ use crate::spool::format::{
 use crate::spool::ledger::OutcomeCounts;
 use crate::spool::{DropReason, SplitProgress};
 
-/// A flag in [`SplitProgress::rewrite`] that changes how the range given by `first` and `count` is
-/// read. If the flag is set, the records after the range are delivered, and
-/// [`SplitProgress::time_ms`] is a bitmap with one bit per 64th of the range. A clear bit means
-/// that those records are delivered.
+/// A flag in [`SplitProgress::rewrite`] for a batch whose records were delivered out of order.
+///
+/// If it is set, only the `count` records from index `first` on can be pending. That range is
+/// divided into up to 64 equal slices, and [`SplitProgress::time_ms`] holds one bit per slice
+/// instead of a time. A clear bit means that the whole slice is delivered.
 const SPARSE: u16 = 1 << 7;
-/// The state of a record that stands in for a rejected one, when the saved progress gives only the
-/// number of rejected records. This value is never stored.
-const REJECTED_UNNAMED: u8 = u8::MAX;
+/// The in-memory state for rejected records of which only the count was saved. That many records at
+/// the start of the batch get this state, which keeps the totals right. It is never written to a
+/// file.
+const REJECTED_PLACEHOLDER: u8 = u8::MAX;
 
 /// The state (a `STATE_*` value) of each record of a stored batch.
 #[derive(Clone, Debug)]
@@ -50,8 +52,8 @@ impl Outcomes {
         Self::of(records.start, states)
     }
 
-    /// Reconstructs the per-record outcomes from the approximate progress that is saved with a
-    /// batch that has no outcome table.
+    /// Rebuilds per-record outcomes from the approximation that `to_part` produced. A delivered
+    /// record may come back as pending, and is then sent again.
     pub(crate) fn from_part(records: Range<u64>, part: SplitProgress) -> Self {
         let count = (records.end - records.start) as u32;
         let first = part.first.min(count.saturating_sub(1));
@@ -61,7 +63,7 @@ impl Outcomes {
             !is_sparse || offset == 0 || offset < part.count && part.time_ms >> bit() & 1 == 1
         };
         let states = (0..count).map(|index| match index.checked_sub(first) {
-            None if index < part.rejected => REJECTED_UNNAMED,
+            None if index < part.rejected => REJECTED_PLACEHOLDER,
             Some(offset) if is_unresolved(offset) => STATE_STORED,
             None | Some(_) => STATE_DELIVERED,
         });
@@ -81,9 +83,12 @@ impl Outcomes {
         (words.start, words.map(encode).collect())
     }
 
-    /// Approximates the outcomes for a batch that has no outcome table. Returns the progress to
-    /// save in its send state, and the `STATE_*` value for the records that the progress leaves
-    /// open.
+    /// Approximates the outcomes in a fixed size, for a batch that has no room to store one per
+    /// record.
+    ///
+    /// Also returns the `STATE_*` value to store for the batch as a whole. It applies to the
+    /// records whose outcome the approximation omits, and is `STATE_STORED` while any record is
+    /// pending.
     pub(super) fn to_part(&self) -> (SplitProgress, u8) {
         // A part can only count delivered and rejected records, and needs a record to start at.
         let last = self.states.last();
@@ -149,14 +154,14 @@ impl Outcomes {
     pub(super) fn counts(&self) -> OutcomeCounts {
         let mut counts = OutcomeCounts::default();
         for (records, state) in self.runs(&self.records()).filter(|it| it.1 != STATE_STORED) {
-            let state = if state == REJECTED_UNNAMED { STATE_DROPPED } else { state };
+            let state = if state == REJECTED_PLACEHOLDER { STATE_DROPPED } else { state };
             counts.count(state, records.end - records.start);
         }
         counts
     }
 
-    /// Returns the ranges of dropped records with their reasons, except for rejected records whose
-    /// numbers are unknown.
+    /// Returns the ranges of dropped records with their reasons. Rejected records are left out if
+    /// only their count was saved, not their numbers.
     pub(super) fn dropped(&self) -> impl Iterator<Item = (Range<u64>, DropReason)> {
         self.runs(&self.records()).filter_map(|(records, state)| {
             Some((records, *DropReason::ALL.get(usize::from(state.checked_sub(STATE_DROPPED)?))?))

@@ -80,7 +80,7 @@ mod tests {
     use crate::spool::types::Options;
 
     #[test]
-    fn what_comes_in_stays_and_copies_are_bounded() {
+    fn quarantined_files_are_not_overwritten_and_copies_are_limited() {
         let dir = tempfile::tempdir().unwrap();
         let spool = Directory::new(Arc::new(SystemDisk), dir.path(), &Options::default());
         let mut quarantine = Quarantine::of(&spool, 400);

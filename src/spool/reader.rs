@@ -1,9 +1,9 @@
-//! The sender's half of a spool: indexes frames by queue and stores their outcomes.
+//! The sender's half of a spool: indexes stored batches by queue and saves their outcomes.
 //!
-//! The sender identifies records by number and holds no file offsets, so frames can move at any
-//! time. Every record below the indexing position is in the ledger, in a segment's outcome counts
-//! or in the index. A record that is in no frame counts as damaged, so every accepted record is
-//! counted in exactly one state (invariant I2).
+//! The sender identifies records by number and holds no file offsets, so stored batches (frames)
+//! can move at any time. Every record below the indexing position is in the ledger, in a segment's
+//! outcome counts or in the index. A record that is in no frame counts as damaged, so every
+//! accepted record is counted in exactly one state.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -32,7 +32,8 @@ use crate::spool::unreadable::ResolvedWatermark;
 use crate::spool::{Damage, Resolution, SendState, SpoolError, Totals};
 use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
-/// The limit on records with cached outcome tables, which take one byte each.
+/// The maximum number of per-record outcomes, of one byte each, to cache from segments. The cache
+/// is cleared when it exceeds this.
 const CACHED_OUTCOMES_MAX: u64 = 1 << 20;
 
 /// The reading half of a spool, which loads stored batches and saves their outcomes. It is `Send`,
@@ -41,18 +42,18 @@ const CACHED_OUTCOMES_MAX: u64 = 1 << 20;
 pub struct Reader {
     log: SegmentLog,
     /// The byte offset at which indexing continues, in the first segment that is not fully indexed.
-    /// `position` is the matching position in the log.
     offset: usize,
     position: LogPosition,
-    /// How much of the stream of committed bytes is indexed.
+    /// How many of the bytes that this process's writer has committed are indexed, across all
+    /// segments.
     indexed: u64,
     /// The number of the newest batch that was indexed.
     last_batch: Option<u64>,
     queueing: Queueing,
     index: Index,
-    /// The per-record outcomes of partly resolved batches, by first record number. The flag says
-    /// whether the batch has an outcome table in its segment, in which case the entry is only a
-    /// cache.
+    /// The per-record outcomes of partly completed batches, keyed by each batch's first record
+    /// number. The `bool` is true if the segment also stores the exact outcomes, so that the entry
+    /// can be evicted and read again.
     outcomes: BTreeMap<u64, (Outcomes, bool)>,
     cached_outcomes: u64,
     /// The record at which [`Reader::next`] continues.
@@ -60,29 +61,33 @@ pub struct Reader {
     /// The Kafka batches that an earlier process may have sent, until `take_saved_batches` returns
     /// them.
     saved: Vec<(EntryId, SavedBatch)>,
-    /// The send states that describe possibly sent Kafka batches, with their record ranges, in a
-    /// spool from a release without a send log.
+    /// The send states and record ranges of pending batches, collected only from a spool that an
+    /// older logdrive version wrote. They hold the Kafka sequence numbers that are now kept in the
+    /// send log.
     legacy_send_states: Vec<(Range<u64>, SendState)>,
-    /// The numbers of the batches that were indexed (true) or resolved (false) since the last call
-    /// of `take_batch_changes`. `None` if changes are not tracked.
+    /// The changes to the set of pending batches since the last `take_batch_changes`: a batch
+    /// number, and `true` if it was added or `false` if it was removed. `None` if changes are not
+    /// tracked.
     batch_changes: Option<Vec<(u64, bool)>>,
-    /// Whether the ledger was unreadable. The first valid group or batch then shows how many
-    /// records had been released.
+    /// Whether the ledger was lost, and with it the count of records in released segments. The
+    /// first record number that indexing finds then gives that count.
     account_unknown: bool,
-    /// The end of the recovered log, until its last segment is indexed.
+    /// The position after the last record that recovery found. It is `None` once all recovered
+    /// segments are indexed, or if there were none.
     recovered_end: Option<LogPosition>,
-    /// The records that had an outcome when the previous owner died, according to its arena.
-    ended_before: ResolvedWatermark,
+    /// Which records already had an outcome when the spool's previous owner died, as saved in its
+    /// arena.
+    resolved_at_crash: ResolvedWatermark,
     /// Losses that the spool's previous owner may not have reported before it died.
     adopted_losses: LostRanges,
-    /// The losses of other orphaned spools that were removed to save space. They are reported
-    /// together with this adopted spool's own losses.
+    /// Loss reports that were taken over from other orphaned spools, which were deleted to save
+    /// space. They are reported together with this spool's own losses.
     inherited_losses: Vec<Loss>,
 }
 
 impl Reader {
     /// Creates a reader that starts at the oldest segment of `log`. `end` is the position after the
-    /// last recovered record.
+    /// last record that recovery found, or the default position for a new spool.
     pub(super) fn new(mut log: SegmentLog, end: LogPosition) -> Self {
         let Ledger { next_group: group, records: record, batches, .. } = log.ledger;
         Self {
@@ -100,7 +105,7 @@ impl Reader {
             legacy_send_states: Vec::new(),
             batch_changes: None,
             account_unknown: log.ledger.account_unknown,
-            ended_before: ResolvedWatermark::default(),
+            resolved_at_crash: ResolvedWatermark::default(),
             adopted_losses: log.ledger.lost.clone(),
             inherited_losses: Vec::new(),
             log,
@@ -158,23 +163,24 @@ impl Reader {
         !self.log.unreadable.is_none()
     }
 
-    /// Returns a watermark below which records have a final outcome. Recovery must not report such
-    /// records as lost, even if their segments were only in memory.
+    /// Returns which records have a final outcome so far. The caller saves this in the arena, so
+    /// that recovery does not report those records as lost if their segments were only in memory.
     pub fn ended_records(&self) -> ResolvedWatermark {
         let unresolved = self.index.queues().map(|(_, queue)| queue.oldest.first_record);
         let before = unresolved.chain(self.log.first_lost).fold(self.position.record, u64::min);
         ResolvedWatermark { before, doubtful: self.log.unreadable.envelope.clone() }
     }
 
-    /// Returns two batch numbers: the highest up to which every batch has an outcome, and the
-    /// highest that has been indexed. Each is `None` if there is no such batch.
+    /// Returns the pair `(completed, indexed)` of batch numbers. Every batch up to and including
+    /// `completed` has an outcome, and `indexed` is the newest batch that the reader has seen. Each
+    /// is `None` if there is no such batch.
     pub(crate) fn batch_watermarks(&self) -> (Option<u64>, Option<u64>) {
         let oldest = self.index.queues().map(|(_, queue)| queue.oldest.batch_number).min();
         (oldest.map_or(self.last_batch, |oldest| oldest.checked_sub(1)), self.last_batch)
     }
 
-    /// Returns the numbers of the batches that were indexed (true) or resolved (false) since the
-    /// last call.
+    /// Returns the changes to the set of pending batches since the last call, as pairs of a batch
+    /// number and `true` if the batch was added or `false` if it was removed.
     pub(crate) fn take_batch_changes(&mut self) -> Vec<(u64, bool)> {
         self.batch_changes.as_mut().map(std::mem::take).unwrap_or_default()
     }
@@ -203,10 +209,11 @@ impl Reader {
         self.log.error.take()
     }
 
-    /// Declares that the spool's previous owner had assigned all record numbers below `record`. Any
-    /// of those records that are missing count as damaged, and nothing more may then be committed.
+    /// Tells the reader that the crashed process had numbered all records below `record`. Those
+    /// that are missing from the spool count as damaged, unless they already had an outcome. If any
+    /// are missing, nothing more may be committed to this spool.
     ///
-    /// The ledger stores the loss for the next process. If that fails, the lost ranges are
+    /// The lost ranges are saved in the ledger, and the result is empty. If saving fails, they are
     /// returned, and the caller must store them elsewhere.
     pub fn expect_records_through(&mut self, record: u64) -> Vec<Loss> {
         let end = self.recovered_end.unwrap_or(self.position);
@@ -215,7 +222,7 @@ impl Reader {
             return unstored;
         }
         let mut ledger = self.log.ledger.clone();
-        let (_, lost) = self.ended_before.split(end.record..record);
+        let (_, lost) = self.resolved_at_crash.split(end.record..record);
         for records in lost {
             let lost = Loss { instance: ledger.instance, records, cause: Cause::Damaged };
             // An earlier recovery may have stored this loss. Indexing will report the gap.
@@ -229,7 +236,7 @@ impl Reader {
         self.log.ledger = ledger;
         self.recovered_end = Some(LogPosition { record, ..end });
         if self.log.sealed() == self.log.tracked.len() {
-            // The gap is found at the end of a segment.
+            // Indexing detects a gap only when it finishes a segment, so add an empty one.
             let last = self.log.tracked.back().map(|tracked| tracked.last);
             let number = last.unwrap_or(self.log.ledger.released_through) + 1;
             self.log.tracked.push_back(SegmentState::new(number, Content::Gone));
@@ -237,10 +244,10 @@ impl Reader {
         unstored
     }
 
-    /// Declares which records had an outcome when the spool's previous owner died. If any of those
-    /// records are missing, they count as unconfirmed rather than lost.
+    /// Tells the reader which records already had an outcome when the spool's previous owner died.
+    /// If any of them are missing from the spool, they count as unconfirmed rather than damaged.
     pub fn expect_ended(&mut self, ended: ResolvedWatermark) {
-        self.ended_before = ended;
+        self.resolved_at_crash = ended;
     }
 
     /// Checks the invariants in debug builds.
@@ -302,8 +309,8 @@ impl Reader {
         recovered.sum::<u64>() + self.log.shared.published().saturating_sub(self.indexed)
     }
 
-    /// Indexes the published part of the segment at index `at`, which this process wrote. Returns
-    /// true if the segment is complete.
+    /// Indexes the newly published part of the segment `log.tracked[at]`, which this process wrote.
+    /// Returns true if the segment takes no more writes and is now fully indexed.
     fn index_own(&mut self, at: usize, published: u64, is_closed: bool) -> bool {
         let start_of = |at: usize| Some(self.log.tracked.get(at)?.segment()?.start);
         let (Some(start), next_start) = (start_of(at), start_of(at + 1)) else { return true };
@@ -328,7 +335,8 @@ impl Reader {
         next_start.map_or(is_closed && self.log.unreadable.is_none(), |start| start <= published)
     }
 
-    /// Verifies and indexes a recovered file. Returns false if that must be tried again.
+    /// Verifies and indexes the recovered segment `log.tracked[at]`. Returns false after a
+    /// temporary error, in which case the caller must try again later.
     fn index_recovered(&mut self, at: usize) -> bool {
         let Ok(scan) = self.log.scan_file(at) else { return false };
         if let Some(scan) = scan {
@@ -337,7 +345,7 @@ impl Reader {
         true
     }
 
-    /// Finishes indexing a segment, and moves on to the next one.
+    /// Marks the segment `log.tracked[at]` as fully indexed, and moves on to the next one.
     fn seal(&mut self, at: usize) {
         let mut position = self.position;
         let is_last_recovered = self.log.tracked.get(at + 1).is_none_or(|next| next.is_own);
@@ -356,8 +364,9 @@ impl Reader {
         (self.offset, self.position) = (DATA_START, position);
     }
 
-    /// Indexes and counts the groups and batches that `scan` found in the segment at index `at`,
-    /// starting at `position`. Returns the position after them.
+    /// Indexes and counts the batches that `scan` found in the segment `log.tracked[at]`, and
+    /// counts gaps in their record numbers as missing. `position` is the position before the
+    /// scanned bytes, and the result is the position after them.
     fn account(&mut self, at: usize, scan: Scan, mut position: LogPosition) -> LogPosition {
         let Scan { bytes, items, corrupt, summary } = scan;
         self.log.quarantine_ranges(&bytes, corrupt);
@@ -409,7 +418,7 @@ impl Reader {
         let (key, tracked) = (self.queueing.key_of(frame), &mut self.log.tracked[at]);
         let mut entry = Entry::of(frame, tracked.number, false);
         if !tracked.is_own {
-            let progress = segment.progress(frame.offset());
+            let progress = segment.frame_state(frame.offset());
             let cached = self.outcomes.remove(&entry.first_record).map(|it| it.0);
             let mut outcomes = cached.unwrap_or_else(|| read_outcomes(segment, &entry));
             if progress.state != STATE_STORED {
@@ -439,9 +448,11 @@ impl Reader {
         self.index.insert(key, entry);
     }
 
-    /// Advances `position` to record `next`, and counts the skipped records as missing. For a
-    /// compacted segment, `kept` lists the record ranges that it should contain, and only those
-    /// count.
+    /// Advances `position` to record `next`, and counts the records in between as missing from
+    /// `log.tracked[at]`.
+    ///
+    /// A compacted segment omits completed records on purpose. For such a segment, `kept` lists the
+    /// ranges that it should contain, and only those can count as missing.
     fn skip_to(
         &mut self,
         at: usize,
@@ -457,9 +468,11 @@ impl Reader {
         position.record = next;
     }
 
-    /// Advances `position` to record `next`, and counts the skipped records as missing unless the
-    /// ledger lists them as dropped. Earlier releases removed evicted segments out of order, and
-    /// listed their records in the ledger.
+    /// Advances `position` to record `next` across records that were not found, and counts them as
+    /// missing in `log.tracked[at]`.
+    ///
+    /// Records that the ledger lists as dropped count as dropped instead. Older logdrive versions
+    /// left such gaps when they deleted a segment to stay within the quota.
     fn account_gap(&mut self, at: usize, position: &mut LogPosition, next: u64) {
         while position.record < next
             && let Some((dropped, reason)) =
@@ -480,7 +493,7 @@ impl Reader {
             // These records were released, so they had an outcome, but only the lost ledger had it.
             tracked.counts.unconfirmed += count;
         } else if count > 0 {
-            let (resolved, lost) = self.ended_before.split(records.clone());
+            let (resolved, lost) = self.resolved_at_crash.split(records.clone());
             tracked.counts.unconfirmed += resolved;
             tracked.counts.damaged += count - resolved;
             let is_deferred = self.log.unreadable.take(&records);
@@ -489,7 +502,7 @@ impl Reader {
     }
 }
 
-/// Finding and loading frames.
+/// Finding and loading stored batches.
 impl Reader {
     /// Returns the key and summary of each queue that has pending batches.
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
@@ -505,7 +518,8 @@ impl Reader {
         self.index.queue(key)
     }
 
-    /// Returns the index entry of the queue's first pending batch that ends after `record`.
+    /// Returns the index entry of the queue's first pending batch that contains `record` or comes
+    /// after it, or `None` if there is none.
     pub(crate) fn find(
         &mut self,
         key: &QueueKey,
@@ -597,7 +611,8 @@ impl Reader {
         }
     }
 
-    /// Rereads the index entries of `run` from its segment, after they were dropped to save memory.
+    /// Reads the index entries of the batches in `run` from their segment again, after they were
+    /// evicted to save memory. Batches that can no longer be found count as damaged.
     fn load_run(&mut self, key: &QueueKey, run: &Run) -> Result<(), Unavailable> {
         let at = self.log.locate(run.first.segment);
         let extent = run.first.extent().start..run.last.extent().end;
@@ -745,8 +760,8 @@ impl Reader {
         resolved
     }
 
-    /// Removes a frame from the index. The segment's outcome counts must already include its
-    /// records.
+    /// Removes a batch from its queue and from its segment's pending totals. The caller must
+    /// already have added the batch's records to the segment's outcome counts.
     fn remove(&mut self, key: &QueueKey, entry: &Entry) {
         let at = self.log.locate(entry.segment);
         self.log.tracked[at].remove(&entry.totals());
@@ -784,9 +799,11 @@ impl Reader {
         self.cached_outcomes = 0;
     }
 
-    /// Returns the numbers of the records that already have an outcome, in the partly resolved
-    /// batches whose outcomes are in memory. This includes every such batch without an outcome
-    /// table.
+    /// Returns the numbers of the completed records in batches that also still have pending
+    /// records.
+    ///
+    /// Only outcomes that are held in memory are considered. A `MIXED_KEYS` batch may therefore be
+    /// omitted, because its outcomes are read from the segment on demand.
     pub(crate) fn resolved_in_part(&self) -> impl Iterator<Item = u64> {
         self.outcomes.values().flat_map(|(outcomes, _)| {
             outcomes.records().filter(|it| outcomes.unresolved(&(*it..it + 1)).next().is_none())
@@ -801,7 +818,8 @@ impl Reader {
         self.log.send_log.created_ms
     }
 
-    /// Stores when a new spool was created, which orders it among the spools of other runs.
+    /// Stores the creation time of a new spool, in milliseconds since 1970. The sender uses it to
+    /// order the spools that different processes have left behind.
     pub(crate) fn set_created_ms(&mut self, created_ms: i64) {
         self.log.set_created_ms(created_ms);
     }
@@ -812,8 +830,8 @@ impl Reader {
         self.log.save_batch(id, batch)
     }
 
-    /// Removes a Kafka batch from the send log. If `is_delivered` is set, the caller must store the
-    /// outcome of its records next.
+    /// Removes a Kafka batch from the send log. If `is_delivered` is set, the caller must mark the
+    /// batch's records as delivered before it saves another batch, which may overwrite the entry.
     pub(crate) fn remove_batch(&mut self, id: EntryId, is_delivered: bool) {
         self.log.remove_batch(id, is_delivered);
     }
@@ -823,9 +841,10 @@ impl Reader {
         self.saved = self.log.send_log.batches();
     }
 
-    /// Removes and returns the Kafka batches that an earlier process may have sent, or returns
-    /// `None` until their records are indexed and readable. Batches without an outcome never share
-    /// a record.
+    /// Takes the Kafka batches that an earlier process may have sent, so that they can be resent
+    /// with the same sequence numbers. No record is in two of the batches that have to be resent.
+    ///
+    /// Returns `None` if their records are not yet indexed or cannot be read at present.
     pub(crate) fn take_saved_batches(&mut self) -> Option<Vec<(QueueKey, EntryId, SavedBatch)>> {
         let mut records = self.saved.iter().flat_map(|(_, batch)| &batch.records);
         let may_have_send_states = self.queueing == Queueing::ByKey && self.created_ms().is_none();
@@ -834,7 +853,8 @@ impl Reader {
         {
             return None;
         }
-        // A crash during a split can leave both the batch and its parts. The larger one wins.
+        // A crash during a split can leave both a batch and its parts. Larger batches are sorted
+        // first, so that the whole batch is used and its parts are discarded.
         self.saved.order_by_key(|(_, batch)| (batch.outcome.is_none(), !batch.record_count()));
         let saved = self.saved.iter().map(|(id, batch)| (Some(*id), batch.clone()));
         let converted = SavedBatch::from_send_states(&self.legacy_send_states).into_iter();
@@ -860,7 +880,8 @@ impl Reader {
         Some(batches)
     }
 
-    /// Returns the queue in which any record in the ranges `all` is still pending.
+    /// Returns the key of a queue in which a record from the ranges `all` is still pending, or
+    /// `None` if none of those records is pending.
     fn queue_of(&mut self, all: &[Range<u64>]) -> Result<Option<QueueKey>, Unavailable> {
         for key in self.keys() {
             for records in all {
@@ -898,11 +919,12 @@ impl Reader {
         used.map(|at| (self.log.tracked[at].number, self.log.records_of(at..at + 1))).collect()
     }
 
-    /// Compacts one range of segments, as [`compact::choose`] describes, and returns whether that
-    /// freed space. Blocks on the disk.
+    /// Compacts one range of segments, which [`compact::choose`] selects using `is_urgent` and
+    /// `evicted`. Returns whether that freed space. Blocks on the disk.
     ///
-    /// `thin` receives a batch with mixed keys and the ranges of its pending records, and may
-    /// return the batch re-encoded without the contents of the other records.
+    /// `thin` is called for partly completed `MIXED_KEYS` batches, with the ranges of their pending
+    /// records. It can return a smaller encoding that omits the other records' contents, or `None`
+    /// to copy the batch unchanged.
     pub(crate) fn compact(
         &mut self,
         is_urgent: bool,
@@ -984,7 +1006,8 @@ impl Reader {
     }
 }
 
-/// Segment management, which [`SegmentLog`] documents.
+/// Releasing segments, and moving them to new files. Most of these methods delegate to
+/// [`SegmentLog`].
 impl Reader {
     /// Adds finished segments to the ledger and frees their files, oldest first. A segment is
     /// finished once it takes no more writes and all its records have an outcome.
@@ -998,8 +1021,8 @@ impl Reader {
         self.log.would_release(segment)
     }
 
-    /// Adds the counts of all segments to the ledger, for a spool that is drained and will be
-    /// removed.
+    /// Stores the final record counts of all remaining segments in the ledger, before a fully
+    /// drained spool is removed.
     pub(crate) fn release_all(&mut self) -> Result<(), SpoolError> {
         self.log.release_all(self.position)
     }
@@ -1015,8 +1038,9 @@ impl Reader {
         self.log.is_settled()
     }
 
-    /// Marks the open segments whose files were removed for copying to new files, and switches the
-    /// spool to memory mode.
+    /// Handles the removal of the spool's files by another program. Switches the spool to memory
+    /// mode, and marks each open segment whose file is gone, so that it is later copied to a new
+    /// file.
     pub fn find_lost_names(&mut self) {
         self.log.find_lost_names();
     }
@@ -1052,11 +1076,11 @@ fn table_offset(entry: &Entry) -> usize {
     entry.extent().end - format::table_bytes(MIXED_KEYS, entry.record_count)
 }
 
-/// Reads the per-record outcomes of a stored batch from its outcome table or send state. The state
-/// word, which applies to the whole batch, is not considered.
+/// Reads from `segment` the outcomes that were saved for individual records of a batch. An outcome
+/// that was saved for the batch as a whole is not included.
 fn read_outcomes(segment: &Segment, entry: &Entry) -> Outcomes {
     if !entry.has_table {
-        let send_state = segment.progress(entry.extent().start).binding();
+        let send_state = segment.frame_state(entry.extent().start).binding();
         return Outcomes::from_part(entry.records(), send_state.unwrap_or_default().part);
     }
     let mut table = vec![0; entry.extent().end - table_offset(entry)];

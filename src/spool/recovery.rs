@@ -51,13 +51,14 @@ pub(crate) struct OrphanedFiles {
 /// The segments that remain after recovery has cleaned up the directory.
 #[derive(Debug)]
 pub(crate) struct RecoveredSegments {
-    /// Segments that may hold unresolved frames.
+    /// The segments that may still hold pending records, oldest first.
     pub tracked: VecDeque<SegmentState>,
-    /// The end of the log and its source positions.
+    /// The record and batch numbers at which the recovered data ends, and the inputs' last read
+    /// positions.
     pub tail: TailScan,
     /// Number of the next segment.
     pub next_segment: u64,
-    /// The total size of the remaining files.
+    /// The total size in bytes of the segment files in `tracked`.
     pub segment_bytes: u64,
     pub report: Report,
     /// The length to which the newest segment can be truncated, if it is undamaged.
@@ -105,8 +106,9 @@ impl OrphanedFiles {
         newest.map(|header| header.address.instance).or_else(name)
     }
 
-    /// Removes, renames or quarantines each file as `plan` decides, and finds the end of the log. A
-    /// crash during this does not change the result of the next attempt.
+    /// Cleans up the directory: removes obsolete files, corrects file names and quarantines invalid
+    /// files. Then scans the newest segment to find the last committed record. If the process
+    /// crashes meanwhile, the next recovery reaches the same result.
     pub(crate) fn finish(
         mut self,
         instance: InstanceId,
@@ -155,10 +157,12 @@ impl OrphanedFiles {
         Ok(RecoveredSegments { tracked, tail, next_segment, segment_bytes, report, newest_bytes })
     }
 
-    /// Treats a valid header as damaged if the file's groups and frames match only its name,
-    /// because the header then belongs to another file.
+    /// Detects segment headers that a faulty disk has written to the wrong file, and marks them as
+    /// damaged, so that recovery uses the file name instead.
     ///
-    /// A segment that is being reused has no groups yet, so its header is trusted.
+    /// A header is misplaced if the checksums of the file's data match the segment number in its
+    /// name, but not the one in the header. A file that is being reused also has a name and header
+    /// that disagree, but it has no data yet, so its header is trusted.
     fn reject_misplaced_headers(&mut self, instance: InstanceId) -> Result<(), SpoolError> {
         for (path, info) in &mut self.files {
             let (Ok(header), Some(segment)) = (&info.header, info.number) else { continue };
@@ -176,9 +180,13 @@ impl OrphanedFiles {
         Ok(())
     }
 
-    /// Renames each file in `plan.keep` to match its segment number, in two steps in case names
-    /// were swapped.
-    fn rename_kept(&self, plan: &Plan) -> Result<Vec<(u64, PathBuf, FileInfo)>, SpoolError> {
+    /// Renames each file in `plan.keep` to match its segment number, and returns the number, new
+    /// path and details of each. Files first get a temporary name, in case two have each other's
+    /// names.
+    fn rename_kept(
+        &self,
+        plan: &RecoveryPlan,
+    ) -> Result<Vec<(u64, PathBuf, FileInfo)>, SpoolError> {
         let mut kept = Vec::new();
         let mut misnamed = Vec::new();
         for (number, index) in &plan.keep {
@@ -200,8 +208,11 @@ impl OrphanedFiles {
     }
 }
 
-/// Scans from the newest segment backwards until one has content, and removes those that never had
-/// any. Also returns [`RecoveredSegments::newest_bytes`].
+/// Finds the last committed record by scanning segments from the newest backwards, until one has
+/// valid data. Segments that were never written to are removed.
+///
+/// Also returns the length to which the newest file can be truncated, if any, for
+/// [`RecoveredSegments::newest_bytes`].
 fn scan_tail(
     directory: &Directory,
     instance: InstanceId,
@@ -234,8 +245,8 @@ fn scan_tail(
     Ok((TailScan { tail_unknown, ..TailScan::default() }, None))
 }
 
-/// Scans a whole segment file. Returns its committed byte ranges, the end of the log in it, and
-/// whether the file can be truncated after the last range.
+/// Scans a whole segment file. Returns the byte ranges that hold committed data, the record and
+/// batch numbers at which that data ends, and whether the file can safely be truncated after it.
 fn scan_segment(
     directory: &Directory,
     path: &Path,
@@ -325,7 +336,8 @@ fn remove(directory: &Directory, path: &Path) -> Result<(), SpoolError> {
     directory.disk.clear(path).map_err(SpoolError::io("remove", path))
 }
 
-/// Length of a segment's header and its `committed` word.
+/// The number of bytes that recovery reads from the start of each segment file: the header, and the
+/// 8-byte length of the committed data that follows it.
 const HEAD_BYTES: usize = COMMITTED + 8;
 const _: () = assert!(SEGMENT_HEADER_BYTES <= COMMITTED);
 
@@ -336,8 +348,8 @@ struct FileInfo {
     number: Option<u64>,
     bytes: u64,
     header: Result<SegmentHeader, SegmentHeaderFault>,
-    /// The length of the committed data in bytes, or `None` if the file's `committed` word is
-    /// corrupt.
+    /// The length in bytes of the committed data, as stored in the file's header page, or `None` if
+    /// that stored length is corrupt.
     committed: Option<usize>,
 }
 
@@ -351,10 +363,11 @@ impl FileInfo {
 /// What recovery does with each segment file. Files are identified by their index in the list that
 /// was passed to `plan`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Plan {
-    /// Files that may hold records, by segment number.
+struct RecoveryPlan {
+    /// The files that may hold pending records, as a map from segment number to file index.
     keep: BTreeMap<u64, usize>,
-    /// Files that are released or replaced, and can be removed.
+    /// The files to remove, because their segments were already released or were replaced by a
+    /// compacted segment.
     free: Vec<usize>,
     /// Files to quarantine.
     set_aside: Vec<(usize, SetAsideReason)>,
@@ -363,8 +376,8 @@ struct Plan {
 }
 
 /// Decides which segment files to keep, remove or quarantine, without any I/O.
-fn plan(files: &[FileInfo], instance: InstanceId, released_through: u64) -> Plan {
-    let mut plan = Plan { next_segment: released_through + 1, ..Plan::default() };
+fn plan(files: &[FileInfo], instance: InstanceId, released_through: u64) -> RecoveryPlan {
+    let mut plan = RecoveryPlan { next_segment: released_through + 1, ..RecoveryPlan::default() };
     for (index, file) in files.iter().enumerate() {
         let number = match identify(file, instance, released_through) {
             Ok(number) => number,

@@ -31,7 +31,7 @@ pub(crate) fn copy_to_new_file(segment: &Segment, directory: &Directory) -> io::
     directory.sync()?;
     crash_point(Point::SegmentCopied);
     let moved = Segment::open(directory, path, segment.address)?;
-    Ok(moved.at(segment.start))
+    Ok(moved.with_start(segment.start))
 }
 
 fn write_copy(segment: &Segment, directory: &Directory, copy: &Path) -> io::Result<()> {

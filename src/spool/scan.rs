@@ -18,7 +18,8 @@ use crate::spool::format::{
 use crate::spool::types::SendState;
 use crate::sys::faults::{Canary, is_broken};
 
-/// The bytes of a segment file. A scan never requests the mutable state words of a valid batch.
+/// The bytes of a segment file, as input for a scan. A scan never requests the parts of a valid
+/// batch that can change after the commit.
 pub trait ScanSource {
     /// Length of the file.
     fn bytes_len(&self) -> usize;
@@ -42,7 +43,7 @@ impl ScanSource for [u8] {
 pub enum Trust {
     /// This process wrote the bytes, so only lengths are checked.
     Own,
-    /// The bytes may be torn or corrupt, so checksums are verified too.
+    /// The bytes may be torn or corrupt, so the scan verifies checksums as well as lengths.
     Nothing,
 }
 
@@ -58,7 +59,7 @@ pub struct Found {
 /// An item in a segment: a group header or a stored batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Item {
-    /// The header and ring positions of a group.
+    /// The header that precedes the batches of one commit.
     Group(GroupHeader),
     /// The header of a stored batch.
     Frame(FrameHeader),
@@ -74,7 +75,8 @@ impl Found {
     }
 }
 
-/// Returns the first valid group header or frame in `range`. Any bytes before it are corrupt.
+/// Returns the first valid group header or stored batch in `range`. Any bytes before it are
+/// corrupt.
 pub fn next_item<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,
@@ -94,8 +96,8 @@ pub fn next_item<S: ScanSource + ?Sized>(
     None
 }
 
-/// The byte ranges of a segment that count as committed: everything below a plausible `committed`
-/// word, and every complete group above it.
+/// The byte ranges of a segment that hold committed data: everything within the data length that
+/// its header page gives, and every complete group beyond that length.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sections {
     /// The ranges, in order.
@@ -106,9 +108,11 @@ pub struct Sections {
 }
 
 impl Sections {
-    /// Finds the committed byte ranges of a segment. `committed` is the stored length of its
-    /// groups, which must be a multiple of [`ALIGNMENT`]. The area after that length is searched
-    /// for complete groups; it normally holds at most one, and otherwise stale bytes.
+    /// Finds the byte ranges of a segment that hold committed data.
+    ///
+    /// `committed` is the data length from the segment's header page, which must be a multiple of
+    /// [`ALIGNMENT`], or `None` if it is corrupt. Complete groups beyond that length also count,
+    /// because the writer may have crashed just before it updated the length.
     pub fn of<S: ScanSource + ?Sized>(
         source: &S,
         address: &Address,
@@ -122,7 +126,8 @@ impl Sections {
             return Sections { ranges, committed_fits: false };
         };
         let stored_end = DATA_START + committed;
-        let committed_end = cut_group_end(source, address, stored_end, end).unwrap_or(stored_end);
+        let committed_end =
+            straddling_group_end(source, address, stored_end, end).unwrap_or(stored_end);
         if committed > 0 {
             ranges.push_back(DATA_START..committed_end);
         }
@@ -143,9 +148,9 @@ impl Sections {
 /// The end of an instance's log, as found in its newest segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TailScan {
-    /// The number of valid groups and frames.
+    /// The number of valid group headers and batches that the scan found.
     pub items: usize,
-    /// The highest consumed position for each part of each source, such as a ring.
+    /// How far each input, such as a ring or a file, had been copied into the spool.
     pub positions: Vec<SourcePosition>,
     /// Number of the group that comes next.
     pub next_group: u64,
@@ -153,8 +158,8 @@ pub struct TailScan {
     pub next_record: u64,
     /// The number of batches that the instance has committed.
     pub batches: u64,
-    /// Whether corrupt bytes follow the last valid item, so that higher record numbers may have
-    /// been used.
+    /// Whether the end of the segment is corrupt. If so, records numbered `next_record` or higher
+    /// may have existed, and those numbers must not be reused.
     pub tail_unknown: bool,
 }
 
@@ -231,7 +236,7 @@ pub(crate) fn newest_send_state(
     }
 }
 
-/// Whether checksums are skipped.
+/// Whether a scan with this level of `trust` omits checksum verification.
 fn skips_checksums(trust: Trust) -> bool {
     trust == Trust::Own || is_broken(Canary::Checksum)
 }
@@ -267,9 +272,10 @@ fn frame_at<S: ScanSource + ?Sized>(
     (good && std::str::from_utf8(topic).is_ok()).then_some(header)
 }
 
-/// Returns the end of a complete group that straddles `committed_end`, if there is one. Such a
-/// group means that the `committed` word is stale, from an earlier use of the file.
-fn cut_group_end<S: ScanSource + ?Sized>(
+/// Returns the end offset of a complete group that starts before `committed_end` and ends after it,
+/// if there is one. Such a group shows that the stored committed length is stale, from an earlier
+/// use of the file.
+fn straddling_group_end<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,
     committed_end: usize,
@@ -287,7 +293,8 @@ fn cut_group_end<S: ScanSource + ?Sized>(
     None
 }
 
-/// Returns the end of the group at `offset`, if it and all its frames are valid.
+/// Returns the end offset of the group at `offset`, or `None` unless its header and all its batches
+/// are intact and lie before `end`.
 fn whole_group_at<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,

@@ -42,16 +42,15 @@ pub(crate) fn segment_name(number: u64) -> String {
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub address: Address,
-    /// The position of the segment's first group in the stream of all bytes that this process has
-    /// committed.
+    /// The number of bytes that this process committed to earlier segments.
     pub start: u64,
     pub(super) view: StoreReader,
     /// The path of the segment's file, or `None` for a segment in memory.
     path: Option<PathBuf>,
     /// Whether an I/O error has occurred on the segment's file. The writer shares this flag.
     has_failed: Arc<AtomicBool>,
-    /// The segment's replacement file, if the segment was copied while batches were being sent from
-    /// it. The replacement can itself be replaced.
+    /// A copy of this segment in a new file, if one was made while loaded batches still referred to
+    /// the original. If that file fails too, the copy gets a copy of its own.
     copy: OnceLock<Box<Segment>>,
 }
 
@@ -67,8 +66,9 @@ pub(crate) struct SegmentBytes {
 pub(crate) struct FrameState {
     /// The outcome of the batch as a whole, as one of the `STATE_*` values.
     pub state: u8,
-    /// The index, generation and contents of the newest valid one of the batch's two send state
-    /// copies.
+    /// The batch's current send state, or `None` if none is saved. Two copies are written
+    /// alternately, so the tuple also says which copy is current (0 or 1) and gives its write
+    /// counter.
     newest: Option<(usize, u32, SendState)>,
 }
 
@@ -97,12 +97,14 @@ impl SegmentBytes {
         Self { segment, copy: Some(Arc::new(copy)) }
     }
 
-    /// Updates the path after a rename. The segment must have no other handles.
+    /// Updates the segment's stored path after its file was renamed. Panics if another handle to
+    /// the segment exists.
     pub(super) fn rename(&mut self, path: PathBuf) {
         Arc::get_mut(&mut self.segment).expect("this is the only handle").path = Some(path);
     }
 
-    /// Whether the bytes were copied from a file, and so are worth caching.
+    /// Whether this view holds bytes that were read into memory, rather than borrowing a mapping.
+    /// Only such a view is worth caching.
     pub(crate) fn is_copy(&self) -> bool {
         self.copy.is_some()
     }
@@ -118,7 +120,7 @@ impl Segment {
     ///
     /// # Errors
     ///
-    /// `InvalidData` if the file is too short to hold a group, or any I/O error.
+    /// `InvalidData` if the file is shorter than a segment's header page, or any I/O error.
     pub(crate) fn open(
         directory: &Directory,
         path: PathBuf,
@@ -131,8 +133,9 @@ impl Segment {
         Ok(Segment { address, start: 0, view, path, has_failed, copy: OnceLock::new() })
     }
 
-    /// Sets the segment's position in the stream of committed bytes.
-    pub(super) fn at(self, start: u64) -> Segment {
+    /// Returns the segment with its `start` field set: the number of bytes that this process
+    /// committed to earlier segments.
+    pub(super) fn with_start(self, start: u64) -> Segment {
         Segment { start, ..self }
     }
 
@@ -158,8 +161,8 @@ impl Segment {
         Ok(SegmentBytes::copied(segment, CopiedRange { start: range.start, bytes }))
     }
 
-    /// Returns the length of the committed data in bytes, or `None` if the `committed` word is
-    /// corrupt.
+    /// Returns the length in bytes of the segment's committed data, as stored in its header page,
+    /// or `None` if that stored length is corrupt.
     pub(crate) fn committed(&self) -> Option<usize> {
         let [word] = self.view.words(COMMITTED);
         format::committed_bytes(word)
@@ -219,7 +222,8 @@ impl Segment {
         self.newest_copy().has_failed.store(true, Ordering::Release);
     }
 
-    /// Mirrors all later state changes to `copy`, where recovery will find them.
+    /// Attaches `copy`, a copy of this segment in a new file. Later outcomes and send states are
+    /// written to it as well, because it is the file that recovery will read.
     pub(super) fn set_copy(&self, copy: Segment) {
         let first = self.newest_copy().copy.set(Box::new(copy));
         debug_assert!(first.is_ok(), "a segment with a copy wants no other one");
@@ -231,7 +235,7 @@ impl Segment {
     }
 
     /// Reads the outcome and the saved send state of the batch at `offset`.
-    pub(crate) fn progress(&self, offset: usize) -> FrameState {
+    pub(crate) fn frame_state(&self, offset: usize) -> FrameState {
         // All words are read together, because an unmapped file needs a system call per read.
         let words: [u64; FRAME_WORDS_BYTES / 8] = self.view.words(offset + FRAME_STATE);
         let slots = FRAME_SEND_STATES.map(|slot| {
@@ -258,7 +262,7 @@ impl Segment {
     ///
     /// As for [`StoreReader::store_words`]. This process still sees the new value.
     pub(crate) fn set_send_state(&self, offset: usize, send_state: &SendState) -> io::Result<()> {
-        let (slot, generation) = match self.progress(offset).newest {
+        let (slot, generation) = match self.frame_state(offset).newest {
             Some((slot, generation, _)) => (1 - slot, generation.wrapping_add(1)),
             None => (0, 1),
         };
@@ -380,13 +384,13 @@ impl FreeSegment {
         }
     }
 
-    /// Turns this free segment into an empty one with the identity `address`, at position `start`
-    /// in the stream of committed bytes.
+    /// Turns this free segment into an empty, writable one with the instance and number in
+    /// `address`. `start` is the number of bytes that this process committed to earlier segments.
     ///
     /// A crash after any step leaves a file that recovery treats as empty:
     ///
-    /// 1. Reset `committed`, while the name and header are still the old ones.
-    /// 2. Write the new header, which invalidates the checksums of all old frames.
+    /// 1. Set the committed length to 0, while the name and header are still the old ones.
+    /// 2. Write the new header, which invalidates the checksums of all old batches.
     /// 3. Rename the file.
     ///
     /// # Errors
@@ -479,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_cannot_be_given_leaves_the_segment_free() {
+    fn a_failed_rename_leaves_the_segment_free() {
         let dir = tempfile::tempdir().unwrap();
         let directory_of = |path: &Path| directory(path, StoreKind::Mapped);
         let free = FreeSegment::create(&directory_of(dir.path()), 64 << 10).unwrap();

@@ -15,21 +15,24 @@ pub(crate) struct SegmentState {
     /// number.
     pub last: u64,
     pub content: Content,
-    /// Whether this process appended its frames, so that their checksums need not be verified.
+    /// Whether this process wrote the segment, so that its checksums need not be verified.
     pub is_own: bool,
     /// The totals of the segment's batches that still have pending records.
     pub unresolved: FrameTotals,
-    /// The outcomes of the segment's records that `unresolved` does not count.
+    /// The outcome counts of the segment's records, except for those in batches that still have
+    /// pending records.
     pub counts: OutcomeCounts,
-    /// The outcomes so far within the batches that `unresolved` counts.
+    /// The outcome counts of the completed records in batches that also still have pending records.
     pub partial: OutcomeCounts,
-    /// How many records `partial` counted when the segment was compacted.
+    /// The value of `partial.records()` right after compaction wrote this segment. `live_bytes`
+    /// assumes that those records no longer take any space.
     pub partial_at_compaction: u64,
     pub lost: LostRanges,
     /// The log position after the segment's last batch. `None` until the segment takes no more
     /// writes and is fully indexed.
     pub end: Option<LogPosition>,
-    /// Whether a record was resolved since the last search for segments to compact.
+    /// Whether a record in this segment has got an outcome since the last time that compaction
+    /// found nothing to do. Such a segment is still being delivered, so compacting it can wait.
     pub is_changing: bool,
     /// The number of consecutive failed reads of the segment.
     pub failed_reads: u32,

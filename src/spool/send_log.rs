@@ -21,54 +21,61 @@ use crate::spool::{DropReason, Origin, Resolution, SendState};
 
 const HEADER_MAGIC: [u8; 4] = *b"LDS1";
 const ENTRY_MAGIC: [u8; 4] = *b"LDB1";
-/// The offset of an entry's state word, which its checksum does not cover.
+/// The offset, within an entry, of the 8 bytes that hold the batch's outcome. The checksum excludes
+/// them, so that one write can update the outcome.
 const STATE: usize = 8;
-/// Length of the header, and of an entry before its ranges.
+/// The length of the send log's header, and also of the fixed part of each entry, which its record
+/// ranges follow.
 const HEAD_BYTES: usize = 64;
 const RANGE_BYTES: usize = 12;
 const FIRST_ENTRY: usize = LEDGER_BYTES + HEAD_BYTES;
-/// The size limit of the file that holds the ledger and the send log. A batch whose entry does not
-/// fit is sent without being saved.
+/// The size limit of the ledger file, which also holds the send log. A Kafka batch whose entry
+/// would end beyond this limit is sent without being saved.
 const FILE_BYTES_MAX: usize = 32 << 20;
-/// The outcomes that a send log entry can hold.
+/// The only outcomes that can be saved for a Kafka batch in the send log.
 const OUTCOMES: [Resolution; 2] = [Resolution::Delivered, Resolution::Dropped(DropReason::InDoubt)];
-/// A flag in the `rewrite` field of an earlier release's send state; see [`Evidence::Passed`].
+/// The bit of `SplitProgress::rewrite` with which older logdrive versions stored
+/// [`Evidence::Passed`].
 const PASSED: u16 = 1 << 6;
 
-/// What Kafka's OUT_OF_ORDER_SEQUENCE error proves about a resent batch that the broker may already
-/// have appended.
+/// What the producer can conclude if Kafka answers a resent batch with OUT_OF_ORDER_SEQUENCE. In
+/// some cases, that error proves that the broker has appended an earlier attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Evidence {
-    /// The error alone proves nothing. The batch was not split, and no later batch is known to be
-    /// stored.
+    /// The error proves nothing, because the batch was never split and no later batch is known to
+    /// be stored.
     #[default]
     Whole = 0,
-    /// The error proves that the batch is stored: it was split off a batch that the broker
-    /// recognizes only as a whole.
+    /// The batch is one part of a larger batch that was split after it got its sequence numbers.
+    /// The broker recognizes a duplicate only of the whole batch, so the error can prove that this
+    /// part is stored.
     Part = 1,
-    /// The error proves that the batch is stored: a later batch was appended after it.
+    /// The error proves that the batch is stored, because the broker has appended a later batch of
+    /// the same producer in sequence.
     Passed = 2,
-    /// The error proves nothing: a later batch was appended, but possibly by a broker that had
-    /// forgotten the producer.
+    /// The error proves nothing. A later batch was appended, but the broker may have forgotten the
+    /// producer by then, and would have accepted any sequence number.
     Overtaken = 3,
 }
 
 /// A send log entry: the records and sequence numbers of a Kafka batch that may have been sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SavedBatch {
-    /// The batch's record ranges, in order. Each range lies within one stored batch of the spool.
+    /// The numbers of the records in this Kafka batch, as ordered ranges. A Kafka batch can combine
+    /// records from several batches in the spool, but no single range spans two of them.
     pub(crate) records: Vec<Range<u64>>,
     pub(crate) partition: i32,
     pub(crate) producer_id: i64,
     pub(crate) epoch: i16,
     pub(crate) base_sequence: i32,
     pub(crate) origin: Origin,
-    /// How the codec and timestamps were changed for sending. `sender::batch::Encoding` defines
-    /// this field and `time_ms`.
+    /// How the batch's codec and timestamps were changed for sending, so that a resend has the same
+    /// bytes. `sender::batch::Encoding` defines the values of this field and of `time_ms`.
     pub(crate) rewrite: u16,
     pub(crate) time_ms: i64,
-    /// The lowest Kafka offset that the batch can get if all earlier batches of its producer are
-    /// stored. An acknowledgement with a lower offset therefore does not prove that they are.
+    /// The lowest Kafka offset that this batch can get if the broker has appended all earlier
+    /// batches of the same producer. If the batch is acknowledged with a lower offset, the sender
+    /// must not infer that the earlier ones were appended.
     pub(crate) offset_min: i64,
     pub(crate) evidence: Evidence,
     /// The batch's outcome, if it is known. A crash may have prevented storing it for each record.
@@ -91,13 +98,13 @@ impl SavedBatch {
             bytes.extend(records.start.to_le_bytes());
             bytes.extend(((records.end - records.start) as u32).to_le_bytes());
         }
-        sign(bytes)
+        with_checksum(bytes)
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let count = u32_at(bytes.get(..HEAD_BYTES)?, 56) as usize;
         let bytes = bytes.get(..HEAD_BYTES + count * RANGE_BYTES)?;
-        if !is_signed(bytes, ENTRY_MAGIC) || count == 0 {
+        if !is_valid_block(bytes, ENTRY_MAGIC) || count == 0 {
             return None;
         }
         let range = |it: &[u8]| {
@@ -125,13 +132,14 @@ impl SavedBatch {
         self.records.iter().map(|records| records.end - records.start).sum()
     }
 
-    /// Rebuilds the Kafka batches of a spool from a release without a send log, which saved them in
-    /// the send states of its frames (stored batches). `frames` has the record range and send state
-    /// of each pending frame that has one, in order.
+    /// Converts the state that older logdrive versions saved into send log entries. Those versions
+    /// kept Kafka sequence numbers in the send state of each stored batch (frame). `frames` has the
+    /// record range and send state of each pending frame that has one, in order.
     ///
-    /// A Kafka batch could merge several frames. Their send states were written from the last frame
-    /// to the first (the head), so a batch with an incomplete set was never sent. The batch's
-    /// outcome was stored in the head before any frame was resolved.
+    /// One Kafka batch could merge several frames. Their send states were written from the last
+    /// frame to the first before sending, so a batch that lacks any of them was never sent and is
+    /// skipped. A batch's outcome was saved in its first frame before any frame was marked as
+    /// complete.
     pub(super) fn from_send_states(frames: &[(Range<u64>, SendState)]) -> Vec<Self> {
         let mut batches: BTreeMap<u64, (Self, u32)> = BTreeMap::new();
         for (records, send_state) in frames {
@@ -195,21 +203,25 @@ pub(crate) struct EntryId(usize);
 /// entries are retained, so that they can be written to a new file.
 #[derive(Debug, Default)]
 pub(crate) struct SendLog {
-    /// When the spool was created, in milliseconds since 1970; unknown for earlier releases.
+    /// When the spool was created, in milliseconds since 1970. `None` if that was not saved, as in
+    /// a spool from an older logdrive version.
     pub(super) created_ms: Option<i64>,
     entries: BTreeMap<EntryId, Vec<u8>>,
-    /// Unused entries, by capacity. An entry keeps its capacity, which is a power of two.
+    /// The entries that can be reused, keyed by the bytes that they take in the file. That size is
+    /// a power of two and never changes.
     free: BTreeMap<usize, Vec<EntryId>>,
     /// The total capacity of all entries, used or not.
     used_bytes: usize,
 }
 
 impl SendLog {
-    /// Reads the send log from the ledger file. Returns the log and the batches in it.
+    /// Reads the send log, which follows the ledger in `file`. Returns it together with the Kafka
+    /// batches that it lists.
     pub(crate) fn read(file: &dyn DiskFile) -> io::Result<(Self, Vec<(EntryId, SavedBatch)>)> {
         let mut bytes = vec![0; (file.bytes_len()? as usize).min(FILE_BYTES_MAX)];
         file.read_exact_at(&mut bytes, 0)?;
-        let header = bytes.get(LEDGER_BYTES..FIRST_ENTRY).filter(|it| is_signed(it, HEADER_MAGIC));
+        let header =
+            bytes.get(LEDGER_BYTES..FIRST_ENTRY).filter(|it| is_valid_block(it, HEADER_MAGIC));
         let created_ms = header.map(|header| u64_at(header, 16).cast_signed());
         let (mut log, mut batches) = (Self { created_ms, ..Self::default() }, Vec::new());
         let mut offset = FIRST_ENTRY;
@@ -231,12 +243,12 @@ impl SendLog {
         self.entries.iter().filter_map(|(id, it)| Some((*id, SavedBatch::decode(it)?))).collect()
     }
 
-    /// Writes the header and all entries.
+    /// Writes the whole send log, both its header and all entries, to the ledger file `file`.
     pub(super) fn write_all(&self, file: &dyn DiskFile) -> io::Result<()> {
         if let Some(created_ms) = self.created_ms {
             let mut header = [&HEADER_MAGIC[..], &[0; 12], &created_ms.to_le_bytes()].concat();
             header.resize(HEAD_BYTES, 0);
-            file.write_all_at(&sign(header), LEDGER_BYTES as u64)?;
+            file.write_all_at(&with_checksum(header), LEDGER_BYTES as u64)?;
         }
         self.entries.iter().try_for_each(|(id, entry)| file.write_all_at(entry, id.0 as u64))
     }
@@ -250,8 +262,10 @@ impl SendLog {
         })
     }
 
-    /// Writes a batch's entry. An update must not change the record ranges. Only the first 64 bytes
-    /// then differ, so a kill cannot leave the entry half written.
+    /// Saves `batch` in the entry `id`, and writes it to `file` if there is one.
+    ///
+    /// An update of an existing entry must not change its record ranges. Only the first 64 bytes
+    /// then differ, so a process crash cannot leave the entry half written.
     pub(super) fn store(
         &mut self,
         file: Option<&dyn DiskFile>,
@@ -265,8 +279,11 @@ impl SendLog {
         file.map_or(Ok(()), |file| file.write_all_at(entry, id.0 as u64))
     }
 
-    /// Marks a batch's entry as delivered, or else erases it. The next allocation may reuse the
-    /// entry, so the outcome of a delivered batch's records must be stored before that.
+    /// Removes a batch from the send log. In the file, its entry is marked as delivered if
+    /// `is_delivered` is set, and erased otherwise.
+    ///
+    /// The next allocation may overwrite the entry, so the caller must first store the outcome of a
+    /// delivered batch's records.
     pub(super) fn remove(
         &mut self,
         file: Option<&dyn DiskFile>,
@@ -281,12 +298,12 @@ impl SendLog {
     }
 }
 
-fn sign(mut bytes: Vec<u8>) -> Vec<u8> {
+fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
     let crc = checksum::crc32c(&bytes[STATE + 8..]);
     bytes[4..8].copy_from_slice(&crc.to_le_bytes());
     bytes
 }
 
-fn is_signed(bytes: &[u8], magic: [u8; 4]) -> bool {
+fn is_valid_block(bytes: &[u8], magic: [u8; 4]) -> bool {
     bytes[..4] == magic && u32_at(bytes, 4) == checksum::crc32c(&bytes[STATE + 8..])
 }

@@ -21,14 +21,15 @@ const FREE_SEGMENTS_MAX: usize = 4;
 /// The channel between [`Writer`](super::Writer) and [`Reader`](super::Reader).
 #[derive(Debug)]
 pub(crate) struct SharedState {
-    /// The position in the stream of committed bytes up to which the reader may read.
+    /// The total number of bytes, across all segments, that the writer has made visible to the
+    /// reader.
     published: AtomicU64,
     /// The number of published records.
     records: AtomicU64,
     /// The number of published batches.
     batches: AtomicU64,
-    /// The size above which `is_crowded` is true: half the quota, minus the size of the other
-    /// spools with the same name.
+    /// The size of this spool in bytes above which `is_crowded` is true. It is half the quota,
+    /// minus the size of the application's other spools.
     crowded_above_bytes: AtomicU64,
     /// Set when the writer will commit nothing more.
     is_closed: AtomicBool,
@@ -42,9 +43,10 @@ pub(crate) struct SharedState {
     /// Released segments for the writer to reuse.
     free: ArrayQueue<FreeSegment>,
     disk_status: Arc<DiskStatus>,
-    /// A new directory for the writer, after the reader has moved the spool.
+    /// The directory to which the reader has moved the spool, until the writer switches to it.
     new_dir: Mutex<Option<PathBuf>>,
-    /// A copy of the newest group and its segment number, if segments are not mapped.
+    /// The segment number and bytes of the latest commit, cached so that the reader need not read
+    /// them back. It is used only for segments that are not mapped.
     newest: Mutex<Option<(u64, CopiedRange)>>,
 }
 
@@ -78,7 +80,8 @@ impl SharedState {
         self.new_dir.lock().take()
     }
 
-    /// Caches the group that the writer has just written, which saves the reader a `pread`.
+    /// Caches the bytes that the writer has just written to an unmapped `segment`, so that the
+    /// reader need not read them back from the file. Does nothing if `copied` is `None`.
     pub(crate) fn set_newest(&self, segment: u64, copied: Option<CopiedRange>) {
         if let Some(copied) = copied {
             *self.newest.lock() = Some((segment, copied));
@@ -98,7 +101,9 @@ impl SharedState {
         &self.disk_status
     }
 
-    /// Makes the committed bytes up to `position` visible to the reader. Called by the writer.
+    /// Makes the committed data visible to the reader. `position` is the total number of bytes that
+    /// this process has committed, and `records` and `batches` are the spool's new totals. Called
+    /// by the writer.
     pub(crate) fn publish(&self, position: u64, records: u64, batches: u64) {
         self.records.store(records, Ordering::Relaxed);
         self.batches.store(batches, Ordering::Relaxed);
@@ -107,8 +112,8 @@ impl SharedState {
         self.published.store(position, Ordering::Release);
     }
 
-    /// Returns the position in the stream of committed bytes up to which the reader may read. All
-    /// segments up to that position have been pushed to `new_segments`.
+    /// Returns the total number of bytes, across all segments, that the writer has made visible to
+    /// the reader. Every segment that holds those bytes has already been pushed to `new_segments`.
     pub(crate) fn published(&self) -> u64 {
         // Acquire: pairs with the store in `publish`.
         self.published.load(Ordering::Acquire)
@@ -130,8 +135,8 @@ impl SharedState {
         self.new_segments.pop()
     }
 
-    /// Offers a released segment to the writer for reuse. Returns the segment as the error if
-    /// enough are free.
+    /// Offers a released segment to the writer for reuse. Gives the segment back as the error if
+    /// `FREE_SEGMENTS_MAX` segments are already waiting.
     pub(crate) fn offer_free(&self, segment: FreeSegment) -> Result<(), FreeSegment> {
         self.free.push(segment)
     }

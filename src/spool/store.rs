@@ -37,7 +37,8 @@ pub enum StoreKind {
 }
 
 impl StoreKind {
-    /// Returns the kind that is safe on the file system of `dir`, or `File` if that is unknown.
+    /// Chooses how to write segments in `dir`: `Mapped` on file systems where a write to allocated
+    /// blocks cannot run out of space (tmpfs, ext and XFS), and `File` on all others.
     pub fn suited_to(dir: &Path) -> StoreKind {
         // The directory may not exist yet, so use its nearest existing ancestor.
         let system = dir.ancestors().find_map(|dir| FileSystem::of(dir).ok());
@@ -131,7 +132,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// `InvalidData` if the file is too short to hold a group, or any I/O error.
+    /// `InvalidData` if the file is shorter than a segment's header page, or any I/O error.
     pub(crate) fn open(directory: &Directory, path: &Path) -> io::Result<Store> {
         let store = match directory.store {
             StoreKind::Mapped => Store::Mapped(directory.disk.map(path)?),
@@ -191,8 +192,8 @@ impl Store {
         }
     }
 
-    /// Splits the storage into a writer for the bytes from offset `frozen` on, and a reader for the
-    /// bytes below it.
+    /// Splits the storage into a handle that appends and a handle that reads. The bytes below the
+    /// offset `frozen` are final: the reader may borrow them, and the writer must not write there.
     pub(crate) fn split(self, frozen: usize) -> (StoreWriter, StoreReader) {
         match self {
             Store::Mapped(mapping) => {
@@ -255,7 +256,8 @@ impl StoreWriter {
         }
     }
 
-    /// Stores the `committed` word, which commits the groups below it.
+    /// Stores `word`, the encoded length of the segment's committed data, in the header page. This
+    /// one store commits all groups within that length.
     ///
     /// # Errors
     ///
@@ -328,8 +330,8 @@ impl StoreReader {
         }
     }
 
-    /// Borrows the bytes of `range`, which the writer must have finished with (see
-    /// `StoreWriter::freeze`). Returns `None` for an unmapped file.
+    /// Borrows the bytes of `range` from the mapping, or returns `None` if the file is not mapped.
+    /// The writer must already have declared the range final with `StoreWriter::freeze`.
     pub(crate) fn slice(&self, range: Range<usize>) -> Option<&[u8]> {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => Some(reader.slice(range)),
@@ -337,7 +339,8 @@ impl StoreReader {
         }
     }
 
-    /// Copies bytes into `target`. The range may include mutable words.
+    /// Copies the bytes at `offset` into `target`. Unlike with `slice`, the range may include
+    /// outcomes and send states, which can still change.
     pub(crate) fn read_into(&self, offset: usize, target: &mut [u8]) -> io::Result<()> {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => {
@@ -365,7 +368,8 @@ impl StoreReader {
     ///
     /// # Errors
     ///
-    /// If `pwrite` fails, this process still sees the new words, and the next store retries them.
+    /// Fails if `pwrite` fails. This process still sees the new words, and the next call tries to
+    /// write them again.
     pub(crate) fn store_words(&self, offset: usize, words: &[u64]) -> io::Result<()> {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => {
@@ -401,7 +405,8 @@ impl StoreReader {
 pub(crate) struct FileBytes {
     file: Box<dyn DiskFile>,
     len: usize,
-    /// Words that could not be written, by offset.
+    /// The 64-bit updates that could not be written to the file, by offset. Reads still see them,
+    /// and the next `store_words` retries them.
     unsaved: Mutex<BTreeMap<usize, u64>>,
 }
 
@@ -411,8 +416,8 @@ impl FileBytes {
         Ok(FileBytes { file, len, unsaved: Mutex::default() })
     }
 
-    /// Reads the bytes at `offset` and overlays the unsaved words. After an error, `target` holds
-    /// what could be read.
+    /// Fills `target` from the file at `offset`, and then applies the updates that could not be
+    /// written to the file (`unsaved`). After an error, `target` holds what could be read.
     fn read_into(&self, offset: usize, target: &mut [u8]) -> io::Result<()> {
         let read = self.read_file(offset, target);
         for (at, word) in self.unsaved.lock().range(offset..offset + target.len().saturating_sub(7))

@@ -14,10 +14,12 @@ use crate::spool::origin::Origin;
 use crate::spool::store::StoreKind;
 pub use crate::sys::file::Sync;
 
-/// The size limit of a group, which is the set of batches in one commit.
+/// The size limit of a group, which is the set of batches in one commit. If a segment can hold more
+/// than this, so can a group.
 ///
-/// A group that exceeds [`Options::segment_bytes`] gets a segment of its own size. The limit covers
-/// a slice of 2 MiB plus one record, even if JSON escaping expands each byte to six.
+/// A group that exceeds [`Options::segment_bytes`] gets a segment of its own size. The batcher
+/// encodes up to 2 MiB of records plus one more record at a time, which fits even if JSON escaping
+/// expands each byte to six.
 pub(crate) const GROUP_BYTES_MAX: u64 = 32 << 20;
 
 /// The size limits and durability of a spool.
@@ -29,9 +31,11 @@ pub struct Options {
     pub bytes_max: u64,
     /// When data is synced. A process crash loses nothing with any setting; a power loss can.
     pub sync: Sync,
-    /// How files are written. `None` chooses by file system.
+    /// Whether segment files are mapped or written with `pwrite`. With `None`, the choice depends
+    /// on the file system.
     pub store: Option<StoreKind>,
-    /// The limit on in-memory segments while the disk is failing. With 0, commits fail instead.
+    /// The limit in bytes on in-memory segments while the disk is failing, although two segments
+    /// are always allowed. With 0, commits fail instead.
     pub memory_bytes_max: u64,
     /// The space to leave free on the file system.
     pub headroom: Headroom,
@@ -76,11 +80,12 @@ impl Options {
 /// The space that a spool leaves free for other users of its file system. The default is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Headroom {
-    /// The spool counts as full if a new segment would leave fewer free bytes than this. The two
-    /// segments that every spool needs are exempt, unless `is_strict` is set.
+    /// The number of bytes to leave free. The spool counts as full if a new segment would leave
+    /// less. Its first two segments, which it needs to make progress, are exempt unless `is_strict`
+    /// is set.
     pub free_bytes_min: u64,
-    /// Whether `free_bytes_min` also applies to the two segments that every spool needs. The spool
-    /// then falls back to memory instead of allocating them.
+    /// Whether `free_bytes_min` also applies to the spool's first two segments. If they would leave
+    /// too little free space, the spool then falls back to memory.
     pub is_strict: bool,
 }
 
@@ -113,8 +118,8 @@ pub struct Batch<'a> {
     pub body_crc: u32,
 }
 
-/// A set of batches that is committed atomically, together with the source positions that it
-/// consumed.
+/// A set of batches that is committed atomically, together with the read positions that its inputs,
+/// such as rings, have reached.
 #[derive(Clone, Copy, Debug)]
 pub struct Group<'a> {
     /// The number of the first record, which must directly follow the previous group's records.
@@ -136,11 +141,11 @@ pub struct Committed {
     pub group: u64,
 }
 
-/// The delivery state that is saved with a stored batch.
+/// The delivery state that is saved next to a batch in its segment, so that it survives a crash.
 ///
-/// It holds either the sequence number under which the whole batch is sent to logdrive receivers,
-/// or the progress of a partly delivered batch that has no outcome table. Releases without a send
-/// log also saved their Kafka sequence numbers here.
+/// It holds either the producer ID and sequence number with which the batch is sent to logdrive
+/// receivers, or the progress of a partly delivered batch. Older logdrive versions also saved Kafka
+/// sequence numbers here, which are now in the send log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SendState {
     /// The producer ID under which the batch is sent.
@@ -151,19 +156,19 @@ pub struct SendState {
     pub base_sequence: i32,
     /// The partition the batch goes to.
     pub partition: i32,
-    /// A field of the file format for the CRC of the batch as sent. The sender leaves it 0.
+    /// Unused, and left 0 by the sender. The file format reserves this field for the CRC of the
+    /// batch as it is sent.
     pub batch_crc: u32,
     /// The cluster and topic in which the producer ID is valid.
     pub origin: Origin,
-    /// The records of the stored batch that this state covers.
+    /// How far the delivery of the batch has got, if its records are not all completed at once.
     pub part: SplitProgress,
 }
 
-/// The part of a stored batch that is being sent, and the outcomes of the records before that part.
+/// A compact description of how far the delivery of one stored batch has got.
 ///
-/// A batch that a server does not accept whole is sent in consecutive parts. The stored batch and
-/// this struct determine a part's bytes, so recovery can resend the same part. The default value
-/// stands for the whole, unchanged batch.
+/// The records before `first` have an outcome, and the next `count` records form the current part.
+/// The default value stands for the whole, unchanged batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SplitProgress {
     /// The number of records before this part, which are all delivered or rejected.
@@ -172,11 +177,12 @@ pub struct SplitProgress {
     pub count: u32,
     /// How many of the records before this part were rejected.
     pub rejected: u32,
-    /// The codec and timestamp changes (see `sender::batch::Encoding`); 0 means none.
-    /// `spool::outcomes` also stores a flag here, which turns `time_ms` into a bitmap of unresolved
-    /// records.
+    /// How the batch's codec and timestamps were changed for sending, as `sender::batch::Encoding`
+    /// defines; 0 means unchanged. One bit is instead the flag `outcomes::SPARSE`, which means that
+    /// `time_ms` holds a bitmap of pending records.
     pub rewrite: u16,
-    /// The time for rewritten timestamps, in milliseconds since 1970.
+    /// The time for rewritten timestamps, in milliseconds since 1970. If `rewrite` has the flag
+    /// `outcomes::SPARSE`, this is a bitmap of pending records instead.
     pub time_ms: i64,
 }
 
@@ -236,7 +242,8 @@ pub struct Damage {
     /// The range of unreadable bytes in the segment, which are copied to the quarantine if
     /// possible. Empty if only the missing records are known.
     pub bytes: Range<u64>,
-    /// The missing records, inferred from the adjacent valid frames; empty if none are known.
+    /// The numbers of the missing records, inferred from the valid batches before and after them.
+    /// Empty if they are not known.
     pub records: Range<u64>,
 }
 
@@ -273,7 +280,7 @@ impl fmt::Display for SetAsideReason {
 /// A file that recovery moved to the quarantine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetAside {
-    /// The file's new path in the quarantine.
+    /// The file's new path in the spool's `quarantine/` directory.
     pub path: PathBuf,
     /// Why the file was moved.
     pub reason: SetAsideReason,
@@ -297,7 +304,7 @@ pub struct Report {
     pub tail_unknown: bool,
 }
 
-/// Why a spool could not be opened.
+/// An error from creating or recovering a spool, or from a later operation on its files.
 #[derive(Debug, thiserror::Error)]
 pub enum SpoolError {
     /// An option is out of its range.
@@ -305,7 +312,7 @@ pub enum SpoolError {
     Options {
         /// The name of the option.
         name: &'static str,
-        /// The invalid value.
+        /// The option's invalid value.
         value: u64,
         /// A description of the valid values.
         allowed: &'static str,
@@ -347,15 +354,16 @@ pub enum CommitError {
     Full {
         /// Bytes of all segment files.
         used_bytes: u64,
-        /// The quota.
+        /// The limit that another segment would exceed, in bytes.
         bytes_max: u64,
     },
-    /// The group exceeds [`GROUP_BYTES_MAX`].
+    /// The group exceeds both [`GROUP_BYTES_MAX`] and the capacity of a segment, or a length does
+    /// not fit in its header field.
     #[error("the group needs {bytes} bytes, and may have {bytes_max}: seal less at once")]
     TooLarge {
-        /// The size of the group.
+        /// The size of the group in bytes.
         bytes: u64,
-        /// The limit.
+        /// The size limit of a group in bytes.
         bytes_max: u64,
     },
     /// The group has no batch, an empty batch, or record numbers that are not consecutive.
@@ -363,7 +371,7 @@ pub enum CommitError {
     Misnumbered {
         /// The record number that the spool expected.
         expected: u64,
-        /// The record number that the group or batch has instead.
+        /// The number that the first record of the group or batch actually has.
         found: u64,
     },
     /// A segment could not be allocated, written or synced.

@@ -11,16 +11,19 @@ use std::ops::Range;
 /// recovery can tell which missing records were lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedWatermark {
-    /// All records below this number have a final outcome, except those in `doubtful`. The number
-    /// never passes a lost record whose loss is recorded only in memory.
+    /// All records below this number have a final outcome, except those in `doubtful`.
+    ///
+    /// The number does not advance past a lost record whose loss has been noted only in memory, so
+    /// that recovery can still report that loss.
     pub before: u64,
-    /// A range that includes all records that could not be read back, and so may have no outcome.
+    /// A range that spans all records that could not be read back from the disk. Records in it may
+    /// lack an outcome even if they are below `before`.
     pub doubtful: Range<u64>,
 }
 
 impl ResolvedWatermark {
-    /// Classifies a range of missing `records`. Returns how many of them already had an outcome,
-    /// and the ranges of the others, which are lost.
+    /// Classifies `records` that recovery did not find in the spool. Returns how many of them had
+    /// an outcome before the crash, and the ranges of the others, which are lost.
     pub fn split(&self, records: Range<u64>) -> (u64, Vec<Range<u64>>) {
         let clamp = |record: u64| record.clamp(records.start, records.end);
         let before = clamp(self.before);
@@ -35,12 +38,14 @@ impl ResolvedWatermark {
 /// The records that could not be read back and are not yet reported as lost.
 #[derive(Debug, Default)]
 pub(crate) struct UnreadableRanges {
-    /// The number of the segment with the latest failed read. It is cleared once the reader knows
-    /// which records are missing as a result.
+    /// The number of the segment in which a read last failed, until the reader has worked out which
+    /// records were affected.
     failed_segment: Option<u64>,
-    /// The unreported records and their segment, with at most one entry per segment.
+    /// The unreadable record ranges that are not yet reported as lost, each with the number of its
+    /// segment.
     unreported: VecDeque<(u64, Range<u64>)>,
-    /// A range that spans all records that were ever unreadable. It never shrinks.
+    /// The smallest range that contains every record that has ever been unreadable. It never
+    /// shrinks.
     pub envelope: Range<u64>,
 }
 
@@ -50,8 +55,8 @@ impl UnreadableRanges {
         self.failed_segment = Some(segment);
     }
 
-    /// Attributes missing `records` to the last failed read. Returns false if no failed read is
-    /// waiting for its records.
+    /// Notes that `records` are missing because of the last failed read. Returns false, and notes
+    /// nothing, if every failed read has already been matched with its records.
     pub(crate) fn take(&mut self, records: &Range<u64>) -> bool {
         let Some(segment) = self.failed_segment.take() else { return false };
         let known = std::mem::replace(&mut self.envelope, records.clone());
@@ -68,7 +73,8 @@ impl UnreadableRanges {
         self.unreported.pop_front_if(|(segment, _)| *segment <= released_through)
     }
 
-    /// Whether there is no failed read whose records have yet to be reported as lost.
+    /// Whether no read failure is outstanding: either no read has failed, or all affected records
+    /// have been reported as lost.
     pub(crate) fn is_none(&self) -> bool {
         self.failed_segment.is_none() && self.unreported.is_empty()
     }
@@ -78,14 +84,14 @@ impl UnreadableRanges {
 mod tests {
     use super::*;
 
-    /// How many have ended, and the bounds of what is lost.
+    /// Returns how many of `records` had an outcome, and the bounds of the lost ranges.
     fn split(before: u64, doubtful: Range<u64>, records: Range<u64>) -> (u64, Vec<(u64, u64)>) {
         let (ended, lost) = ResolvedWatermark { before, doubtful }.split(records);
         (ended, lost.into_iter().map(|range| (range.start, range.end)).collect())
     }
 
     #[test]
-    fn what_is_not_there_has_ended_or_is_lost_each_record_once() {
+    fn each_missing_record_is_either_resolved_or_lost() {
         assert_eq!(split(0, 0..0, 10..20), (0, vec![(10, 20)]), "nothing is known");
         assert_eq!(split(15, 0..0, 10..20), (5, vec![(15, 20)]));
         assert_eq!(split(20, 0..0, 10..20), (10, vec![]));
@@ -117,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_records_are_in_doubt_only_where_the_disk_gave_nothing_back() {
+    fn missing_records_count_as_unreadable_only_after_a_failed_read() {
         let mut unreadable = UnreadableRanges::default();
         assert!(!unreadable.take(&(1..2)) && unreadable.is_none(), "a gap that another cause has");
         unreadable.record_failed_read(7);
@@ -130,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn records_in_doubt_are_lost_when_their_segment_is_released_and_not_before() {
+    fn unreadable_records_are_lost_only_when_their_segment_is_released() {
         let mut unreadable = UnreadableRanges::default();
         for (segment, records) in [(7, 5..8), (9, 20..21)] {
             unreadable.record_failed_read(segment);

@@ -18,8 +18,8 @@ use crate::spool::types::{BATCH_HEADER_BYTES, Batch, DropReason, SendState, Spli
 
 /// The version of all layouts in this file.
 pub(crate) const VERSION: u32 = 2;
-/// The version of a compacted segment, which earlier releases must not read: they would report the
-/// records that it omits as damaged.
+/// The format version of a compacted segment. It differs from `VERSION` so that older logdrive
+/// versions refuse the file, instead of reporting the records that it omits as damaged.
 const COMPACTED_VERSION: u32 = 3;
 /// The partition value of a stored batch whose keyed records may belong to different partitions.
 /// Such a batch ends with an outcome table, because its records are acknowledged separately.
@@ -39,19 +39,21 @@ pub const DATA_START: usize = 4096;
 
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 64;
 
-/// Length of a group's header, before its ring positions.
+/// The length of the fixed part of a group's header, which the inputs' read positions follow.
 pub(crate) const GROUP_HEADER_BYTES: usize = 64;
 
-/// Length of one source position in a group's header.
+/// The encoded length of one input read position (`SourcePosition`) in a group's header.
 pub(crate) const RING_POSITION_BYTES: usize = 16;
 
-/// Length of a frame's immutable header.
+/// The length of the immutable header at the start of each stored batch.
 pub(crate) const FRAME_HEADER_BYTES: usize = 64;
 
-/// The offset of the topic within a stored batch, after the header and the mutable words.
+/// The offset of the topic name from the start of a stored batch. The batch's header, outcome and
+/// send state come before it.
 pub(crate) const FRAME_TOPIC: usize = FRAME_HEADER_BYTES + FRAME_WORDS_BYTES;
 
-/// The length of a stored batch's mutable words: its outcome and two copies of its send state.
+/// The length of the part of a stored batch that can change after the commit: its outcome and two
+/// copies of its send state.
 pub const FRAME_WORDS_BYTES: usize = 128;
 
 const SEGMENT_MAGIC: [u8; 8] = *b"LDSEG001";
@@ -89,7 +91,8 @@ pub(crate) struct SegmentHeader {
 /// The additional header fields of a compacted segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Compacted {
-    /// The number of the last segment that this file replaces. The first is the one in its address.
+    /// The number of the last segment that this file replaces. The file's own segment number is
+    /// that of the first.
     pub last_segment: u64,
     /// The offset of the summary of omitted records, which extends to the end of the file.
     pub summary_offset: u64,
@@ -147,7 +150,8 @@ pub struct GroupHeader {
     pub group_bytes: u32,
     /// The number of batches in the group.
     pub batch_count: u16,
-    /// The number of source positions that follow the header.
+    /// The number of input read positions (`SourcePosition`) that follow the fixed part of the
+    /// header.
     pub ring_count: u32,
     /// Number of the group within the instance.
     pub number: u64,
@@ -165,7 +169,8 @@ impl GroupHeader {
         group_header_bytes(self.ring_count as usize)
     }
 
-    /// Encodes the header and the source positions that follow it.
+    /// Encodes the header, followed by the inputs' read `positions`. The checksum also covers
+    /// `address` and `offset`, which say where the header will be written.
     pub fn encode(
         &self,
         address: &Address,
@@ -192,8 +197,11 @@ impl GroupHeader {
         bytes
     }
 
-    /// Decodes the fixed part of the header. `room` is the space available for the header and
-    /// positions; the frames may be truncated. [`GroupHeader::is_intact`] verifies the checksum.
+    /// Decodes the fixed part of a group header. Returns `None` if it is malformed, or if the
+    /// header with its read positions is longer than `room` bytes. The batches need not fit in
+    /// `room`.
+    ///
+    /// The checksum is not verified; [`GroupHeader::is_intact`] does that.
     pub fn decode(bytes: &[u8; GROUP_HEADER_BYTES], room: usize) -> Option<Self> {
         let header = Self {
             group_bytes: u32_at(bytes, 8),
@@ -215,12 +223,14 @@ impl GroupHeader {
         fits.then_some(header)
     }
 
-    /// Verifies the checksum of the header and its positions.
+    /// Whether the checksum of the encoded group header `bytes` is valid for a header at `offset`
+    /// of the segment `address`.
     pub fn is_intact(address: &Address, offset: usize, bytes: &[u8]) -> bool {
         u32_at(bytes, 4) == checksum::extend(address.crc(offset), &bytes[8..])
     }
 
-    /// Decodes the source positions from the bytes of the complete header.
+    /// Decodes the read positions of the inputs (such as rings) that were committed with this
+    /// group. `bytes` is the whole encoded header.
     pub fn positions<'a>(&self, bytes: &'a [u8]) -> impl Iterator<Item = SourcePosition> + 'a {
         bytes[GROUP_HEADER_BYTES..]
             .chunks_exact(RING_POSITION_BYTES)
@@ -232,7 +242,8 @@ impl GroupHeader {
     }
 }
 
-/// Length of a group's header with `ring_count` positions.
+/// Returns the length in bytes, including padding, of a group header that holds `ring_count` input
+/// read positions.
 pub fn group_header_bytes(ring_count: usize) -> usize {
     (GROUP_HEADER_BYTES + ring_count * RING_POSITION_BYTES).next_multiple_of(ALIGNMENT)
 }
@@ -310,8 +321,10 @@ impl FrameHeader {
         bytes
     }
 
-    /// Decodes the header. `room` is the space available for the frame. [`FrameHeader::is_intact`]
-    /// verifies the checksum.
+    /// Decodes the header of a stored batch. Returns `None` if it is malformed, or if the batch is
+    /// longer than `room` bytes.
+    ///
+    /// The checksum is not verified; [`FrameHeader::is_intact`] does that.
     pub fn decode(bytes: &[u8; FRAME_HEADER_BYTES], room: usize) -> Option<Self> {
         let header = Self {
             frame_bytes: u32_at(bytes, 8),
@@ -335,7 +348,8 @@ impl FrameHeader {
         fits.then_some(header)
     }
 
-    /// Verifies the frame's checksum. `rest` is the topic, the batch header and the body.
+    /// Whether the checksum of the stored batch at `offset` is valid. `rest` holds the topic name,
+    /// the Kafka batch header and the compressed records.
     pub fn is_intact(
         address: &Address,
         offset: usize,
@@ -346,17 +360,17 @@ impl FrameHeader {
         u32_at(header, 4) == checksum::extend(crc, rest)
     }
 
-    /// Returns the offset of the batch header within the frame.
+    /// Returns the offset of the Kafka record batch header from the start of the stored batch.
     pub fn batch_header_start(&self) -> usize {
         FRAME_TOPIC + usize::from(self.topic_bytes)
     }
 
-    /// Returns the offset of the body within the frame.
+    /// Returns the offset of the compressed records from the start of the stored batch.
     pub fn body_start(&self) -> usize {
         self.batch_header_start() + BATCH_HEADER_BYTES
     }
 
-    /// Returns the offset after the body within the frame.
+    /// Returns the offset of the end of the compressed records, from the start of the stored batch.
     pub fn body_end(&self) -> usize {
         self.body_start() + self.body_bytes as usize
     }
@@ -374,16 +388,17 @@ pub(crate) fn table_bytes(partition: i32, record_count: u32) -> usize {
     if partition == MIXED_KEYS { (8 * words).next_multiple_of(ALIGNMENT) } else { 0 }
 }
 
-/// Encodes a word of an outcome table: four bits for each of the `states` of the records from
-/// `first_record` on, and a 16-bit checksum. A corrupt or stale word therefore reads as unresolved.
+/// Packs the `states` of up to 12 consecutive records, starting at `first_record`, into one word of
+/// a batch's outcome table. Each state takes four bits, and the top 16 bits are a checksum, so that
+/// the records of a corrupt or stale word read as pending.
 pub(crate) fn outcome_word(first_record: u64, states: &[u8]) -> u64 {
     let code = |state: u8| state.checked_sub(STATE_DROPPED).map_or(state, |reason| 3 + reason);
     let codes = states.iter().rev().fold(0, |codes, state| codes << 4 | u64::from(code(*state)));
     codes | outcome_checksum(first_record, codes) << 48
 }
 
-/// Decodes a word of an outcome table into the states of the records from `first_record` on. If the
-/// word is invalid, all of them read as pending.
+/// Decodes a word that `outcome_word` encoded into one `STATE_*` value per record, starting at
+/// `first_record`. If the word is invalid, all of those records read as pending.
 pub(crate) fn outcome_states(first_record: u64, word: u64) -> [u8; OUTCOMES_PER_WORD] {
     let states = std::array::from_fn(|index| match (word >> (4 * index) & 0xf) as u8 {
         code @ ..3 => code,
@@ -408,13 +423,14 @@ fn is_countable(first: u64, count: u64) -> bool {
     first.checked_add(count).is_some_and(|end| end <= COUNT_MAX)
 }
 
-/// The offset of a segment's `committed` word; see [`committed_word`].
+/// The offset in a segment file of the word that holds the length of its committed data, as encoded
+/// by [`committed_word`].
 pub(crate) const COMMITTED: usize = 64;
 
-/// The offset of the state word within a frame.
+/// The offset of the 8 bytes that hold a batch's outcome, from the start of the stored batch.
 pub(crate) const FRAME_STATE: usize = FRAME_HEADER_BYTES;
 
-/// The offsets of the two send state slots within a frame.
+/// The offsets of the two copies of the send state, from the start of a stored batch.
 pub(crate) const FRAME_SEND_STATES: [usize; 2] =
     [FRAME_STATE + 16, FRAME_STATE + 16 + SEND_STATE_BYTES];
 
@@ -423,23 +439,25 @@ pub(crate) const SEND_STATE_WORDS: usize = 7;
 
 pub(crate) const SEND_STATE_BYTES: usize = 8 * SEND_STATE_WORDS;
 
-/// Encodes the `committed` word for `bytes` of groups after `DATA_START`. The low half is their
-/// length in [`ALIGNMENT`] units and the high half its complement, so one store updates it and a
-/// flipped bit is detected.
+/// Encodes the length of a segment's committed data, which is `bytes` from `DATA_START` on, as one
+/// word. The low half is the length in [`ALIGNMENT`] units and the high half is its complement, so
+/// that one store updates it and a flipped bit is detected.
 pub(crate) fn committed_word(bytes: usize) -> u64 {
     let units = u32::try_from(bytes / ALIGNMENT).expect("a segment is at most 1 GiB");
     u64::from(units) | u64::from(!units) << 32
 }
 
-/// Decodes a `committed` word into the length of the groups, or `None` if it is corrupt.
+/// Decodes the result of `committed_word` into the length of a segment's committed data in bytes,
+/// or returns `None` if the word is corrupt.
 #[allow(clippy::cast_possible_truncation)]
 pub fn committed_bytes(word: u64) -> Option<usize> {
     let units = word as u32;
     ((word >> 32) as u32 == !units).then_some(units as usize * ALIGNMENT)
 }
 
-/// Encodes one stored copy of a send state. The first word has the generation and checksum, and is
-/// stored last.
+/// Encodes one of the two copies of the send state of the batch at `offset`. `generation` is a
+/// write counter that identifies the newer copy. It shares the first word with the checksum, and
+/// that word must be stored last.
 pub(crate) fn encode_send_state(
     address: &Address,
     offset: usize,
@@ -504,7 +522,8 @@ pub(crate) fn state_word(number: u8) -> u64 {
     u64::from(number) * 0x0101_0101_0101_0101
 }
 
-/// Decodes a state word. An invalid word gives [`STATE_STORED`].
+/// Decodes the result of `state_word` into a `STATE_*` value. A corrupt word gives
+/// [`STATE_STORED`], which means pending.
 pub(crate) fn state_number(word: u64) -> u8 {
     let number = word.to_le_bytes()[0];
     let known = matches!(number, STATE_DELIVERED | STATE_UNCONFIRMED | STATE_DROPPED..=STATE_MAX);

@@ -1,4 +1,4 @@
-//! Golden bytes: a failure here means that the version must change. And round trips.
+//! Golden-byte and round-trip tests. If the golden bytes change, the format version must change.
 //!
 //! The checksums were computed from docs/file-formats.md with Python, not by this code.
 
@@ -191,7 +191,7 @@ fn golden_frame() {
 }
 
 #[test]
-fn golden_binding() {
+fn golden_send_state() {
     let send_state = SendState {
         producer_id: 0x11,
         epoch: -2,
@@ -225,7 +225,7 @@ fn golden_binding() {
 }
 
 #[test]
-fn a_flipped_bit_in_committed_shows() {
+fn a_flipped_bit_in_the_committed_length_is_detected() {
     let word = committed_word(0x12340);
     assert_eq!(word, 0xffff_fb72_0000_048d);
     assert_eq!(committed_bytes(word), Some(0x12340));
@@ -249,7 +249,7 @@ fn a_flipped_bit_in_a_state_reads_as_stored() {
 
 proptest! {
     #[test]
-    fn frames_round_trip_and_any_flipped_bit_shows(
+    fn frames_round_trip_and_any_flipped_bit_is_detected(
         topic in ".{0,40}",
         header in prop::array::uniform32(any::<u8>()),
         body in prop::collection::vec(any::<u8>(), 0..600),

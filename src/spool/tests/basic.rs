@@ -1,4 +1,4 @@
-//! What a user of the spool relies on, one promise per test.
+//! Tests of the spool's basic guarantees, one per test.
 
 use super::*;
 use std::time::Duration;
@@ -30,7 +30,7 @@ fn a_frame_is_seen_only_after_publish_and_only_once() {
 }
 
 #[test]
-fn segments_go_round_and_their_files_stay_few() {
+fn segments_are_recycled_and_the_file_count_stays_low() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(20)).unwrap();
     let mut next = 0;
@@ -50,7 +50,7 @@ fn segments_go_round_and_their_files_stay_few() {
 }
 
 #[test]
-fn a_full_quota_says_full_and_a_resolution_makes_room() {
+fn commits_fail_at_the_quota_until_batches_are_resolved() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(3)).unwrap();
     let mut committed = 0;
@@ -98,7 +98,7 @@ fn a_held_handle_keeps_its_segment_from_being_recycled() {
 }
 
 #[test]
-fn after_an_outage_the_files_are_given_back() {
+fn surplus_segment_files_are_removed_after_an_outage() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(40)).unwrap();
     for _ in 0..30 {
@@ -116,7 +116,7 @@ fn after_an_outage_the_files_are_given_back() {
 }
 
 #[test]
-fn groups_that_cannot_be_are_refused() {
+fn invalid_groups_are_refused() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(4)).unwrap();
     let large = usize::try_from(GROUP_BYTES_MAX).unwrap();
@@ -133,14 +133,15 @@ fn groups_that_cannot_be_are_refused() {
     assert_eq!(drain(&mut reader).iter().map(check).collect::<Vec<_>>(), [(0, 1)]);
 }
 
-/// The body that fills a segment: behind 4096, its group with one ring's position 128, 192, the
-/// topic 8, 61.
+/// The body length that exactly fills a segment. The rest is the header page (4096), a group header
+/// with one ring position (128), the frame header and state (192), the topic (8) and the Kafka
+/// batch header (61).
 const EXACT_BODY: usize = SEGMENT_BYTES as usize - 4096 - 128 - 192 - 8 - 61;
 
 #[test]
 fn a_group_larger_than_a_segment_is_one_commit_in_a_segment_of_its_own() {
     let dir = private_dir().unwrap();
-    // Two segments and no more: each larger one needs the room of those that are free.
+    // The quota is two segments, so each oversized segment needs the space of the free ones.
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(2)).unwrap();
     let mut segments = Vec::new();
     let bodies = [EXACT_BODY, EXACT_BODY + 1, 40_000, 200_000, 40_000];
@@ -194,7 +195,7 @@ fn a_group_larger_than_the_memory_for_segments_is_one_commit_too() {
 }
 
 #[test]
-fn options_out_of_range_name_themselves() {
+fn an_out_of_range_option_is_named_in_the_error() {
     let dir = private_dir().unwrap();
     for (segment_bytes, bytes_max, name) in [
         (4096, 1 << 20, "segment_bytes"),
@@ -213,7 +214,7 @@ fn options_out_of_range_name_themselves() {
 }
 
 #[test]
-fn bindings_survive_and_the_newest_holds() {
+fn recovery_uses_the_newest_valid_send_state() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(4)).unwrap();
     commit(&mut writer, &[], &[(1, 10), (1, 10)]).unwrap();
@@ -237,7 +238,7 @@ fn bindings_survive_and_the_newest_holds() {
         assert_eq!(recovered.reader.next().unwrap().binding(), Some(send_state(sequence)));
         assert_eq!(recovered.reader.next().unwrap().binding(), None);
     }
-    // Killed while the newest one, in slot 0, was written: the one before holds.
+    // Simulate a torn write of the newest copy, in slot 0. The previous copy is then used.
     let torn = copy_dir(dir.path());
     let path = torn.path().join(segment::segment_name(1));
     let mut bytes = fs::read(&path).unwrap();
@@ -252,7 +253,7 @@ fn bindings_survive_and_the_newest_holds() {
 }
 
 #[test]
-fn a_frame_that_ended_in_parts_is_counted_by_part_also_after_a_crash() {
+fn partial_outcomes_of_a_frame_are_counted_before_and_after_a_crash() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(4)).unwrap();
     commit(&mut writer, &[], &[(10, 10), (10, 10), (10, 10)]).unwrap();
@@ -269,7 +270,7 @@ fn a_frame_that_ended_in_parts_is_counted_by_part_also_after_a_crash() {
         assert_conserved(&reader);
     }
     reader.resolve_records(&queue("app-logs"), 20..29, rejected);
-    // Counts beyond the frame take nothing from the account.
+    // Saved counts that exceed the frame's record count must not corrupt the totals.
     let part = SplitProgress { first: 99, rejected: 999, ..SplitProgress::default() };
     reader.bind(&frames[2], &SendState { part, ..SendState::default() }).unwrap();
     let copy = copy_dir(dir.path());
@@ -307,7 +308,7 @@ fn every_unpublished_ring_position_is_in_the_newest_group() {
 }
 
 #[test]
-fn starting_reads_one_segment_whatever_the_backlog() {
+fn recovery_scans_one_segment_regardless_of_the_backlog() {
     let dir = private_dir().unwrap();
     let options = Options {
         segment_bytes: 4 << 20,
@@ -355,7 +356,7 @@ fn both_kinds_of_sync_work_and_the_interval_is_kept() {
 }
 
 #[test]
-fn a_drained_spool_can_be_removed_and_another_cannot() {
+fn only_a_drained_spool_can_be_removed() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(4)).unwrap();
     commit(&mut writer, &[], &[(1, 10)]).unwrap();
@@ -388,7 +389,7 @@ fn the_last_segment_of_a_closed_spool_is_released() {
 }
 
 #[test]
-fn halves_can_be_sent_to_their_threads() {
+fn the_writer_and_reader_are_send() {
     fn is_send<T: Send>() {}
     is_send::<Writer>();
     is_send::<Reader>();

@@ -1,4 +1,4 @@
-//! A crash at every step of a segment's life, and a process killed for real.
+//! Simulates a crash at every step of a segment's life cycle, and kills a real process.
 
 use super::*;
 use std::env;
@@ -25,7 +25,7 @@ fn released() -> tempfile::TempDir {
     copy_dir(dir.path())
 }
 
-/// What every one of these crashes must leave: records 3, 4, 5, once each, and a true account.
+/// Checks that recovery returns records 3, 4 and 5 once each, and that the totals are correct.
 fn assert_second_segment_is_left(dir: &Path) {
     for _ in 0..2 {
         let mut recovered = recover(dir, &options(8)).unwrap();
@@ -49,7 +49,7 @@ fn crash_between_ledger_and_recycling() {
 }
 
 #[test]
-fn what_a_dead_process_gave_up_is_known_by_its_numbers() {
+fn recovery_reports_the_record_ranges_that_a_dead_process_dropped() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(8)).unwrap();
     for _ in 0..9 {
@@ -57,7 +57,7 @@ fn what_a_dead_process_gave_up_is_known_by_its_numbers() {
     }
     writer.publish();
     let quota = Resolution::Dropped(DropReason::Quota);
-    // Three frames in a segment: of the drops, two are in the ledger and one is only a state.
+    // A segment holds three frames, so two drops reach the ledger and one is only in its frame.
     for resolution in [Resolution::Delivered, quota, quota, quota, Resolution::Delivered] {
         let frame = reader.next().unwrap();
         reader.resolve(&frame, resolution);
@@ -128,7 +128,7 @@ fn crash_before_the_ledger_repeats_nothing() {
 }
 
 #[test]
-fn half_a_group_is_none_and_a_whole_one_above_committed_counts() {
+fn only_a_complete_group_beyond_the_committed_length_is_recovered() {
     let dir = private_dir().unwrap();
     let (mut writer, _reader) = create(dir.path(), INSTANCE, &options(4)).unwrap();
     commit(&mut writer, &[position(0, 10)], &[(1, 1000)]).unwrap();
@@ -160,8 +160,8 @@ fn half_a_group_is_none_and_a_whole_one_above_committed_counts() {
 
 const CHILD_DIR: &str = "LOGDRIVE_TEST_SPOOL_DIR";
 
-/// Runs only as the child of the next test: commits and resolves for ever, and says after each step
-/// what it has done, so that the parent knows what must be there.
+/// Runs only as the child process of the next test. Commits and resolves batches until it is
+/// killed, and prints each completed step, so that the parent knows what recovery must find.
 #[test]
 fn child_process() {
     let Some(dir) = env::var_os(CHILD_DIR) else { return };
@@ -222,7 +222,7 @@ fn ten_kills_lose_and_repeat_nothing() {
         assert!(recovered.next_record <= committed + 2);
         let frames = drain(&mut recovered.reader);
         let first = frames.first().map_or(recovered.next_record, Frame::first_record);
-        // It may have been killed between a resolution and the report of it.
+        // The child may have been killed after resolving a batch, but before printing that.
         assert!(first == resolved || first == resolved + 1, "{first}, {resolved}");
         let expected: Vec<(u64, u32)> = (first..recovered.next_record).map(|n| (n, 1)).collect();
         assert_eq!(frames.iter().map(check).collect::<Vec<_>>(), expected);
@@ -234,7 +234,7 @@ fn ten_kills_lose_and_repeat_nothing() {
     assert!(committed > 100, "the children did something");
 }
 
-/// Reads what the child says until it has said `lines`, kills it, and reads the rest.
+/// Reads `lines` lines of the child's output, kills it, and reads the remaining output.
 fn listen_and_kill(child: &mut Child, lines: usize) -> Vec<u8> {
     let mut said = vec![0; 9 * lines];
     let mut stderr = child.stderr.take().unwrap();

@@ -1,12 +1,12 @@
-//! Flipped bits, cut, zeroed, swapped, copied and foreign files: no panic, and every frame whose
-//! bytes were not touched is found.
+//! Recovery from flipped bits and from truncated, zeroed, swapped, copied and foreign files. It
+//! must not panic, and must find every frame whose bytes are unchanged.
 
 use super::*;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// Five segments of three groups of two batches; gives (first record, records, file, byte range).
+/// A stored batch's first record, record count, file and byte range.
 type Stored = (u64, u32, PathBuf, std::ops::Range<usize>);
 
 fn filled() -> (tempfile::TempDir, Vec<Stored>) {
@@ -29,7 +29,8 @@ fn filled() -> (tempfile::TempDir, Vec<Stored>) {
     (dir, stored)
 }
 
-/// Recovers, and gives the first records handed out and the totals after all are delivered.
+/// Recovers the spool and delivers everything. Returns the first record number of each batch, the
+/// final totals and the recovery report.
 fn salvage(dir: &Path) -> (BTreeSet<u64>, Totals, Report) {
     let mut recovered = recover(dir, &options(8)).unwrap();
     let mut found = BTreeSet::new();
@@ -39,7 +40,7 @@ fn salvage(dir: &Path) -> (BTreeSet<u64>, Totals, Report) {
         assert_conserved(&recovered.reader);
     }
     assert!(recovered.reader.is_drained());
-    // What was damaged is gone through once: the next process finds a clean spool.
+    // A commit after recovery may fail, but must not panic.
     commit(&mut recovered.writer, &[], &[(1, 60_000)]).ok();
     (found, recovered.reader.totals(), recovered.report)
 }
@@ -130,7 +131,7 @@ fn a_single_flip_anywhere_in_the_first_page_loses_nothing() {
 }
 
 #[test]
-fn the_damaged_range_is_named_and_its_bytes_are_kept() {
+fn a_damaged_range_is_reported_and_quarantined() {
     let (dir, stored) = filled();
     let (first_record, records, file, range) = stored[7].clone();
     let path = dir.path().join(file);
@@ -161,7 +162,7 @@ fn a_missing_segment_is_a_range_of_damaged_records() {
 }
 
 #[test]
-fn a_segment_that_vanishes_before_it_is_reached_is_counted_and_said() {
+fn a_segment_removed_before_indexing_is_counted_and_reported() {
     let (dir, _) = filled();
     let mut recovered = recover(dir.path(), &options(8)).unwrap();
     assert!(recovered.reader.next().is_some());
@@ -203,7 +204,7 @@ fn a_file_that_is_cut_or_removed_after_it_was_indexed_costs_only_its_missing_fra
 }
 
 #[test]
-fn a_ledger_that_was_only_being_made_is_no_damage() {
+fn a_partly_created_ledger_is_not_reported_as_damage() {
     for blank in [0, 4096] {
         let (dir, _) = filled();
         fs::write(dir.path().join(ledger::LEDGER_FILE), vec![0; blank]).unwrap();
@@ -228,7 +229,7 @@ fn a_spool_whose_directory_is_moved_releases_what_is_delivered() {
 }
 
 #[test]
-fn a_damaged_tail_is_said_to_be_unknown() {
+fn a_damaged_tail_is_reported_as_unknown() {
     let (dir, stored) = filled();
     let (_, _, file, range) = stored.last().unwrap().clone();
     let path = dir.path().join(file);
@@ -242,7 +243,7 @@ fn a_damaged_tail_is_said_to_be_unknown() {
 }
 
 #[test]
-fn swapped_names_are_put_right_and_copies_and_strangers_set_aside() {
+fn swapped_names_are_corrected_and_duplicate_and_foreign_files_are_quarantined() {
     let (dir, stored) = filled();
     let path = |number| dir.path().join(segment::segment_name(number));
     fs::copy(path(3), path(9)).unwrap();
@@ -275,7 +276,8 @@ fn swapped_names_are_put_right_and_copies_and_strangers_set_aside() {
     assert!(dir.path().join("unrelated.txt").exists());
 }
 
-/// Puts the first `bytes` of segment `from` of `pristine` over those of segment `to` of `dir`.
+/// Overwrites the first `bytes` of segment `to` in `dir` with those of segment `from` in
+/// `pristine`.
 fn overwrite_start(pristine: &Path, from: u64, dir: &Path, to: u64, bytes: usize) {
     let start = fs::read(pristine.join(segment::segment_name(from))).unwrap();
     let path = dir.join(segment::segment_name(to));
@@ -285,9 +287,9 @@ fn overwrite_start(pristine: &Path, from: u64, dir: &Path, to: u64, bytes: usize
 }
 
 #[test]
-fn good_headers_that_are_not_their_own_hide_nothing() {
+fn a_valid_header_from_another_segment_loses_no_records() {
     for bytes in [512, format::DATA_START] {
-        // Copied, and swapped.
+        // One header is copied over another, or the two are swapped.
         for (is_swapped, first, second) in
             [(false, 2, 4), (false, 4, 2), (false, 5, 1), (true, 2, 4), (true, 5, 1)]
         {
@@ -305,7 +307,7 @@ fn good_headers_that_are_not_their_own_hide_nothing() {
 }
 
 #[test]
-fn a_length_that_is_not_its_own_cuts_no_group() {
+fn a_committed_length_from_another_segment_truncates_no_group() {
     let dir = private_dir().unwrap();
     let (mut writer, reader) = create(dir.path(), INSTANCE, &options(8)).unwrap();
     for bytes in [25_000, 25_000, 17_000, 17_000, 17_000] {
@@ -322,7 +324,7 @@ fn a_length_that_is_not_its_own_cuts_no_group() {
 }
 
 #[test]
-fn a_lost_ledger_repeats_nothing_and_says_so() {
+fn a_lost_ledger_is_reported_and_causes_no_duplicates() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(8)).unwrap();
     for _ in 0..15 {
@@ -338,7 +340,7 @@ fn a_lost_ledger_repeats_nothing_and_says_so() {
     fs::write(dir.path().join(ledger::LEDGER_FILE), b"garbage").unwrap();
     // One released segment is gone, the other one waits to be recycled.
     fs::remove_file(dir.path().join(segment::segment_name(1))).unwrap();
-    // A crash right after the recovery must not turn the unknown into damage.
+    // A crash right after recovery must not make records with unknown outcomes count as damaged.
     let first = recover(dir.path(), &options(8)).unwrap();
     assert!(first.report.ledger_lost && !first.report.tail_unknown);
     assert_eq!(first.report.set_aside.len(), 1);
@@ -352,7 +354,7 @@ fn a_lost_ledger_repeats_nothing_and_says_so() {
 }
 
 #[test]
-fn a_directory_that_tells_nothing_is_no_spool() {
+fn a_directory_without_an_instance_id_is_not_a_spool() {
     let dir = private_dir().unwrap();
     let error = recover(dir.path(), &options(4)).unwrap_err();
     assert!(matches!(error, SpoolError::NotASpool { .. }), "{error}");
@@ -362,8 +364,7 @@ fn a_directory_that_tells_nothing_is_no_spool() {
     assert!(recovered.report.tail_unknown, "nothing tells what was numbered");
 }
 
-/// A disk that fails for a moment shows as a page of zeros in the mapping that saw it, until that
-/// is gone.
+/// After a temporary disk error, the affected page reads as zeros until the file is mapped again.
 #[test]
 fn a_page_that_could_not_be_read_once_is_read_again() {
     crate::sys::guard::install();
@@ -373,7 +374,7 @@ fn a_page_that_could_not_be_read_once_is_read_again() {
     let path = dir.path().join(&stored[0].2);
     let whole = fs::read(&path).unwrap();
     fs::OpenOptions::new().write(true).open(&path).unwrap().set_len(0).unwrap();
-    // Where the next frames are.
+    // Touch the page that holds the next frames while the file is truncated.
     let mut page = [0; 1];
     first.segment().view.read_into(stored[1].3.start, &mut page).unwrap();
     assert!(first.segment().is_dead() && page == [0]);

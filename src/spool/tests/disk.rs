@@ -1,4 +1,4 @@
-//! A disk in memory that remembers what it held after every write and sync, and halfway through.
+//! An in-memory disk that takes a snapshot after every write and sync, and halfway through writes.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,19 +9,20 @@ use std::sync::{Arc, Mutex};
 use crate::spool::disk::{Disk, DiskFile};
 use crate::sys::mapping::Mapping;
 
-/// What a disk holds at one moment; cheap to copy.
+/// A snapshot of the disk, which is cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Image {
     names: BTreeMap<PathBuf, usize>,
-    /// Those without a name as well: somebody may have them open.
+    /// The contents of all files, including removed ones, which may still be open.
     files: Vec<Arc<Vec<u8>>>,
     synced_names: BTreeMap<PathBuf, usize>,
     synced_files: Vec<Arc<Vec<u8>>>,
 }
 
 impl Image {
-    /// What a power cut may leave: what was synced, and of the rest nothing, the names, the first
-    /// page of each file, or all other pages.
+    /// Returns the states that a power loss could leave. Synced data always survives. Unsynced
+    /// names may survive or not, and of each file's unsynced data, either nothing, the first page
+    /// or all other pages survive.
     pub(crate) fn after_power_cuts(&self) -> impl Iterator<Item = Image> {
         let names = [&self.synced_names, &self.names];
         let page = 4096;
@@ -40,7 +41,7 @@ impl Image {
     }
 }
 
-/// The disk; its copies are the same one.
+/// An in-memory disk. Clones share the same contents.
 #[derive(Clone, Debug)]
 pub(crate) struct MemoryDisk(Arc<Mutex<Vec<Image>>>);
 
@@ -51,19 +52,19 @@ struct MemoryFile {
 }
 
 impl MemoryDisk {
-    /// One that holds `image`.
+    /// Creates a disk with the contents of `image`.
     pub(crate) fn of(mut image: Image) -> Self {
         image.synced_names.clone_from(&image.names);
         image.synced_files.clone_from(&image.files);
         Self(Arc::new(Mutex::new(vec![image])))
     }
 
-    /// What it held before the first write, and after each so far.
+    /// Returns the snapshots from before the first write and after each write so far.
     pub(crate) fn images(&self) -> Vec<Image> {
         self.0.lock().unwrap().clone()
     }
 
-    /// How many writes there were, half ones included.
+    /// Returns the number of writes so far, including partial ones.
     pub(crate) fn writes(&self) -> usize {
         self.0.lock().unwrap().len() - 1
     }
@@ -174,8 +175,8 @@ impl FileExt for MemoryFile {
         })
     }
 
-    /// An aligned word is written whole or not at all; of anything longer the first half is there
-    /// first.
+    /// Writes an aligned word atomically. Longer data is written in two steps, so that one snapshot
+    /// has only its first half.
     fn write_at(&self, source: &[u8], offset: u64) -> io::Result<usize> {
         let start = usize::try_from(offset).unwrap();
         let half = source.len() / 2 / 8 * 8;

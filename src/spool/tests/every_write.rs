@@ -1,19 +1,19 @@
-//! A crash and a power cut at every single write, and halfway through it, judged by what the
-//! process had been told by then.
+//! Simulates a crash and a power loss at every write, and halfway through it. The recovered state
+//! is checked against the calls that had returned by then.
 //!
-//! One run on a disk that remembers all its states gives every crash at once. Each is recovered.
-//! Where the recovery writes, it is crashed at every write of its own.
+//! The disk takes a snapshot at every write, so one run yields every crash state. Each state is
+//! recovered, and the recovery is in turn crashed at each of its own writes.
 
 use super::disk::{Image, MemoryDisk};
 use super::*;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 
-/// The numbers of writes before a call and after it.
+/// The disk's write count before and after a call.
 type Span = Range<usize>;
 
-/// Whether the call had happened at a crash after so many writes; either may be true of one that
-/// was under way.
+/// Whether the call in `span` had taken effect if the process crashed after `writes` writes.
+/// Returns `None` if the call was in progress, in which case either answer is valid.
 fn had_happened(span: &Span, writes: usize) -> Option<bool> {
     if span.end <= writes {
         Some(true)
@@ -29,7 +29,7 @@ fn had_happened(span: &Span, writes: usize) -> Option<bool> {
 struct Entry {
     first_record: u64,
     records: u32,
-    /// From 1: also the position that the group names, of one of two rings.
+    /// The group's number, from 1. It is also the ring position that the group commits.
     group: u64,
     committed: Span,
     bindings: Vec<(Span, SendState)>,
@@ -41,13 +41,13 @@ struct Run {
     options: Options,
     entries: Vec<Entry>,
     groups: u64,
-    /// The rings had given up all groups up to this one, before so many writes.
+    /// Pairs of a write count and the last group whose ring positions had been saved by then.
     released: Vec<(usize, u64)>,
     open: VecDeque<Frame>,
     compactions: usize,
 }
 
-/// The ring that `group` was drained from, and the position to which it was.
+/// Returns the ring position that `group` commits. Groups alternate between two rings.
 fn drained(group: u64) -> SourcePosition {
     position((group % 2) as u32, group)
 }
@@ -73,7 +73,7 @@ impl Run {
         (before..self.disk.writes(), result)
     }
 
-    /// The next process, which takes over from the one before.
+    /// Recovers the spool, as the next process would.
     fn recover(&mut self) -> (Writer, Reader) {
         let disk = Arc::new(self.disk.clone());
         let heir = recover_on(disk, &directory(), &self.options).unwrap();
@@ -81,8 +81,8 @@ impl Run {
         (heir.writer, heir.reader)
     }
 
-    /// One life of a process: commits, binds, resolves and compacts. The newest batches and a
-    /// few others stay unresolved.
+    /// Simulates one process, which commits, saves send states, resolves and compacts. The newest
+    /// batches and a few others stay unresolved.
     fn live(&mut self, (mut writer, mut reader): (Writer, Reader), groups: usize) {
         for round in 0..groups {
             let batches = match round % 8 {
@@ -112,7 +112,7 @@ impl Run {
         self.open.clear();
     }
 
-    /// The last process: ends all that is left, and removes the spool.
+    /// Simulates the last process, which resolves all remaining batches and removes the spool.
     fn finish(&mut self, (writer, mut reader): (Writer, Reader)) {
         while let Some(frame) = reader.next() {
             self.open.push_back(frame);
@@ -172,14 +172,15 @@ impl Run {
         self.entry(&frame).ended = Some((span, resolution));
     }
 
-    /// Recovers from `image`, the disk after `writes`, and gives what it held meanwhile.
+    /// Recovers from `image`, the snapshot after `writes` writes, and checks the result. Returns
+    /// the snapshots that were taken during recovery.
     fn judge(&self, writes: usize, image: &Image) -> Vec<Image> {
         let disk = MemoryDisk::of(image.clone());
         let heir = recover_on(Arc::new(disk.clone()), &directory(), &self.options).unwrap();
         let images = disk.images();
         assert_eq!(heir.report.set_aside, []);
         if heir.report.tail_unknown {
-            // There is no spool yet or any more: what comes next has a new instance.
+            // The spool was not yet created or already removed, so a new instance must follow.
             let is_over = |entry: &Entry| {
                 let ended = entry.ended.as_ref();
                 had_happened(&entry.committed, writes) == Some(false)
@@ -244,7 +245,8 @@ impl Run {
         assert_conserved(&heir.reader);
     }
 
-    /// What was resolved may come again after a power cut. What was committed is there.
+    /// Checks recovery after a power loss. Resolved batches may reappear, but no committed,
+    /// unresolved batch may be missing.
     fn judge_power_cut(&self, writes: usize, image: Image) {
         let disk = Arc::new(MemoryDisk::of(image));
         let mut heir = recover_on(disk, &directory(), &self.options).unwrap();
@@ -264,7 +266,7 @@ impl Run {
         assert!(found.is_empty(), "nobody committed {found:?}");
         let damages = std::iter::from_fn(|| heir.reader.take_damage());
         for record in damages.flat_map(|damage| damage.records) {
-            // The rings are gone with the machine's memory, and they alone had it.
+            // Only a commit in progress can be lost: its records were only in the rings.
             let entry = self.entries.iter().rfind(|entry| entry.first_record <= record).unwrap();
             assert_eq!(had_happened(&entry.committed, writes), None, "{record} is no loss");
         }
@@ -272,7 +274,7 @@ impl Run {
     }
 }
 
-/// Of two bindings one is whole at every moment.
+/// Checks that the recovered send state is the last one saved, or the one that was being saved.
 fn judge_binding(writes: usize, entry: &Entry, send_state: Option<SendState>) {
     let had = |wanted| {
         let had = move |(span, _): &&(Span, SendState)| had_happened(span, writes) == wanted;
@@ -284,7 +286,8 @@ fn judge_binding(writes: usize, entry: &Entry, send_state: Option<SendState>) {
     );
 }
 
-/// Processes after each other, that commit so many groups each; the last one removes the spool.
+/// Simulates consecutive processes, each of which commits the number of groups given in `lives`.
+/// The last process removes the spool.
 fn run(sync: Sync, lives: [usize; 3]) -> Run {
     let (disk, options) = (MemoryDisk::of(Image::default()), options_with(sync));
     let spool = create_on(Arc::new(disk.clone()), &directory(), INSTANCE, &options).unwrap();
@@ -324,7 +327,7 @@ fn a_power_cut_at_every_write_loses_nothing_that_was_synced() {
     }
 }
 
-/// A Kafka batch with records of each of two frames, and the writes that saved and ended it.
+/// A Kafka batch with records from two frames, and the writes that saved and acknowledged it.
 struct Sent {
     batch: SavedBatch,
     saved: Span,

@@ -55,7 +55,7 @@ fn a_long_backlog_is_found_and_resolved_in_any_order() {
 }
 
 #[test]
-fn damage_in_an_unloaded_run_costs_its_frame_and_revives_no_other() {
+fn damage_in_an_unloaded_run_loses_one_frame_and_requeues_no_resolved_frame() {
     let dir = private_dir().unwrap();
     let options = long_options(StoreKind::Mapped);
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options).unwrap();

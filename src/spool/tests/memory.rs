@@ -1,11 +1,11 @@
-//! The disk refuses files: the spool goes on in memory and comes back by itself.
+//! When the disk refuses files, the spool continues in memory, and later returns to the disk.
 
 use super::*;
 use std::time::Duration;
 
 use crate::sys::file;
 
-/// Long after everything that was tried before.
+/// Returns the time `seconds` after the start of the test's clock.
 fn later(seconds: u64) -> Moment {
     Moment(0).after(Duration::from_secs(seconds))
 }
@@ -17,7 +17,7 @@ fn fill(writer: &mut Writer) {
 }
 
 #[test]
-fn a_directory_that_cannot_be_made_is_found_when_it_can() {
+fn the_spool_moves_to_the_disk_once_its_directory_is_usable() {
     for store in [StoreKind::Mapped, StoreKind::File] {
         let root = private_dir().unwrap();
         let dir = root.path().join("slot");
@@ -68,7 +68,7 @@ fn a_directory_that_cannot_be_made_is_found_when_it_can() {
 }
 
 #[test]
-fn memory_has_its_own_bound_and_room_comes_with_every_delivery() {
+fn memory_segments_are_limited_and_freed_on_delivery() {
     let root = private_dir().unwrap();
     let options = Options { memory_bytes_max: 2 * SEGMENT_BYTES, ..options(8) };
     let file = root.path().join("file");
@@ -95,7 +95,7 @@ fn memory_has_its_own_bound_and_room_comes_with_every_delivery() {
 }
 
 #[test]
-fn what_a_crash_took_with_the_memory_is_counted() {
+fn in_memory_records_lost_in_a_crash_count_as_damaged() {
     let dir = private_dir().unwrap();
     let (mut writer, reader) = create(dir.path(), INSTANCE, &options(8)).unwrap();
     fill(&mut writer);
@@ -109,7 +109,7 @@ fn what_a_crash_took_with_the_memory_is_counted() {
 }
 
 #[test]
-fn what_was_in_memory_alone_is_lost_also_where_the_disk_never_took_anything() {
+fn in_memory_losses_are_counted_even_if_no_file_was_ever_written() {
     let root = private_dir().unwrap();
     let dir = root.path().join(INSTANCE.to_string());
     let mut recovered = recover(&dir, &options(8)).unwrap();
@@ -122,12 +122,12 @@ fn what_was_in_memory_alone_is_lost_also_where_the_disk_never_took_anything() {
 }
 
 #[test]
-fn what_died_with_the_memory_is_named_by_the_next_heir_where_the_first_one_dies_too() {
+fn in_memory_losses_are_still_reported_if_the_first_adopter_crashes() {
     let dir = private_dir().unwrap();
     let (mut writer, reader) = create(dir.path(), INSTANCE, &options(8)).unwrap();
     fill(&mut writer);
     drop((writer, reader));
-    // The first one may have removed the arena by then, which alone had told of them.
+    // The first adopter may already have removed the arena, the only other evidence of the loss.
     recover(dir.path(), &options(8)).unwrap().reader.expect_records_through(5);
     let mut recovered = recover(dir.path(), &options(8)).unwrap();
     let lost: Vec<_> = recovered.reader.take_adopted_losses().collect();
@@ -135,7 +135,7 @@ fn what_died_with_the_memory_is_named_by_the_next_heir_where_the_first_one_dies_
 }
 
 #[test]
-fn what_had_ended_before_the_crash_is_no_loss() {
+fn records_resolved_before_a_crash_are_not_reported_as_lost() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(8)).unwrap();
     (0..3).for_each(|_| fill(&mut writer));
@@ -159,7 +159,7 @@ fn what_had_ended_before_the_crash_is_no_loss() {
 }
 
 #[test]
-fn a_loss_that_only_memory_tells_of_is_not_said_to_have_ended() {
+fn the_watermark_stops_at_a_loss_that_is_recorded_only_in_memory() {
     let root = private_dir().unwrap();
     let file = root.path().join("file");
     fs::write(&file, b"").unwrap();
@@ -173,7 +173,7 @@ fn a_loss_that_only_memory_tells_of_is_not_said_to_have_ended() {
 }
 
 #[test]
-fn an_arena_that_numbered_no_more_than_the_spool_holds_changes_nothing() {
+fn expecting_no_more_records_than_the_spool_holds_changes_nothing() {
     let dir = private_dir().unwrap();
     drop(create(dir.path(), INSTANCE, &options(8)).unwrap());
     let Recovered { mut writer, mut reader, .. } = recover(dir.path(), &options(8)).unwrap();
@@ -186,7 +186,7 @@ fn an_arena_that_numbered_no_more_than_the_spool_holds_changes_nothing() {
 }
 
 #[test]
-fn a_truncated_segment_is_damage_and_the_spool_goes_on_elsewhere() {
+fn a_truncated_segment_counts_as_damage_and_commits_continue_in_a_new_one() {
     crate::sys::guard::install();
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(8)).unwrap();
@@ -204,7 +204,7 @@ fn a_truncated_segment_is_damage_and_the_spool_goes_on_elsewhere() {
 }
 
 #[test]
-fn a_disk_that_takes_files_but_no_copies_costs_no_room() {
+fn failed_segment_copies_do_not_use_up_the_quota() {
     let root = private_dir().unwrap();
     let dir = root.path().join("slot");
     fs::write(&dir, b"in the way").unwrap();
@@ -234,7 +234,7 @@ fn a_disk_that_takes_files_but_no_copies_costs_no_room() {
 }
 
 #[test]
-fn a_file_that_was_given_up_is_used_at_once_when_memory_is_full() {
+fn an_evicted_segment_file_is_reused_at_once_when_memory_is_full() {
     for segments in [8, 4] {
         let dir = private_dir().unwrap();
         let memory_bytes_max = 2 * SEGMENT_BYTES;
@@ -258,7 +258,7 @@ fn a_file_that_was_given_up_is_used_at_once_when_memory_is_full() {
 }
 
 #[test]
-fn a_segment_is_not_given_up_for_nothing_where_the_disk_takes_no_account() {
+fn only_memory_segments_are_releasable_while_the_ledger_is_unwritable() {
     let dir = private_dir().unwrap();
     let options = Options { memory_bytes_max: 2 * SEGMENT_BYTES, ..options(8) };
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options).unwrap();

@@ -1,4 +1,4 @@
-//! Tests of the whole spool: what it promises, a model, crashes, damage.
+//! Tests of the whole spool: basic guarantees, a model check, crashes and corruption.
 #![allow(clippy::single_range_in_vec_init, reason = "lists of record ranges")]
 
 mod basic;
@@ -28,7 +28,7 @@ use crate::spool::*;
 const INSTANCE: InstanceId = InstanceId([0x5a; 16]);
 const SEGMENT_BYTES: u64 = 64 << 10;
 
-/// A fresh directory that is ours alone, in memory where that is possible.
+/// Creates a private temporary directory, on tmpfs if possible.
 fn private_dir() -> io::Result<tempfile::TempDir> {
     let mut builder = tempfile::Builder::new();
     builder.permissions(fs::Permissions::from_mode(0o700));
@@ -36,7 +36,7 @@ fn private_dir() -> io::Result<tempfile::TempDir> {
     if memory.is_dir() { builder.tempdir_in(memory) } else { builder.tempdir() }
 }
 
-/// `segments` of the smallest size.
+/// Returns options with a quota of `segments` minimum-sized segments.
 fn options(segments: u64) -> Options {
     Options {
         segment_bytes: SEGMENT_BYTES,
@@ -45,7 +45,7 @@ fn options(segments: u64) -> Options {
     }
 }
 
-/// The body of a batch: a function of its first record, so that any mixing up shows.
+/// Returns a batch body that depends on its first record number, so that mix-ups are detected.
 fn body(first_record: u64, bytes: usize) -> Vec<u8> {
     let first = first_record.wrapping_mul(31) as u8;
     let period: Vec<u8> = (0..=u8::MAX).map(|index| first.wrapping_add(index)).collect();
@@ -58,7 +58,7 @@ fn position(ring: u32, position: u64) -> SourcePosition {
     SourcePosition::of_ring(RingId(ring), position)
 }
 
-/// Commits one group: a batch per element of `batches`, of (records, body bytes).
+/// Commits one group. Each element of `batches` gives a batch's record count and body length.
 fn commit(
     writer: &mut Writer,
     positions: &[SourcePosition],
@@ -102,7 +102,7 @@ fn commit_to(
     writer.commit(&Group { first_record, positions, batches: &batches })
 }
 
-/// Checks what a frame holds against what [`commit`] put in, and gives (first record, records).
+/// Checks that a frame holds what [`commit`] wrote. Returns its first record and record count.
 fn check(frame: &Frame) -> (u64, u32) {
     let expected = body(frame.first_record(), frame.body().len());
     assert_eq!(frame.body(), expected, "record {}", frame.first_record());
@@ -115,7 +115,7 @@ fn check(frame: &Frame) -> (u64, u32) {
     (frame.first_record(), frame.record_count())
 }
 
-/// I2, exactly.
+/// Asserts that every record is counted in exactly one state.
 fn assert_conserved(reader: &Reader) {
     let totals = reader.totals();
     let ended = totals.delivered + totals.unconfirmed + totals.damaged;
@@ -123,7 +123,7 @@ fn assert_conserved(reader: &Reader) {
     assert_eq!(totals.records, ended + dropped + totals.stored_records, "{totals:?}");
 }
 
-/// Everything the reader hands out at once.
+/// Returns all frames that the reader can currently return.
 fn drain(reader: &mut Reader) -> Vec<Frame> {
     std::iter::from_fn(|| reader.next()).collect()
 }
@@ -167,7 +167,7 @@ fn edit(path: &Path, change: impl FnOnce(&mut [u8])) {
     io::Write::write_all(&mut fs::File::options().write(true).open(path).unwrap(), &bytes).unwrap();
 }
 
-/// The directory as a crash at this instant would leave it: mappings and files are one.
+/// Copies the directory as a crash would leave it now, including writes through mappings.
 fn copy_dir(from: &Path) -> tempfile::TempDir {
     let to = private_dir().unwrap();
     for entry in fs::read_dir(from).unwrap() {

@@ -1,4 +1,4 @@
-//! Random operations and crashes against a plain list of records.
+//! Checks random operations and crashes against a model: a plain list of records.
 
 use super::*;
 use proptest::prelude::*;
@@ -19,7 +19,7 @@ enum Operation {
     Commit(usize, Vec<(u32, usize)>),
     Publish,
     Prepare,
-    /// Loads a frame, and keeps it in the place of the last one.
+    /// Loads a frame and holds it, instead of the previously held one.
     Hold(Index),
     Bind(Index),
     Resolve(usize, Index, u64, usize),
@@ -176,7 +176,7 @@ impl Model {
         let Record { queue: index, frame, .. } = self.records[first as usize].clone();
         let mut records = first..(first + count).min(self.published as u64);
         if QUEUES[index].1 != MIXED_KEYS {
-            // A binding is exact only for a prefix of delivered and rejected records.
+            // A send state is exact only for a prefix of delivered and rejected records.
             records.start = frame.start;
             if !RESOLUTIONS[..3].contains(&resolution) {
                 records.end = self.records[records.end as usize - 1].frame.end;
@@ -243,7 +243,7 @@ impl Model {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn it_does_what_a_list_does(
+    fn the_spool_behaves_like_a_list_of_records(
         operations in prop::collection::vec(operation(), 1..250),
         is_file: bool,
     ) {

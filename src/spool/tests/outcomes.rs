@@ -1,4 +1,5 @@
-//! Frames that are resolved in parts: outcome tables are exact, and bindings err on the safe side.
+//! Frames that are resolved in parts. Outcome tables are exact, and the approximation in a send
+//! state errs towards sending a record again.
 
 use super::*;
 
@@ -52,7 +53,7 @@ fn a_table_that_is_updated_in_place_holds_every_outcome() {
 }
 
 #[test]
-fn a_binding_hides_no_unresolved_record_and_invents_no_delivery() {
+fn a_send_state_never_marks_an_undelivered_record_as_delivered() {
     for seed in 0..200 {
         resolve_randomly(seed, |outcomes, _, model| {
             let (all, (part, state)) = (outcomes.records(), outcomes.to_part());
@@ -88,7 +89,7 @@ fn a_corrupt_table_word_turns_no_drop_into_a_delivery() {
 }
 
 #[test]
-fn outcomes_outlast_the_cache() {
+fn outcomes_survive_eviction_from_the_cache() {
     let dir = private_dir().unwrap();
     let options = Options { segment_bytes: 1 << 20, ..options(64) };
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options).unwrap();

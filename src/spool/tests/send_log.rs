@@ -1,4 +1,4 @@
-//! Saved batches across crashes, and their conversion from the bindings of earlier releases.
+//! Saved batches across crashes, and their conversion from the send states of older versions.
 
 use super::*;
 use std::collections::BTreeMap;
@@ -163,7 +163,7 @@ fn a_new_ledger_file_gets_the_saved_batches() {
     assert_eq!(adopted_batches(dir.path()), [batch]);
 }
 
-/// The binding that earlier releases gave to a frame of a merged batch with codec 3.
+/// The send state that older versions gave to a frame of a merged batch with codec 3.
 fn member(base_sequence: i32, role: u16, frames: u32, link: i64) -> SendState {
     let rewrite = 3 << 12 | role << 8;
     bound(
@@ -176,7 +176,7 @@ fn bound(base_sequence: i32, part: SplitProgress) -> SendState {
     SendState { producer_id: 7, partition: 2, base_sequence, part, ..SendState::default() }
 }
 
-/// A spool of an earlier release, with a frame of ten records for each binding.
+/// A spool of an older version, with a frame of ten records for each send state.
 fn bound_spool(bindings: &[Option<SendState>]) -> tempfile::TempDir {
     let dir = private_dir().unwrap();
     let (_writer, mut reader) = spool(dir.path(), bindings.len());
@@ -187,7 +187,7 @@ fn bound_spool(bindings: &[Option<SendState>]) -> tempfile::TempDir {
 }
 
 #[test]
-fn bindings_of_single_frames_are_converted() {
+fn legacy_send_states_of_single_frames_are_converted() {
     let part = SplitProgress { first: 2, count: 3, rejected: 1, rewrite: 0x12, time_ms: 99 };
     let dir = bound_spool(&[
         Some(bound(0, SplitProgress { rewrite: 1 << 6, ..SplitProgress::default() })),
@@ -207,7 +207,7 @@ fn bindings_of_single_frames_are_converted() {
 }
 
 #[test]
-fn a_merged_batch_is_converted_only_if_all_its_frames_were_bound() {
+fn a_merged_batch_is_converted_only_if_all_its_frames_have_a_send_state() {
     let whole = [member(5, 2, 3, 30), member(15, 1, 3, 0), member(25, 1, 3, 0)].map(Some);
     let merged = SavedBatch { rewrite: 4, ..saved_batch(5, [0..10, 20..30, 30..40]) };
     let dir = bound_spool(&[whole[0], None, whole[1], whole[2]]);
@@ -222,7 +222,7 @@ fn a_merged_batch_is_converted_only_if_all_its_frames_were_bound() {
 }
 
 #[test]
-fn the_outcome_of_a_merged_batch_outlives_its_head() {
+fn the_outcome_of_a_merged_batch_outlives_its_first_frame() {
     for (role, outcome) in
         [(3, Resolution::Delivered), (4, Resolution::Dropped(DropReason::InDoubt))]
     {

@@ -1,4 +1,4 @@
-//! The space that a spool takes follows its use.
+//! A spool's size adapts to its traffic and backlog.
 
 use std::time::Duration;
 

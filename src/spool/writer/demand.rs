@@ -1,4 +1,5 @@
-//! Sizes the next segment by recent traffic and by the backlog, so that memory follows use.
+//! Chooses the size of the next segment from recent traffic and the backlog, so that a quiet spool
+//! stays small.
 
 use std::time::Duration;
 
@@ -9,8 +10,8 @@ pub(crate) const FIRST_SEGMENT_BYTES: u64 = 64 << 10;
 /// The interval over which committed bytes are counted. Only the current and the previous interval
 /// affect the size of a segment.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// A new segment is at least as large as the backlog divided by this, which bounds the number of
-/// files.
+/// A new segment is at least `1 / BACKLOG_DIVISOR` of the size of the segments in use, up to the
+/// configured segment size. This keeps the number of files low as a backlog grows.
 const BACKLOG_DIVISOR: u64 = 4;
 
 /// Counts the bytes that were committed recently, to choose the size of the next segment.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::primitives::ids::{InstanceId, Moment, SourcePosition};
-use crate::spool::active::{ActiveSegment, Plan};
+use crate::spool::active::{ActiveSegment, PreparedGroup};
 use crate::spool::disk::Directory;
 use crate::spool::disk_status::DiskStatus;
 use crate::spool::format::{Address, DATA_START};
@@ -28,14 +28,14 @@ mod demand;
 
 use demand::{Demand, FIRST_SEGMENT_BYTES};
 
-/// The initial backoff for retrying a failed disk. The maximum is short enough to leave memory mode
-/// within ten seconds of the disk's recovery.
+/// The initial backoff for retrying a failed disk. It doubles up to `RETRY_PAUSE_MAX`, which is
+/// short enough that the spool returns to the disk within ten seconds of its recovery.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// With more segments than this, the reader is far behind, so the kernel may reclaim the pages of
-/// each full segment. A default spool on tmpfs has this many, and reclaiming its pages would only
-/// cause page faults.
+/// Once the spool is larger than this many full segments, the reader is far behind, so the writer
+/// lets the kernel reclaim the pages of each segment that it fills. A default spool on tmpfs never
+/// exceeds this size; reclaiming its pages would only cause page faults.
 const BACKLOG_SEGMENTS: u64 = 16;
 
 /// The numbers that the writer assigns next.
@@ -118,8 +118,8 @@ impl Writer {
         self.active.as_ref().is_none_or(|active| active.position() == self.shared.published())
     }
 
-    /// Whether [`Writer::prepare`] is about to allocate a segment. The caller should then update
-    /// [`Writer::set_other_bytes`].
+    /// Whether the next call of [`Writer::prepare`] will allocate a segment. If so, call
+    /// [`Writer::set_other_bytes`] first, so that the quota check uses current sizes.
     pub fn will_allocate(&self) -> bool {
         self.wants_spare() && self.shared.free_count() == 0
     }
@@ -129,12 +129,12 @@ impl Writer {
         is_half_full && self.spare.is_none() && !self.demand.is_idle()
     }
 
-    /// Returns how many bytes the other spools that share the quota should evict, given their total
-    /// size `other_bytes`.
+    /// Returns how many bytes the application's other spools, whose total size is `other_bytes`,
+    /// should evict to make room for this one.
     ///
-    /// Every spool may have two segments whatever the quota, which would otherwise add up over many
-    /// short runs. The result is at most this spool's own size, and 0 until it has outgrown two
-    /// initial segments.
+    /// Each spool may use two segments even beyond the quota, so many short-lived processes could
+    /// otherwise exceed it without limit. The result is at most the amount by which this spool has
+    /// grown beyond two minimum-sized segments.
     pub(crate) fn overdraft_bytes(&self, other_bytes: u64) -> u64 {
         let used_bytes = self.shared.used_bytes();
         let bytes_max = self.options.bytes_max.saturating_add(2 * self.options.segment_bytes);
@@ -149,7 +149,8 @@ impl Writer {
         self.shared.set_crowded_above((self.options.bytes_max / 2).saturating_sub(bytes));
     }
 
-    /// Returns this spool's share of the quota: what the others leave, but at least two segments.
+    /// Returns how many bytes this spool may use: the quota minus the size of the other spools that
+    /// share it, but at least two segments.
     pub fn quota_bytes(&self) -> u64 {
         self.allowed_bytes(self.options.segment_bytes)
     }
@@ -195,7 +196,7 @@ impl Writer {
     /// After an error, no part of the group is in the spool, and it can be committed again.
     pub fn commit(&mut self, group: &Group<'_>) -> Result<Committed, CommitError> {
         let segment_bytes = self.options.segment_bytes;
-        let plan = Plan::new(group, &self.next, &self.unpublished, segment_bytes)?;
+        let plan = PreparedGroup::new(group, &self.next, &self.unpublished, segment_bytes)?;
         let group_bytes = plan.header.group_bytes as usize;
         let durable = self.options.sync == Sync::Batch;
         // The loop repeats at most once, because a disk error switches to memory mode.
@@ -224,9 +225,11 @@ impl Writer {
         Ok(committed)
     }
 
-    /// Makes all committed groups visible to the reader. Call this only after their source
-    /// positions are stored in the rings, or recovery could commit records again that were already
-    /// sent.
+    /// Makes all committed batches visible to the reader.
+    ///
+    /// Call this only after the rings have saved the read positions of those commits. Otherwise,
+    /// after a crash, records that were already sent could be read from the rings and committed
+    /// again.
     pub fn publish(&mut self) {
         if let Some(active) = &self.active {
             self.shared.publish(active.position(), self.next.record, self.next.batches);
@@ -265,14 +268,14 @@ impl Writer {
         }
     }
 
-    /// With [`Sync::Interval`], syncs the committed groups if the interval has passed. Blocks on
-    /// the disk.
+    /// With [`Sync::Interval`], syncs the committed data if the interval has passed. Blocks on the
+    /// disk.
     ///
     /// # Errors
     ///
-    /// After an error, the unsynced groups survive a process crash, but may not survive a power
-    /// loss until the reader has copied their segment. The sync is not retried, because it could
-    /// falsely succeed. The next group goes to another segment.
+    /// Fails if the sync fails. It is not retried, because a retry could falsely succeed. Later
+    /// commits go to a new segment, and the reader copies the failed one to a new file. Until then,
+    /// its unsynced data survives a process crash, but may not survive a power loss.
     pub fn sync_due(&mut self, now: Moment) -> Result<(), SpoolError> {
         let Sync::Interval(interval) = self.options.sync else { return Ok(()) };
         if self.last_sync.is_some_and(|last| now.since(last) < interval) {
@@ -392,11 +395,11 @@ impl Writer {
         spare_bytes + self.shared.free_count() as u64 * self.options.segment_bytes
     }
 
-    /// Allocates a full-sized spare segment. Blocks on the disk.
+    /// Allocates a full-sized segment in advance, for a later commit to use. Blocks on the disk.
     ///
     /// # Errors
     ///
-    /// As [`Writer::commit`].
+    /// Fails like [`Writer::commit`] if the spool is full or the allocation fails.
     pub fn reserve(&mut self) -> Result<(), CommitError> {
         self.spare = Some(self.next_segment(self.options.segment_bytes as usize - DATA_START)?);
         Ok(())
@@ -420,9 +423,10 @@ impl Writer {
         self.free_segment(self.within_quota(usual.max(needed), needed))
     }
 
-    /// Reduces the segment length `bytes` to what the quota leaves, which is rarely a multiple of
-    /// the full size. Returns `bytes` unchanged if the remainder is less than `needed_bytes` or the
-    /// minimum segment size.
+    /// Shortens a planned segment of `bytes` so that it fits in the remaining quota.
+    ///
+    /// Returns `bytes` unchanged if the remaining quota is less than `needed_bytes` or the minimum
+    /// segment size, which leaves the decision to the quota check at allocation.
     fn within_quota(&self, bytes: u64, needed_bytes: u64) -> u64 {
         let rest = self.allowed_bytes(bytes).saturating_sub(self.shared.used_bytes());
         let rest = rest / FIRST_SEGMENT_BYTES * FIRST_SEGMENT_BYTES;
@@ -447,15 +451,16 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns the limit on the total size of this spool's segments, if the next segment is `bytes`
-    /// long.
+    /// Returns how many bytes this spool may use in total: the quota minus the size of the other
+    /// spools, but at least enough for the active segment and a next one of `bytes`.
     fn allowed_bytes(&self, bytes: u64) -> u64 {
         let rest = self.options.bytes_max.saturating_sub(self.other_bytes);
         rest.max(self.guaranteed_bytes(bytes))
     }
 
-    /// Returns the size of the active segment and the next one, which are always allowed, because a
-    /// segment can be released only once it has a successor.
+    /// Returns how many bytes this spool may use even if the quota is exhausted: enough for the
+    /// active segment and a next one of `bytes`, each counted as at least full-sized. A spool needs
+    /// both, because a segment can be released only once it has a successor.
     fn guaranteed_bytes(&self, bytes: u64) -> u64 {
         let active = self.active.as_ref().map_or(0, |active| active.store.len() as u64);
         active.max(self.options.segment_bytes) + bytes.max(self.options.segment_bytes)
@@ -525,9 +530,11 @@ impl Writer {
         Ok(())
     }
 
-    /// Fails if a new file of `bytes` would leave too little free space on the file system. For the
-    /// two segments that every spool needs, the failure is an I/O error, which causes memory mode.
-    /// For further segments, the spool counts as full.
+    /// Fails if a new file of `bytes` would leave less free disk space than `Options::headroom`
+    /// requires.
+    ///
+    /// The error is normally `Full`. The spool's first two segments are checked only if the
+    /// headroom is strict, and fail with `Io`, so that the spool falls back to memory.
     fn check_headroom(&self, bytes: u64) -> Result<(), CommitError> {
         let Headroom { free_bytes_min, is_strict } = self.options.headroom;
         let used_bytes = self.shared.used_bytes();

@@ -1,4 +1,4 @@
-//! What only the writer can be asked: a group that is taken back.
+//! Tests that need the writer's internals: rolling back a group, and a failed sync.
 
 use super::*;
 use std::fs;
@@ -25,16 +25,16 @@ fn with_batch<T>(first_record: u64, body: &[u8], f: impl FnOnce(&Group<'_>) -> T
 }
 
 #[test]
-fn a_group_that_could_not_be_made_durable_is_taken_back_and_committed_elsewhere() {
+fn a_group_whose_sync_failed_is_rolled_back_and_committed_to_another_segment() {
     let dir = tempfile::tempdir().unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o700)).unwrap();
     let options = Options { sync: Sync::Batch, ..Options::default() };
     let instance = InstanceId([3; 16]);
     let (mut writer, reader) = spool::create(dir.path(), instance, &options).unwrap();
     with_batch(0, b"durable", |group| writer.commit(group)).unwrap();
-    // What `commit` does when a sync fails.
+    // Repeat the steps that `commit` takes when a sync fails.
     with_batch(1, b"lost pages", |group| {
-        let plan = Plan::new(group, &writer.next, &[], options.segment_bytes).unwrap();
+        let plan = PreparedGroup::new(group, &writer.next, &[], options.segment_bytes).unwrap();
         let active = writer.active.as_mut().unwrap();
         active.append(instance, group, &plan).unwrap();
         active.store_committed(active.end + plan.header.group_bytes as usize).unwrap();
