@@ -42,10 +42,11 @@ pub(crate) struct Adoption {
     searched: Vec<SlotDirs>,
     scan_throttle: ScanThrottle,
     listed_at: Option<Moment>,
-    /// Whether an adoption has failed since the last scan. If so, the next scan is not recorded in
-    /// `scan_throttle`, so that other processes still scan.
+    /// Whether an adoption has failed since the last scan for orphans. If so, this process does not
+    /// tell the others to skip their next scan, so that one of them can try the orphan.
     has_failed: bool,
-    /// The mailbox's count of scan requests at the last scan, which has served all of them.
+    /// The value of `Mailbox::scans_requested` when the latest scan for orphans began. That scan
+    /// satisfies all requests up to this number.
     scans: u64,
     /// Orphans that have an arena and have not been opened yet.
     unsealed: Vec<Candidate>,
@@ -145,14 +146,15 @@ impl Adoption {
         self.shared.mailbox.adopted_slots() < slots_max
     }
 
-    /// Returns how many slots at the front of the queue the sender has asked to have reopened.
+    /// Returns how many entries at the front of `waiting` are spools that the sender closed earlier
+    /// and now needs again. They are reopened before other orphans are adopted.
     fn recalled_waiting(&self) -> usize {
         let parking = self.shared.mailbox.parking();
         self.waiting.iter().take_while(|it| parking.parked.contains(&it.instance)).count()
     }
 
-    /// Tells the sender that the slot of `instance` could not be adopted, if the sender had parked
-    /// its spool and expects it back.
+    /// Handles a failure to reopen the spool of `instance`. If the sender had closed that spool
+    /// temporarily, it is told not to wait for it any longer. Otherwise this does nothing.
     fn give_up(&self, instance: InstanceId) {
         let mut parking = self.shared.mailbox.parking();
         if parking.parked.remove(&instance) {
@@ -171,7 +173,7 @@ impl Adoption {
         }
         // The first scan is never skipped, so that the statistics include all orphans.
         let is_extra = self.listed_at.replace(now).is_none() || is_requested;
-        if !self.scan_throttle.is_our_turn() && !is_extra {
+        if !self.scan_throttle.should_scan() && !is_extra {
             return;
         }
         self.list(now);
@@ -226,7 +228,7 @@ impl Adoption {
         let Some(slot) = self.searched[candidate.slot_dirs].adopt(candidate.instance) else {
             return self.give_up(candidate.instance);
         };
-        let rings_to = self.roots_for_rings(candidate);
+        let rings_to = self.arena_location(candidate);
         let (clock, slot_dirs) = (&self.shared.clock, &self.searched[rings_to]);
         match caught(|| {
             OpenOrphan::begin(slot, &self.options, clock, slot_dirs, candidate.moves_rings)
@@ -251,11 +253,13 @@ impl Adoption {
         }
     }
 
-    /// Returns the index in `searched` of the location for an arena that must leave its spool.
+    /// Returns the index in `searched` of the directories in which to create a new slot for the
+    /// candidate's arena, should it need one. That is the candidate's own location, or the other
+    /// file system if `moves_rings` is set.
     ///
-    /// The entries of `searched` come in pairs: a location in the current directory layout, then
-    /// the same location in the first release's layout.
-    fn roots_for_rings(&self, candidate: Candidate) -> usize {
+    /// Each location has two entries in `searched`: one for the current directory layout, followed
+    /// by one for that of logdrive's first release. New slots always use the current layout.
+    fn arena_location(&self, candidate: Candidate) -> usize {
         let here = candidate.slot_dirs / 2 * 2;
         if candidate.moves_rings { self.searched.len() - 2 - here } else { here }
     }
@@ -300,8 +304,11 @@ impl Adoption {
         }
     }
 
-    /// Handles a failed adoption. After an error, it is retried once with the arena moved to the
-    /// other file system, if there is one. Otherwise the slot is skipped for [`RETRY_AFTER`].
+    /// Counts a failed adoption and decides when to retry it.
+    ///
+    /// If rings and spools have separate roots, the first error leads to an immediate retry that
+    /// moves the arena to a new slot under the other root. In all other cases, including a panic,
+    /// scans skip the slot for [`RETRY_AFTER`].
     fn on_failure(&mut self, candidate: Candidate, failure: Failure) {
         self.has_failed = true;
         let counters = &self.shared.counters.batch;
@@ -330,8 +337,8 @@ struct Candidate {
     /// The index of the slot's location in `Adoption::searched`.
     slot_dirs: usize,
     instance: InstanceId,
-    /// Whether the arena must move to a new slot on the other file system. Set after a failed
-    /// attempt to adopt the orphan.
+    /// Whether to move the arena to a new slot, from the disk to tmpfs or the reverse. This is set
+    /// for the retry after a failed adoption, since the spool's file system may be full.
     moves_rings: bool,
 }
 

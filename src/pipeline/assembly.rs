@@ -22,7 +22,8 @@ use crate::sys::guard;
 use crate::transport::{Poller, Waker};
 use crate::{sender, spool};
 
-/// The limit on bytes in flight if the spool is read with `pread`, which copies them to memory.
+/// The limit on sent but unacknowledged bytes if the spool is read with `pread` instead of being
+/// mapped. Each batch in flight is then a copy on the heap.
 const COPIED_BYTES_MAX: u64 = 8 << 20;
 
 /// The state that the threads of one destination share.
@@ -38,7 +39,7 @@ pub(crate) struct DestinationContext {
     pub clock: Clock,
     /// The partition count and batch size limit of each topic.
     pub topic_metadata: Arc<TopicMetadata>,
-    /// Tracks flush requests and which batches are resolved.
+    /// Tracks flush requests, and which batches are acknowledged or counted as lost.
     pub flush_tracker: Arc<FlushTracker>,
     /// Requests and state that the batcher and the sender exchange.
     pub mailbox: Arc<Mailbox>,

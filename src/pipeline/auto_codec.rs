@@ -6,8 +6,8 @@
 
 use crate::config::Compression;
 
-/// The batcher counts as behind after this many consecutive drains have left records in the
-/// sources. A short burst produces fewer.
+/// The batcher counts as unable to keep up once this many consecutive reads of the rings and other
+/// sources have left records behind. A short burst of logging causes fewer.
 const FULL_SLICES_MIN: u32 = 8;
 /// A spool backlog above this size shows that the network is the bottleneck. A smaller backlog may
 /// just be in flight.
@@ -31,7 +31,8 @@ impl AutoCodec {
         self.full_slices = if more { self.full_slices.saturating_add(1) } else { 0 };
     }
 
-    /// Returns whether to compress the next slice. `stored_bytes` returns the spool's backlog.
+    /// Returns whether to compress the next slice of records. `stored_bytes` returns the size of
+    /// the undelivered batches in the spool, and is only called if needed.
     pub(crate) fn wants_compression(&self, stored_bytes: impl FnOnce() -> u64) -> bool {
         self.compression != Compression::Auto
             || self.full_slices < FULL_SLICES_MIN
@@ -51,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_the_processor_alone_is_not_compressed() {
+    fn compression_is_skipped_if_only_the_batcher_is_behind() {
         let mut auto_codec = behind(Compression::Auto);
         assert!(!auto_codec.wants_compression(|| 0));
         assert!(auto_codec.wants_compression(|| STORED_BYTES_MAX + 1), "the network is behind too");
@@ -60,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_codec_that_was_chosen_is_kept() {
+    fn an_explicit_codec_always_compresses() {
         let auto_codec = behind(Compression::Always(Codec::Zstd));
         assert!(auto_codec.wants_compression(|| unreachable!("nobody needs to know")));
     }

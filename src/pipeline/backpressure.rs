@@ -28,11 +28,11 @@ const PAUSE_FULL_MAX: Duration = Duration::from_millis(32);
 /// The maximum backoff after an I/O error. It is longer, since each attempt costs system calls.
 const PAUSE_ERROR_MAX: Duration = Duration::from_millis(512);
 
-/// The minimum time between measurements of the other slots' spool usage while some streams admit
-/// only WARN and above.
+/// While the spool is so full that records below WARN are refused, the disk usage of the other
+/// slots that share its quota is measured at this interval.
 ///
-/// Blocked callers wake the batcher thousands of times a second, and a measurement lists
-/// directories.
+/// A timer is needed because a measurement lists directories, and blocked log calls wake the
+/// batcher thousands of times a second.
 const OTHERS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long the spool must have had room before `Event::SpoolHasRoom` is emitted.
@@ -126,13 +126,13 @@ impl Backpressure {
         self.policy == SpoolFull::DropOldest
     }
 
-    /// Tells `writer` how much of the shared quota the other slots use, and checks whether only the
-    /// reserve for WARN and above is left. `is_blocked` is true while a failed commit awaits its
-    /// retry.
+    /// Updates the state that decides whether new records are admitted. It tells `writer` how much
+    /// of the shared quota other slots use, and checks whether only the space reserved for WARN and
+    /// above is left. `is_blocked` is true while a failed commit awaits its retry.
     ///
-    /// The other slots are measured only if their usage can affect the next allocation. If they
-    /// were measured and the policy allows eviction, returns the number of bytes to evict from
-    /// orphans.
+    /// Measuring the other slots is expensive, so it is skipped unless the result is needed. After
+    /// a measurement under `spool.full=drop_oldest`, this returns the number of bytes to evict from
+    /// orphans to meet the quota. Otherwise it returns `None`.
     pub(crate) fn poll(
         &mut self,
         now: Moment,
@@ -160,20 +160,24 @@ impl Backpressure {
         overdraft_bytes
     }
 
-    /// Returns whether the spool's free space is less than the reserve for WARN and above plus the
-    /// headroom that is kept for deliverable topics.
-    pub(crate) fn is_tight(&self, writer: &spool::Writer) -> bool {
+    /// Returns whether the spool is nearly full. That is the case once its free space is less than
+    /// the sum of two reserves: one for records of WARN and above, and one for the topics that can
+    /// be delivered while others are blocked.
+    pub(crate) fn is_nearly_full(&self, writer: &spool::Writer) -> bool {
         writer.room_bytes() < reserve_bytes(writer) + self.headroom.bytes
     }
 
-    /// Returns the streams that should admit only WARN and above, based on the last measurement.
+    /// Returns the streams that must refuse records below WARN because the spool is nearly full, as
+    /// of the last `poll`. It also tells the sender through `mailbox` whether to compact the spool.
+    ///
+    /// `topics` returns each stream's topic, indexed by stream ID.
     pub(crate) fn limit(
         &mut self,
         writer: &spool::Writer,
         mailbox: &Mailbox,
         topics: impl FnOnce() -> Vec<String>,
     ) -> StreamSet {
-        if self.drops_oldest() || !(self.is_tight(writer) || self.only_urgent) {
+        if self.drops_oldest() || !(self.is_nearly_full(writer) || self.only_urgent) {
             self.headroom.clear();
             mailbox.set_compaction_wanted(false);
             return StreamSet::NONE;
@@ -206,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn others_are_looked_at_now_and_then_while_only_the_urgent_are_admitted() {
+    fn other_slots_are_measured_periodically_while_admission_is_limited() {
         let dir = tempfile::tempdir().unwrap();
         let slot_dirs = SlotDirs::new(Some(dir.path()), None, "test");
         let (own, other) = (slot_dirs.create().unwrap(), slot_dirs.create().unwrap());
@@ -235,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_to_their_bound_and_start_anew_after_a_commit() {
+    fn backoff_grows_to_its_limit_and_resets_after_a_commit() {
         let slot_dirs = SlotDirs::new(None, None, "test");
         let mut backpressure = Backpressure::new(
             OWN,
@@ -255,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spool_at_its_limit_is_told_once() {
+    fn a_spool_that_keeps_filling_up_emits_one_pair_of_events() {
         let (sender, told) = mpsc::channel();
         let callback = EventCallback::new(move |event| sender.send(event.clone()).unwrap());
         let notifier = Notifier::new(Some(callback), Arc::default());

@@ -35,7 +35,11 @@ pub(super) struct Branch {
 }
 
 impl Prepared {
-    /// Creates the slot and spool, and calls `add` between them. `pid` is the process that logs.
+    /// Creates a destination's slot, spool and encoders. `add` is called once the slot exists and
+    /// before the spool does, to create further files such as the arena.
+    ///
+    /// `pid` is the process ID to attach to the records, or `None` if they come from other
+    /// processes.
     pub(super) fn new(
         settings: Arc<Settings>,
         clock: Clock,
@@ -53,9 +57,11 @@ impl Prepared {
         Ok(Self { stores, shared, slot_dirs, encoders })
     }
 
-    /// Builds the destination's batcher, workers and sender. `others` are the record sources
-    /// besides the rings. The threads start immediately if there are such sources, or orphans to
-    /// adopt.
+    /// Connects the destination to the `rings`, and builds its batcher, encoders and sender.
+    ///
+    /// `others` are further sources of records, such as a sidecar's files. The threads start
+    /// immediately if there are any, or if there are orphans to adopt. Otherwise the first record
+    /// starts them.
     pub(super) fn connect(
         self,
         (arena, registry): (&Arc<Arena>, Weak<Registry>),

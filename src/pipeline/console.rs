@@ -169,7 +169,7 @@ mod tests {
         Calibration { ticks: 0, wall_nanos: 0, nanos_per_tick: 1 << 32 };
 
     #[test]
-    fn records_are_written_as_lines_and_all_of_them_before_the_end() {
+    fn all_records_are_written_as_lines_before_drop_returns() {
         let (sender, written) = mpsc::channel();
         let mut console = Console::new(Arc::default(), None, false);
         console.add(&slice(&[(1_000_000, b"first\n"), (2_000_000, b"second")]), &CALIBRATION);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_sleeps_holds_up_nobody_and_is_told_what_it_missed() {
+    fn a_blocked_console_skips_records_and_reports_their_number() {
         let (sender, written) = mpsc::channel();
         let (wake, asleep) = mpsc::channel::<()>();
         let mut console = Console::new(Arc::default(), None, false);

@@ -17,9 +17,10 @@ use crate::sys::{file, uptime};
 /// of the option that it overrides.
 pub(crate) const LEVEL: &str = "level";
 pub(crate) const RATE_MAX: &str = "site.rate_max";
-/// The key of the request to ship the flight recorder.
+/// The key of the control file's request to deliver the records in the flight recorder.
 pub(crate) const DUMP: &str = "dump";
-/// The limit on audit records that wait for room in the rings. The oldest is discarded first.
+/// Each change through the control file is logged as a record. This is the maximum number of such
+/// records that wait for room in the rings. The oldest is discarded first.
 const UNLOGGED_MAX: usize = 16;
 
 /// The settings from the control file that temporarily replace the application's own.
@@ -31,8 +32,8 @@ pub(crate) struct Overrides {
 
 /// A client whose log calls are affected by the requests in the control file.
 pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
-    /// Replaces the previous overrides. Returns `false` if the client has no room for further level
-    /// rules.
+    /// Applies `overrides` in place of the previous ones. Returns `false` if the new level rules
+    /// cannot be applied, because the process has reached its limit on different rules.
     fn apply(&self, overrides: &Overrides) -> bool;
 
     /// Returns the values of [`LEVEL`] and [`RATE_MAX`] that are in effect.

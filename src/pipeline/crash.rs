@@ -7,8 +7,9 @@ use crate::primitives::ids::{PartId, SourceId, SourcePosition, StreamId};
 use crate::record::{Record, Severity};
 use crate::ring::{Arena, Slice, slice};
 
-/// A source position that is committed together with the crash report, so that a recovery that
-/// resumes after an interruption does not repeat the report.
+/// A dummy read position that is committed to the spool atomically with the record that reports a
+/// crash. If recovery is interrupted and starts again, it finds this position and does not repeat
+/// the report.
 const REPORTED: SourcePosition =
     SourcePosition { part: PartId { source: SourceId::CRASH, index: 0 }, place: 1 };
 
@@ -22,8 +23,12 @@ pub(super) struct Crash {
 }
 
 impl Crash {
-    /// Returns the crash of the arena's owner, unless there was none or it is already reported.
-    /// `committed` are the source positions in the destination's spool.
+    /// Returns the crash to report if the process that owned `arena` had a flight recorder and died
+    /// without closing its client. Returns `None` otherwise, or if the crash was already reported
+    /// to the destination with index `destination`.
+    ///
+    /// `committed` holds the read positions in that destination's spool, which show whether the
+    /// spool has the report.
     pub(super) fn of(
         arena: &Arc<Arena>,
         destination: usize,
@@ -34,8 +39,10 @@ impl Crash {
         crash.unless_in(committed).filter(|_| !arena.progress(destination).is_crash_reported())
     }
 
-    /// Advances the time at which the process last ran to that of the newest record in `slice`. If
-    /// `is_last` is set, also appends the crash report to `slice`.
+    /// Must be called with each slice of records recovered from the dead process's rings. It tracks
+    /// the newest timestamp, as the last time at which the process is known to have run.
+    ///
+    /// If `is_last` is set, it appends the FATAL record that reports the crash to `slice`.
     pub(super) fn report(&mut self, slice: &mut Slice, is_last: bool, calibration: &Calibration) {
         let times = slice.encoded_records().filter_map(slice::ticks_of);
         self.ticks = times.fold(self.ticks, u64::max);
@@ -61,8 +68,9 @@ impl Crash {
         slice.note(REPORTED);
     }
 
-    /// Returns `self` if the crash is still unreported. If the `committed` positions show that the
-    /// report is in the spool, notes that in the arena and returns `None`.
+    /// Returns `None`, and marks the crash as reported in the arena, if the spool's read positions
+    /// `committed` include `REPORTED`. Otherwise the crash is still unreported, and this returns
+    /// `self`.
     pub(super) fn unless_in(self, committed: &[SourcePosition]) -> Option<Self> {
         if committed.contains(&REPORTED) {
             self.arena.progress(self.destination).mark_crash_reported();

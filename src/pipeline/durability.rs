@@ -18,7 +18,8 @@ use crate::sys::file;
 /// The user IDs that systemd assigns to units with `DynamicUser=` (systemd.exec(5)).
 const DYNAMIC_USERS: std::ops::RangeInclusive<u32> = 61_184..=65_519;
 
-/// Watches one spool for reduced crash safety.
+/// Emits an event when the records in a spool become less likely to survive a crash or restart, for
+/// example because the spool has fallen back to memory.
 pub(crate) struct DurabilityWarnings {
     notifier: Notifier,
     spool: Arc<DiskStatus>,
@@ -79,7 +80,8 @@ pub(crate) fn is_ephemeral(settings: &Settings, user: u32) -> bool {
     is_default && DYNAMIC_USERS.contains(&user)
 }
 
-/// Returns the spool root above `slot_dir`, which is the directory that users configure.
+/// Returns the root directory that contains the slot directory `slot_dir`. Warnings name the root,
+/// because that is what users configure.
 fn root_of(slot_dir: &Path) -> PathBuf {
     slots::root_above(slot_dir).unwrap_or(slot_dir).to_owned()
 }
@@ -89,7 +91,7 @@ mod tests {
     use crate::config::Config;
 
     #[test]
-    fn the_default_place_of_a_dynamic_user_does_not_last() {
+    fn the_default_directory_of_a_dynamic_user_is_ephemeral() {
         let is_ephemeral = |options: &str, user| {
             let config = Config::from_url(&format!("kafka://host/topic{options}")).unwrap();
             super::is_ephemeral(&config.settings().unwrap(), user)

@@ -36,30 +36,32 @@ pub(crate) const RAW_BATCH_BYTES_MAX: usize = 2 << 20;
 const RATIO_AT_START: f64 = 2.0;
 /// The weight of each batch in the moving average of the compression ratio.
 const RATIO_WEIGHT: f64 = 0.2;
-/// The limit on the combined slice size of all workers when slices grow because their records are
-/// spread over many topics or partitions.
+/// The limit on the uncompressed bytes that all encoders together take on at a time in order to
+/// fill batches for many topics or partitions. Each encoder gets an equal share as its slice size.
 const SPREAD_BYTES_MAX: usize = 4 << 20;
 
-/// A slice's target size grows by one batch for every this many partitions with keyed records, as
-/// far as memory allows.
+/// Records with keys are spread over a topic's partitions, so the batcher collects more of them at
+/// a time: one batch's worth of bytes for every this many partitions, as far as memory allows.
 const PARTITIONS_PER_BATCH: usize = 16;
 /// The approximate space that a spool frame needs in addition to the batch that it holds.
 const FRAME_OVERHEAD_BYTES: u64 = 256;
 
-/// The limit on the total capacity of the batch builders that an encoder keeps for the next slice.
+/// The limit on the buffer memory that an encoder keeps for reuse after encoding a slice, summed
+/// over the batch builders of all streams.
 const BUILDER_BYTES_MAX: usize = 2 * SPREAD_BYTES_MAX;
 /// The number of batch buffers that are kept for reuse.
 const SPARE_BODIES_MAX: usize = 8;
 /// The body of the placeholder for a record that could not be parsed.
 const UNREADABLE: &[u8] = b"logdrive: a record was unreadable";
-/// The spacing of batch numbers between groups: a group's first batch number is its ticket number
-/// times this. No group has that many batches.
+/// How many batch numbers are set aside for each slice, so that parallel encoders can number their
+/// batches independently. The batches of slice `n` start at `n` times this. No slice yields that
+/// many batches.
 const BATCHES_PER_GROUP_MAX: u64 = 1 << 16;
 
 /// The reason why a slice could not be encoded: a codec ran out of memory, or a bug.
 #[derive(Debug, Error)]
 pub(crate) enum EncodeError {
-    /// A batch could not be sealed.
+    /// A batch could not be finished, that is, compressed and checksummed.
     #[error(transparent)]
     Seal(#[from] SealError),
     /// A batch above `batch.bytes_max` could not be split.
@@ -67,12 +69,13 @@ pub(crate) enum EncodeError {
     Split(#[from] batch::SplitError),
 }
 
-/// The numbering and parameters that the batcher assigns to a slice.
+/// What an encoder needs to know about a slice of records besides its content. The batcher assigns
+/// the numbers in advance, so that slices can be encoded in parallel and committed in order.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ticket {
     /// The instance that logged the records.
     pub instance: InstanceId,
-    /// The slice's sequence number, from 0. Groups are committed in this order.
+    /// The slice's sequence number, starting at 0. The encoded slices are committed in this order.
     pub number: u64,
     /// Number of the slice's first record within the instance.
     pub first_record: u64,
@@ -94,10 +97,12 @@ pub(crate) struct SealedBatch {
     body: Vec<u8>,
 }
 
-/// All batches of one slice, to be committed together.
+/// The finished batches that one slice of records was encoded into. They are committed to the spool
+/// atomically.
 #[derive(Debug)]
 pub(crate) struct SealedGroup {
-    /// The ticket of the slice that the group was encoded from.
+    /// The sequence number, first record number and other parameters of the slice of records from
+    /// which these batches were encoded.
     pub ticket: Ticket,
     batches: Vec<SealedBatch>,
     positions: Vec<SourcePosition>,
@@ -115,7 +120,8 @@ pub(crate) struct SealedGroup {
 }
 
 impl SealedGroup {
-    /// Commits the whole group atomically. `topics` has the topic of each stream.
+    /// Commits all batches of the group to the spool atomically. `topics` holds each stream's
+    /// topic, indexed by stream ID.
     pub(crate) fn commit(
         &self,
         writer: &mut spool::Writer,
@@ -129,7 +135,7 @@ impl SealedGroup {
         writer.commit(&group).map(|_committed| ())
     }
 
-    /// Returns the source positions that the group covers.
+    /// Returns the positions up to which the rings and other sources were read for these batches.
     pub(crate) fn positions(&self) -> &[SourcePosition] {
         &self.positions
     }
@@ -186,8 +192,10 @@ struct OpenBatch {
 }
 
 impl OpenBatch {
-    /// Returns whether the batch must be finished before a record of `bytes` is added. A slice is
-    /// sized for about one batch, so 25 % of slack avoids a tiny second batch.
+    /// Returns whether this batch must be finished before a record of `bytes` is added.
+    ///
+    /// The batch may exceed its target size by 25 %. The batcher collects about one batch's worth
+    /// of records at a time, so a strict limit would often leave a tiny second batch.
     #[inline]
     fn is_full(&self, bytes: usize) -> bool {
         let raw_bytes = self.builder.raw_bytes();
@@ -195,7 +203,7 @@ impl OpenBatch {
     }
 }
 
-/// Encodes the records of slices into sealed batches.
+/// Encodes slices of records into compressed and checksummed batches.
 pub(crate) struct Encoder {
     settings: Arc<Settings>,
     topic_metadata: Arc<TopicMetadata>,
@@ -206,12 +214,15 @@ pub(crate) struct Encoder {
     stored_sites: Option<Arc<[u8]>>,
     mapping: Mapping,
     site_counter: SiteCounter,
-    /// The open batch of each stream for unkeyed records, followed by those for keyed records.
+    /// The batches that are being filled. A stream's records without a key go to the index that
+    /// equals its stream ID. Records that are partitioned by key go to that index plus
+    /// `STREAMS_MAX`.
     open: Vec<OpenBatch>,
     /// The highest partition count among the streams that had keyed records in the last slice.
     keyed_partitions: usize,
-    /// The target slice size that suits how the last slice's records were spread over topics and
-    /// partitions.
+    /// The number of uncompressed bytes to collect for the next slice if its records are spread
+    /// over topics and partitions like those of the last one. More topics need more bytes to fill a
+    /// batch.
     spread_bytes: usize,
     arena_bytes: usize,
     spare_bodies: Vec<Vec<u8>>,
@@ -270,18 +281,23 @@ impl Encoder {
         self.site_counter = SiteCounter::new(counts);
     }
 
-    /// Returns the target size of the next slice, uncompressed.
+    /// Returns how many uncompressed bytes of records the batcher should collect for the next
+    /// slice.
     pub(super) fn slice_bytes(&self) -> usize {
         self.raw_batch_bytes().max(self.spread_bytes)
     }
 
-    /// Sets the target size of the next slice so that its largest batch will be full. The size is
-    /// capped by the memory limits, and so that the encoded group takes at most about a third of a
-    /// spool segment.
+    /// Chooses how many bytes of records to collect for the next slice, given that `slice` was just
+    /// encoded as `group`.
+    ///
+    /// Records of different topics go to different batches, so the size is chosen to fill the batch
+    /// of the busiest topic. It is capped by the memory limits, and so that the encoded batches
+    /// take at most about a third of a spool segment.
     fn update_slice_size(&mut self, slice: &Slice, group: &SealedGroup) {
         let sizes = self.open.iter().map(|open| open.sealed_bytes);
         let spread = sizes.clone().sum::<usize>() / sizes.max().unwrap_or(0).max(1);
-        // Each partition's records need an identity header per slice.
+        // Each partition's share of a slice needs a header that identifies its records. Larger
+        // slices spread that cost over more records.
         let spread = spread.max(self.keyed_partitions / PARTITIONS_PER_BATCH);
         let stored = group.bytes_out + group.batches.len() as u64 * FRAME_OVERHEAD_BYTES;
         let storable =
@@ -292,7 +308,8 @@ impl Encoder {
             self.raw_batch_bytes().saturating_mul(spread).min(storable as usize).min(memory);
     }
 
-    /// Sets the size of the arena. A slice may grow beyond one batch, up to a quarter of this size.
+    /// Tells the encoder the size of the arena. Records occupy the arena until they are committed,
+    /// so a slice that is larger than one batch is limited to a quarter of this size.
     pub(super) fn set_arena_bytes(&mut self, bytes: usize) {
         self.arena_bytes = bytes;
     }
@@ -321,7 +338,8 @@ impl Encoder {
         ((bytes as f64 * self.ratio) as usize).clamp(bytes, RAW_BATCH_BYTES_MAX)
     }
 
-    /// Keeps the buffers of a committed group for reuse.
+    /// Keeps the body buffers of a committed group's batches, so that later batches need no
+    /// allocation.
     pub(crate) fn recycle(&mut self, group: SealedGroup) {
         for mut batch in group.batches {
             batch.body.clear();
@@ -342,8 +360,9 @@ impl Encoder {
         self.encode_with(slice, ticket, self.settings.batch.redact.is_none(), Reader::read)
     }
 
-    /// Encodes an error record in place of each record of `slice`, after normal encoding has
-    /// failed. The replacements use the record numbers that `ticket` assigned to the originals.
+    /// Encodes one placeholder ERROR record for each record of `slice`, after normal encoding has
+    /// failed. The placeholders take the record numbers of the originals, so the numbering has no
+    /// gap.
     pub(crate) fn encode_lost(
         &mut self,
         slice: &Slice,
@@ -418,8 +437,8 @@ impl Encoder {
         Ok(group)
     }
 
-    /// Appends a record by using the compiled plan of its call site. Returns false if no plan
-    /// applies, in which case the caller must expand the record.
+    /// Appends the record `encoded` by using its call site's plan, a precompiled encoder. Returns
+    /// false if no plan applies, in which case the caller must parse the record and use `push`.
     #[inline(always)]
     fn push_call(
         &mut self,
@@ -504,8 +523,9 @@ impl Encoder {
         Ok(())
     }
 
-    /// Appends a record whose estimated size is `bytes`, and returns its exact uncompressed size in
-    /// the batch.
+    /// Appends `record` to its stream's batch, and returns the uncompressed bytes that it takes
+    /// there. `bytes` is an estimate of that size, which decides whether a new batch must be
+    /// started first.
     #[inline]
     fn append(
         &mut self,

@@ -16,7 +16,8 @@ use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
 use crate::sys::{cancel, exit};
 
-/// The longest wait at exit, for all pipelines and both steps together.
+/// The maximum total time for which flushing and then closing all pipelines may delay the exit of
+/// the process.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -28,7 +29,8 @@ static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 #[derive(Default)]
 struct Open {
     unflushed: Vec<Weak<Mutex<Pipeline>>>,
-    /// Pipelines whose exit flush has delivered all of their own records.
+    /// Pipelines that are flushed and only remain to be closed. Either the exit handler has
+    /// delivered all of their own records, or a language binding has flushed them.
     flushed: Vec<Weak<Mutex<Pipeline>>>,
     /// The part of [`TIMEOUT`] that exit flushes have already used.
     waited: Duration,

@@ -8,20 +8,22 @@
 use crate::coordination::topic_loads::TopicLoads;
 use crate::ring::StreamSet;
 
-/// The headroom in segments. Topics that are being delivered need three: the active segment, one
-/// that awaits compaction, and the next one.
+/// The spool space that is kept for topics that can be delivered while others are blocked, in
+/// segments. They need three: the one being written, one that awaits compaction, and the next one.
 const HEADROOM_SEGMENTS: u64 = 3;
-/// In a large spool, the headroom is the quota divided by this. That also covers the records
-/// already in the rings.
+/// The space kept for topics that can be delivered is at least the spool quota divided by this. In
+/// a large spool, that also leaves room for the records that are already in the rings.
 const HEADROOM_DIVISOR: u64 = 10;
-/// A topic is never limited, even if it is blocked, while its stored bytes are less than the
-/// headroom divided by this.
+/// A topic with a small backlog may always use the space that is kept for deliverable topics, even
+/// if it is blocked. A backlog is small if it is less than that space divided by this.
 const SMALL_DIVISOR: u64 = 8;
-/// The largest topic is limited once it holds the quota divided by this, even without an error: its
+/// While the spool is nearly full, the topic with the largest backlog may only store WARN and above
+/// once that backlog reaches the quota divided by this. The topic need not have failed, because its
 /// server may hang, or the spool may fill before the first response.
 const LARGE_DIVISOR: u64 = 4;
 
-/// The spool space that is kept for deliverable topics, and the streams that may not use it.
+/// Keeps part of the spool free for topics that can be delivered, so that a blocked topic cannot
+/// fill it. It tracks the size of that part and the streams that may not use it.
 pub(super) struct Headroom {
     pub(super) bytes: u64,
     large_bytes: u64,
@@ -42,16 +44,19 @@ impl Headroom {
         self.limited
     }
 
-    /// Lifts the limits on all streams. Called while the spool has more room than the headroom.
+    /// Lets all streams store records of any severity again. This is called while the spool is not
+    /// nearly full, and always under `spool.full=drop_oldest`.
     pub(super) fn clear(&mut self) {
         self.limited = StreamSet::NONE;
     }
 
-    /// Returns the streams that must admit only WARN and above once only the headroom is left.
-    /// `topics` has the topic of each stream.
+    /// Decides which streams may no longer store records below WARN while the spool is nearly full,
+    /// and returns them. `topics` holds each stream's topic, indexed by stream ID.
     ///
-    /// A stream is only limited in favour of another that can be delivered. It then stays limited
-    /// through an outage, during which it would otherwise take the headroom permanently.
+    /// A stream whose topic is blocked or has the largest backlog is restricted, but only if
+    /// another topic can be delivered and so benefits. While no other topic can be delivered, as in
+    /// an outage, a restricted stream stays restricted. It would otherwise fill the space kept for
+    /// the others.
     pub(super) fn limit(&mut self, loads: &TopicLoads, topics: &[String]) -> StreamSet {
         let largest = loads.topics.values().map(|load| load.bytes).max().unwrap_or(0);
         let flows = |topic: &String| loads.is_online && !loads.of(topic).is_blocked;
@@ -80,7 +85,8 @@ mod tests {
         Headroom::new(64 * MIB, 4 * MIB)
     }
 
-    /// The limited ones among `streams`, each given by its MiB and whether it is blocked.
+    /// Returns the IDs of the restricted streams. `streams` gives each stream's backlog in MiB, and
+    /// whether its topic is blocked.
     fn limited(headroom: &mut Headroom, streams: &[(u64, bool)], is_online: bool) -> Vec<u16> {
         let topics = Vec::from_iter((0..streams.len()).map(|index| index.to_string()));
         let names = Vec::from_iter(topics.iter().map(|topic| Arc::from(topic.as_str())));

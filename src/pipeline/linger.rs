@@ -8,16 +8,19 @@ use std::time::Duration;
 
 use crate::config::{Console, Settings, SpoolOrder};
 
-/// The linger is extended once the oldest undelivered record is this old.
+/// Once the oldest undelivered record is this old, the batcher waits longer than `linger` for more
+/// records, so that batches are larger and the spool holds more.
 const LAG_MIN: Duration = Duration::from_secs(2);
 
 /// The extended linger is this multiple of the configured one, up to [`EXTENDED_MAX`].
 const FACTOR: u32 = 10;
 const EXTENDED_MAX: Duration = Duration::from_millis(200);
 
-/// Returns how long a slice stays open while the oldest undelivered record is `lag` old.
+/// Returns how long the batcher may collect records before it encodes them. `lag` is the age of the
+/// oldest undelivered record.
 ///
-/// `has_only_rings` is false in a sidecar, whose inputs are acknowledged by the commit.
+/// `has_only_rings` is false in a sidecar. Its inputs are only acknowledged once they are
+/// committed, so it never waits longer than the configured `linger`.
 pub(super) fn effective(settings: &Settings, has_only_rings: bool, lag: Duration) -> Duration {
     let linger = settings.batch.linger;
     let may_extend = has_only_rings

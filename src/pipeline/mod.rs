@@ -128,7 +128,8 @@ pub(crate) fn probe(settings: &Settings) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Creates an arena in private memory, without a batcher, for clients that capture records.
+/// Creates an arena in private memory, without files or a batcher, for a client that captures its
+/// records in memory instead of delivering them.
 pub(crate) fn private_arena(settings: &Settings) -> Result<Arena, StartError> {
     let options = prepare::ring_options(
         settings,
@@ -171,10 +172,12 @@ fn prepare_branches(
 }
 
 impl Pipeline {
-    /// Creates the slots, the arena and the spools. Touches the disk, not the network.
+    /// Creates the slots, the arena and the spools. It accesses the disk, but not the network, and
+    /// a failure leaves no files behind.
     ///
-    /// Threads start with the first record (see `threads`), or now if there are orphans or
-    /// `others`, the main destination's sources besides the rings. A failure leaves nothing behind.
+    /// `others` are sources of records besides the rings, such as a sidecar's files, and feed the
+    /// main destination. The background threads start immediately if there are such sources or
+    /// orphans to adopt. Otherwise the first record starts them (see `threads`).
     pub(crate) fn start(
         settings: Arc<Settings>,
         clock: Clock,
@@ -227,7 +230,7 @@ impl Pipeline {
 
     /// Returns whether the main destination's background threads were started.
     pub(crate) fn has_threads(&self) -> bool {
-        !self.branches[0].threads.are_parked()
+        !self.branches[0].threads.are_unstarted()
     }
 
     /// Asks all destinations to commit what was accepted so far. The caller can wait on the result
@@ -238,7 +241,7 @@ impl Pipeline {
             if self.registry.arena().has_rings() {
                 // If the threads cannot be started, the flush times out.
                 let _tried_again = threads.start();
-            } else if threads.are_parked() {
+            } else if threads.are_unstarted() {
                 continue;
             }
             request.add(&telemetry.shared.flush_tracker);
@@ -252,7 +255,7 @@ impl Pipeline {
     pub(crate) fn request_recovery(&self) -> RecoveryWaiter {
         let mut destinations = Vec::new();
         for Branch { telemetry: Telemetry { shared, .. }, threads } in &self.branches {
-            let is_needed = !threads.are_parked()
+            let is_needed = !threads.are_unstarted()
                 || SlotDirs::of(&shared.settings).has_orphans() && threads.start().is_ok();
             shared.mailbox.request_scan();
             destinations.extend(is_needed.then(|| shared.clone()));
@@ -265,7 +268,7 @@ impl Pipeline {
     pub(crate) fn adoption_done(&self) -> bool {
         // Without threads there was nothing to adopt.
         self.branches.iter().all(|Branch { telemetry, threads }| {
-            threads.are_parked() || telemetry.shared.counters.sender().adoption_done
+            threads.are_unstarted() || telemetry.shared.counters.sender().adoption_done
         })
     }
 
@@ -307,7 +310,7 @@ impl Pipeline {
         let mut snapshot = telemetry.read();
         // Without threads there is nothing to adopt. Otherwise the flag keeps the value that the
         // sender published together with `stored`.
-        snapshot.sender.adoption_done |= threads.are_parked();
+        snapshot.sender.adoption_done |= threads.are_unstarted();
         snapshot
     }
 }

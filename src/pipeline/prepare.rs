@@ -41,21 +41,22 @@ const SPOOL_BYTES_MAX: u64 = 64 * MIB;
 const SEGMENT_BYTES_MIN: u64 = 512 * KIB;
 /// A quarter of a tmpfs stays free for other programs, but at most this much.
 const OTHERS_BYTES_MAX: u64 = 256 * MIB;
-/// Up to this many processes get an arena file even if it takes the tmpfs space that is left for
-/// other programs.
-const PROCESSES_SURE: u64 = 16;
+/// The number of processes that always get a file for their arena, even if it uses the part of the
+/// tmpfs that is meant to stay free for other programs.
+const GUARANTEED_ARENAS: u64 = 16;
 /// The largest default quota of a spool on disk.
 pub(crate) const DISK_SPOOL_BYTES: u64 = 1024 * MIB;
 /// The default and minimum of `spool.segment_bytes`. On a small tmpfs, the default is reduced.
-const SEGMENT_BYTES_LEAST: u64 = 4 * MIB;
+const SEGMENT_BYTES_DEFAULT: u64 = 4 * MIB;
 /// The default limit on the memory that the spool uses when it cannot write its files. The limit is
 /// raised to two segments if that is more.
 const MEMORY_MODE_BYTES: u64 = 16 * MIB;
-/// If the process has a memory limit, the default size of the spool's memory fallback is capped at
-/// that limit divided by this. The fallback always has room for two segments, even above the cap.
+/// By default, a spool that cannot write its files buffers at most the process's memory limit
+/// divided by this, but always at least two segments.
 const MEMORY_MODE_DIVISOR: u64 = 16;
 
-/// Returns the description of a destination that is stored in the arena.
+/// Returns what the arena's header stores about the destination that `slot` belongs to, such as its
+/// topic and redaction list. Recovery reads it after a crash.
 pub(crate) fn destination_info(slot: &Slot, settings: &Settings) -> DestinationInfo {
     DestinationInfo {
         instance: slot.instance(),
@@ -132,14 +133,14 @@ pub(crate) fn create_arena(
     arena
 }
 
-/// Returns whether the arena at `path` must stop growing, because many processes share its tmpfs
-/// and the remaining space is reserved for other programs.
+/// Returns whether the arena at `path` must not allocate more memory. That is the case if many
+/// processes share its tmpfs, and only the space that is kept for other programs is still free.
 pub(crate) fn must_stop_growing(path: &Path) -> bool {
     let dir = path.parent().unwrap_or(path);
     let Ok(system) = FileSystem::of(dir) else { return false };
     let share = TmpfsBudget::in_place(&system, None, 1);
     // Counting slots lists directories, so it comes last.
-    share.free_bytes < share.others_bytes() && slots::count_beside(dir) > PROCESSES_SURE
+    share.free_bytes < share.others_bytes() && slots::count_beside(dir) > GUARANTEED_ARENAS
 }
 
 /// Creates empty topic metadata. Only Kafka partitions records by key.
@@ -164,7 +165,7 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
     // A directory that could not be created is assumed to be on disk.
     let share = TmpfsBudget::of(slot.spool_dir());
     let segment_bytes = match (settings.spool.segment_bytes, share) {
-        (SEGMENT_BYTES_LEAST, Some(share)) => share.segment_bytes(SEGMENT_BYTES_LEAST),
+        (SEGMENT_BYTES_DEFAULT, Some(share)) => share.segment_bytes(SEGMENT_BYTES_DEFAULT),
         (bytes, Some(_) | None) => bytes,
     };
     // Destinations that are down must leave space for the others.
@@ -311,7 +312,7 @@ impl TmpfsBudget {
     }
 
     fn is_crowded(&self) -> bool {
-        self.slots > PROCESSES_SURE
+        self.slots > GUARANTEED_ARENAS
     }
 
     /// Returns the segment size, which is `usual_bytes` unless the tmpfs is small.
@@ -320,8 +321,8 @@ impl TmpfsBudget {
         usual_bytes.min(own / SEGMENT_BYTES_MIN * SEGMENT_BYTES_MIN)
     }
 
-    /// Returns the default quota that the spools of one application name share. It ignores free
-    /// space, which is checked at each allocation instead.
+    /// Returns the default quota in bytes for all spools of one application together. It does not
+    /// depend on the free space, which is checked whenever a segment is allocated.
     pub(crate) fn spool_bytes(&self) -> u64 {
         SPOOL_BYTES_MAX.min(self.common_bytes() / 2)
     }
@@ -337,8 +338,8 @@ mod tests {
     use super::*;
     use crate::sys::file::FileSystemKind;
 
-    /// What is taken by so many processes that start at once, arenas and the two segments that each
-    /// has in any case.
+    /// Returns the bytes that `processes` concurrent processes use at least: an arena and two
+    /// segments each.
     fn taken(share: TmpfsBudget, processes: u64) -> u64 {
         let one = |slots| {
             let share = TmpfsBudget { slots, ..share };
@@ -402,7 +403,7 @@ mod tests {
 
     #[test]
     fn with_ample_room_or_no_limit_sizes_are_the_usual_ones() {
-        // What the system says of a tmpfs without a limit.
+        // A tmpfs without a size limit reports a size of 0.
         let unlimited = FileSystem { kind: FileSystemKind::Tmpfs, free_bytes: 0, total_bytes: 0 };
         for share in [share(8 << 30, u64::MAX), TmpfsBudget::in_place(&unlimited, None, 1)] {
             assert_eq!(share.arena_bytes(), Some(SPARSE_ARENA_BYTES_MAX));

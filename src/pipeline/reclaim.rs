@@ -22,24 +22,28 @@ use crate::sys::file::FileSystem;
 use crate::sys::guard;
 use crate::{sender, spool};
 
-/// Up to this many orphans with an arena are left to the background threads, which keeps an
-/// ordinary restart fast.
+/// A starting client leaves up to this many orphans with an arena to its background threads, which
+/// keeps an ordinary restart fast. If there are more, it recovers some of their rings itself.
 const UNSEALED_MAX: usize = 8;
-/// The limit on orphans whose rings a starting client commits, unless space is short. It exceeds
-/// the one arena that this process may leave, so that a backlog of orphans shrinks.
+/// The maximum number of orphans whose rings a starting client recovers itself, unless space is
+/// short. It is more than the one arena that this process may leave behind, so that the number of
+/// orphaned arenas shrinks even in a crash loop.
 const SEALED_PER_START: usize = 2;
-/// The limit on orphans that each of sealing, eviction and merging opens, which bounds the delay in
-/// opening a client.
+/// The maximum number of orphans that a starting client opens in each of its three cleanup steps:
+/// recovering rings, evicting records and merging empty orphans. This bounds the startup delay.
 const ATTEMPTS_MAX: usize = 64;
 /// A file system is short of space if less than half of it, and less than this, is free.
 const AMPLE_BYTES: u64 = 512 << 20;
 
-/// Nothing is evicted at startup with up to this many slots, unless the file system is filling up.
-/// They may belong to the workers of one run, whose backlog a restart delivers. More slots show
-/// that short-lived processes exit without delivering.
+/// A starting client evicts no orphaned records while the application has at most this many slots,
+/// unless the file system is filling up.
+///
+/// That many slots may be the worker processes of one server, whose backlog is delivered after a
+/// restart. More slots indicate short-lived processes that keep exiting without delivering.
 const UNEVICTED_MAX: usize = 64;
-/// The limit on orphans that a starting client evicts. It is small enough to bound the caller's
-/// delay, and large enough for a backlog of orphans to shrink.
+/// The maximum number of orphans whose records a starting client evicts. It is small to bound the
+/// startup delay, but more than the one orphan that this process may leave, so that the total
+/// shrinks.
 const EVICTED_PER_START: usize = 4;
 const MERGED_PER_START: usize = 2 * EVICTED_PER_START;
 /// The approximate space that the small files of an orphan without an arena occupy.
@@ -67,8 +71,9 @@ struct Reclaimer<'a> {
 }
 
 impl Reclaimer<'_> {
-    /// Locks and opens the orphan `instance` below `place`, and passes it to `work`. Returns `None`
-    /// if another process has locked it, or after a failure.
+    /// Locks and opens the orphan `instance` in the directories `place`, and returns what `work`
+    /// returns for it. Returns `None` if another process has locked the orphan, or on an error or
+    /// panic.
     fn with_orphan<T>(
         &self,
         place: &SlotDirs,
@@ -138,10 +143,10 @@ impl Reclaimer<'_> {
         }
     }
 
-    /// Collects the unreported losses of the `empty` orphans, which have no segments, in one of
-    /// these orphans, and removes the others.
+    /// Merges the orphans in `empty`, which have no segments left and only exist to report their
+    /// lost records. One of them takes over the losses of the others, which are then removed.
     ///
-    /// Such an orphan would otherwise stay until its losses are reported, which may take a whole
+    /// Each would otherwise occupy a slot until its losses are reported, which may take a whole
     /// outage.
     fn merge(&self, empty: Vec<InstanceId>) {
         let counted = empty.into_iter().map(|it| (self.slot_dirs.inherited_loss_count(it), it));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::pipeline::assembly::DestinationContext;
 
 /// How long recovery may make no progress before the wait ends.
-const STANDSTILL_MAX: Duration = Duration::from_secs(1);
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A handle for waiting until the orphans found by a scan are delivered.
@@ -47,7 +47,7 @@ impl RecoveryWaiter {
             if last.replace(progress) != Some(progress) {
                 moved_at = now;
             }
-            if now.since(start) >= deadline || now.since(moved_at) >= STANDSTILL_MAX {
+            if now.since(start) >= deadline || now.since(moved_at) >= STALL_TIMEOUT {
                 return false;
             }
             std::thread::sleep(POLL_INTERVAL);

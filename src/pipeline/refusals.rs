@@ -18,10 +18,12 @@ use crate::stats::health::records;
 
 /// The interval between reads of the refusal counters. A flush reads them too.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Periodic reports pause while this many are undelivered, so that they do not fill the spool in an
-/// outage. The next report includes what was refused meanwhile.
+/// No periodic report of refused log calls is generated while this many such reports are
+/// undelivered, so that they do not fill the spool in an outage. Reports carry running totals, so
+/// the next one includes the calls that were refused meanwhile.
 const PERIODIC_PENDING_MAX: usize = 64;
-/// Flushes stop adding refusal reports while this many reports are undelivered.
+/// While this many reports of refused log calls are undelivered, not even a flush generates
+/// another.
 const PENDING_MAX: usize = 1_024;
 
 /// Returns the reasons that are reported, which are those caused by a lack of capacity.
@@ -71,8 +73,9 @@ impl Unreported {
         Self { arena: arena.clone(), destination, totals, count }
     }
 
-    /// Appends the refusal reports to `slice`, unless they are already committed. `reporter` is the
-    /// instance whose spool will store them.
+    /// Appends to `slice` one record per reason for which the dead process refused log calls
+    /// without reporting them. Appends nothing after `on_committed`. `reporter` is the instance
+    /// whose spool will store the records.
     pub(super) fn report(&self, slice: &mut Slice, reporter: InstanceId, ticks: u64) {
         for &(reason, total) in &self.totals {
             let (instance, reason) = (
@@ -94,13 +97,16 @@ impl Unreported {
 struct Count {
     /// The arena's counter when it was last read.
     seen: u64,
-    /// The refusals that earlier arenas had counted before they were replaced.
+    /// The number of refused log calls that previous arenas counted. The counter restarts at 0 when
+    /// the arena is replaced, for example because its file was deleted.
     before: u64,
     is_due: bool,
 }
 
-/// Reports the log calls that this process has refused. The reports are committed in groups without
-/// other records, so their record numbers are known in advance.
+/// Generates records that tell the destination how many log calls this process has refused.
+///
+/// These reports are encoded separately from other records. The encoder therefore cannot reorder
+/// them among others, and their record numbers are known in advance.
 pub(super) struct Reporter {
     /// The original arena. Use [`Arena::current`], since it may have been replaced.
     arena: Arc<Arena>,
@@ -120,9 +126,11 @@ impl Reporter {
         Self { arena, destination, counters, counts, checked_at: None, uncommitted }
     }
 
-    /// Reads the arena's refusal counters if `INTERVAL` has passed or `is_flush` is set, and marks
-    /// the reports that are due. While the client closes, only flushes read them, because nothing
-    /// would wait for a later report.
+    /// Checks the arena's counters for refused log calls that need a report. It does so once per
+    /// `INTERVAL`, or immediately if `is_flush` is set.
+    ///
+    /// While the client is closing, only a flush checks, because nothing would wait for the
+    /// delivery of a later report.
     pub(super) fn poll(&mut self, now: Moment, is_flush: bool) {
         let arena = self.arena.current();
         let is_due = self.checked_at.is_none_or(|at| now.since(at) >= INTERVAL);
@@ -152,8 +160,9 @@ impl Reporter {
         self.counts.iter().any(|count| count.is_due)
     }
 
-    /// Appends the reports that are due to the empty `slice`, whose first record will have the
-    /// number `first_record`.
+    /// Appends a report to `slice` for each reason for which log calls were refused since the last
+    /// report. `slice` must be empty, and its first record will get the record number
+    /// `first_record`.
     pub(super) fn report(&mut self, slice: &mut Slice, first_record: u64, ticks: u64, now: Moment) {
         let instance = self.arena.destination_infos()[self.destination].instance;
         let mut reports = self.counters.refusal_reports.lock();
@@ -170,11 +179,11 @@ impl Reporter {
         self.checked_at = Some(now);
     }
 
-    /// Notes that the records below `next_record` are now in the spool, and returns how many of the
-    /// newly stored ones are reports of refused log calls.
+    /// Notes that all records with a number below `next_record` are now in the spool. Returns how
+    /// many of the newly committed records are reports of refused log calls.
     ///
-    /// `is_in_file` returns false if the spool holds them only in memory. The arena then does not
-    /// count those refusals as reported, so they are reported again after a crash.
+    /// `is_in_file` returns false if the spool has fallen back to memory. The refusals are then not
+    /// marked as reported in the arena, so that recovery reports them again after a crash.
     pub(super) fn on_committed(&mut self, next_record: u64, is_in_file: impl Fn() -> bool) -> u64 {
         let count = self.uncommitted.partition_point(|(number, ..)| *number < next_record);
         for (_, reason, total) in self.uncommitted.drain(..count).filter(|_| is_in_file()) {

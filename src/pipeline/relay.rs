@@ -5,7 +5,7 @@
 //! ```
 //!
 //! * Bodies are never decompressed. The sender only rewrites the header's producer fields.
-//! * A batch keeps the identity of the application that logged it (I11). The relay's own numbers
+//! * A batch keeps the identity of the application that logged it. The relay's own numbers
 //!   only track which batches the next hop has acknowledged.
 //! * A full spool refuses new batches, so an accepted batch is never evicted.
 //! * If a relay is killed, the next one with the same name adopts its spool.
@@ -71,8 +71,8 @@ pub(crate) enum DropCause {
     NoRoom,
     /// The batch was lost to spool corruption.
     Damaged,
-    /// The outcome is unknown, because too many later losses have displaced the batch from the loss
-    /// history.
+    /// It is no longer known whether the batch was delivered. The history of lost records has a
+    /// limited size, and newer losses have displaced the entries from the time of this batch.
     Forgotten,
 }
 
@@ -125,7 +125,7 @@ impl Progress<'_> {
 pub(crate) struct Discarded {
     flush_tracker: Arc<FlushTracker>,
     /// The numbers of the records that were delivered or dropped although the rest of their batch
-    /// was not.
+    /// was not, which can happen if the sender splits a batch.
     ended: BTreeSet<u64>,
 }
 
@@ -139,9 +139,12 @@ impl Discarded {
 impl Relay {
     /// Creates a slot with a spool, and starts the threads. On error, nothing is left running.
     ///
-    /// The sender thread calls `on_progress` whenever [`Relay::progress`] may have changed. With
-    /// [`RejectionMode::Returned`], a rejected batch is dropped as a whole. Adopted batches are
-    /// split instead, since no producer waits for their outcome.
+    /// The sender thread calls `on_progress` whenever [`Relay::progress`] may have changed.
+    ///
+    /// `refusals` says what happens to a batch that the next hop rejects. With
+    /// [`RejectionMode::Returned`], it is dropped as a whole, and the producer is told. A batch
+    /// from an adopted spool has no producer waiting, so it is always split to deliver its valid
+    /// records.
     pub(crate) fn start(
         settings: Arc<Settings>,
         clock: Clock,
@@ -187,7 +190,7 @@ impl Relay {
     /// or sync a segment.
     pub(crate) fn ingest(&mut self, batch: &Incoming<'_>) -> Result<u64, IngestError> {
         let number = self.writer.next_record();
-        let header = unbound(batch.header);
+        let header = reset_header(batch.header);
         let key = batch.key.filter(|_| self.shared.topic_metadata.partitions_by_key());
         let frame = spool::Batch {
             topic: batch.topic,
@@ -244,7 +247,8 @@ impl Relay {
         self.shared.counters.clone()
     }
 
-    /// Waits up to `deadline` for all accepted batches to be resolved, and stops the threads.
+    /// Waits up to `deadline` for all accepted batches to be delivered or dropped, and stops the
+    /// threads.
     ///
     /// Returns true if no batch remains undelivered. Otherwise the next relay with the same name
     /// delivers the rest.
@@ -260,7 +264,8 @@ impl Relay {
         }
     }
 
-    /// Ends the threads and deletes the spool, for a caller that still has the undelivered batches.
+    /// Stops the threads and deletes the spool, including undelivered batches. This is for a caller
+    /// that has its own copy of those batches. The result tells it which records need no resending.
     pub(crate) fn discard(self) -> Discarded {
         let own = self.join().and_then(Sender::into_own);
         let ended = own.iter().flat_map(|own| own.reader.resolved_in_part()).collect();
@@ -281,8 +286,9 @@ impl Relay {
     }
 }
 
-/// Returns the header with its producer fields, checksum and offset reset.
-fn unbound(header: &Header) -> [u8; HEADER_BYTES] {
+/// Encodes the Kafka batch header with its producer ID, epoch, sequence number, base offset and
+/// checksum reset. The sender fills in its own producer fields when it forwards the batch.
+fn reset_header(header: &Header) -> [u8; HEADER_BYTES] {
     let sealed = Header {
         base_offset: 0,
         crc: 0,

@@ -24,7 +24,8 @@ const GRACE: Duration = Duration::from_secs(10);
 /// A pending flush.
 pub(crate) struct FlushRequest {
     clock: Clock,
-    /// The tracker and the flush request number of each destination that has something to flush.
+    /// One entry per destination that has something to flush: its tracker, and the request ID that
+    /// the tracker returned.
     parts: Vec<(Arc<FlushTracker>, u64)>,
 }
 
@@ -69,11 +70,12 @@ pub(super) struct StoppingDestination {
 }
 
 impl Stopping {
-    /// Commits what was accepted, waits for its delivery until `deadline`, and ends the threads.
+    /// Commits the accepted records, waits for their delivery until `deadline`, and stops the
+    /// threads.
     ///
-    /// Returns whether every destination has resolved all records of this run. The slot of each
-    /// destination that has done so is removed. The event callback gets the queued events and is
-    /// never called again.
+    /// Returns whether all of this client's records are acknowledged or counted as lost, at every
+    /// destination. Slots without undelivered records are removed. The event callback gets the
+    /// queued events and is never called again.
     pub(crate) fn finish(self, deadline: Duration) -> bool {
         let (clock, notifier) = (self.main.shared.clock, self.main.shared.notifier.clone());
         let start = clock.moment();
@@ -82,9 +84,11 @@ impl Stopping {
         is_resolved
     }
 
-    /// Like [`Stopping::finish`], but for use at process exit, after the exit flush has waited for
-    /// recovery. It does not wait for the event callback and sends warnings to standard error,
-    /// because the callbacks' runtime or data may be gone.
+    /// Like [`Stopping::finish`], but for use at process exit.
+    ///
+    /// It does not wait for orphaned spools, because the exit handler has already done so. It also
+    /// does not wait for the event callback, and sends warnings to standard error, because the
+    /// language runtime or the data that the callbacks use may be gone.
     pub(super) fn finish_at_exit(self, deadline: Duration) {
         self.main.warnings.use_stderr();
         self.end(deadline, false);
@@ -120,7 +124,8 @@ impl Stopping {
     }
 
     /// Flushes all destinations concurrently, so that an unreachable destination does not delay the
-    /// others. `rest` returns the time left until the deadline.
+    /// others. `rest` returns the time left until the deadline. If `awaits_recovery` is set, the
+    /// call also waits for the delivery of orphaned spools.
     fn flush(&mut self, rest: &dyn Fn() -> Duration, awaits_recovery: bool) {
         let has_rings = self.main.arena.current().has_rings();
         let requests = Vec::from_iter(self.destinations.iter().map(|it| it.request_flush()));
@@ -187,14 +192,14 @@ impl StoppingDestination {
 fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
     let (mut writer, is_empty) = batcher.into_writer();
     if !is_empty {
-        // The reader copies what cannot be synced to another file.
+        // If the sync fails, the spool's reader copies the unsynced data to another file.
         let _ = writer.sync_rest();
     }
     is_empty.then_some(writer)
 }
 
 /// Removes the client's slot if its spool is drained. Returns false if the slot must stay because
-/// it has undelivered records.
+/// it has records that can still be delivered. A failed removal returns true.
 fn remove_drained(own: SpoolHandle) -> bool {
     // Unreadable records are counted as damaged and left for the next process, since waiting would
     // not help.

@@ -61,7 +61,9 @@ impl Telemetry {
         }
     }
 
-    /// Counts how many of the resolved records with the given `numbers` were permanently rejected.
+    /// Returns how many of the records with the given `numbers` the destination rejected
+    /// permanently. All of them must already be acknowledged or counted as lost.
+    ///
     /// Returns `None` if any of them was lost for another reason, or if its outcome is no longer
     /// known.
     #[cfg(feature = "cli")]
@@ -162,13 +164,14 @@ impl Telemetry {
 /// warnings and polls the control file.
 pub(crate) struct StatsPublisher {
     telemetry: Telemetry,
-    /// This process's token from `sys::process`. It has only digits and spaces, so JSON needs no
-    /// escaping.
+    /// The string that identifies this process (see `sys::process`). It has only digits and spaces,
+    /// so it needs no escaping in JSON.
     owner: String,
     writer: StatsFileWriter,
     written_at: Option<Moment>,
-    /// The registry of the threads' rings. The reference is weak, because the registry owns the
-    /// background threads.
+    /// The registry that gives each thread its ring, and that holds the state of the rate limit.
+    /// The reference is weak to avoid a cycle: the registry owns the thread that owns this
+    /// publisher.
     registry: Weak<Registry>,
     sites: Arc<SiteCounts>,
     /// The reader of the control file. `None` with `control=off`.
@@ -202,8 +205,9 @@ impl StatsPublisher {
         self.follower.iter_mut().for_each(|follower| follower.move_to(slot_dirs));
     }
 
-    /// Ends the rate limit's window, polls the control file, issues warnings and writes the
-    /// statistics, if each is due.
+    /// Runs the periodic tasks that are due: it maintains the per-call-site rate limit, polls the
+    /// control file, issues warnings and writes the statistics file. `unread` returns a sidecar's
+    /// input backlog for the statistics.
     pub(crate) fn maintain(&mut self, unread: impl FnOnce() -> Option<Unread>) {
         self.registry.upgrade().inspect(|registry| registry.maintain_rate_limit());
         let now = self.telemetry.shared.clock.moment();

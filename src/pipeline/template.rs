@@ -10,10 +10,11 @@ const HEX: &[u8; 16] = b"0123456789abcdef";
 /// A template ID as hexadecimal digits.
 pub(crate) type Digits = [u8; 16];
 
-/// Returns the name and value of the `template` attribute, or `None` if it is disabled or the
-/// record has no format string.
+/// Returns the name and value of the `template` attribute, which holds the format string of the log
+/// call or its hash. Returns `None` if `choice` disables it or the record has no format string.
 ///
-/// A statement that was formatted in the log call already carries its format as an attribute.
+/// If the log call formatted the message itself, the format string is taken from the `template`
+/// attribute that the call added. `digits` is the buffer for the hash.
 #[inline]
 pub(crate) fn attribute<'a>(
     choice: Template,

@@ -155,7 +155,7 @@ impl Threads {
 
     /// Returns whether the threads are still waiting to be started, which includes after a failed
     /// start.
-    pub(crate) fn are_parked(&self) -> bool {
+    pub(crate) fn are_unstarted(&self) -> bool {
         // Acquire: pairs with the Release store in `start`.
         self.state.load(Ordering::Acquire) == PARKED
     }

@@ -19,7 +19,8 @@ use crate::stats::{Counters, Health};
 use crate::sys::mutex::Mutex;
 use crate::sys::{signals, stderr, thread};
 
-/// With this many warnings pending, periodic checks pause. Losses are then reported later.
+/// While this many warnings wait to be delivered, periodic checks generate no new ones. Records
+/// that are lost meanwhile are covered by a later warning.
 const PENDING_MAX: usize = 16;
 /// How long close and exit wait for the final warnings to be written.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);

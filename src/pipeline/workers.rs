@@ -1,4 +1,4 @@
-//! Encodes slices in parallel, and returns the resulting groups in ticket order.
+//! Encodes slices of records in parallel, and returns the resulting batches in submission order.
 //!
 //! With one worker, the batcher thread encodes inline. With more, each worker thread has its own
 //! encoder, and finished groups wait until the earlier ones are taken. Uncompressed text always
@@ -28,8 +28,8 @@ use crate::sys::thread::Thread;
 const SLICES_PER_WORKER: usize = 2;
 /// The maximum sleep of an idle worker. It is also woken for each slice.
 const IDLE: Duration = Duration::from_millis(500);
-/// The delay before another attempt to encode a slice that could not even be encoded as
-/// placeholders.
+/// If encoding a slice fails, its records are replaced by placeholder records. This is the delay
+/// between attempts if encoding those fails too.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
 /// Returns the number of encoders to use.
@@ -124,7 +124,8 @@ impl Workers {
         }
     }
 
-    /// Returns the target size of the next slice, uncompressed.
+    /// Returns how many uncompressed bytes of records the batcher should collect for the next
+    /// slice.
     pub(crate) fn slice_bytes(&self) -> usize {
         self.inline.as_ref().map_or(self.slice_bytes, Encoder::slice_bytes)
     }
@@ -134,12 +135,14 @@ impl Workers {
         if self.inline.is_some() { self.out == 0 } else { self.out < self.shared.jobs.capacity() }
     }
 
-    /// Returns whether the groups of all submitted slices have been taken.
+    /// Returns whether no slice is in progress: `take` has returned the result of every submitted
+    /// one.
     pub(crate) fn is_idle(&self) -> bool {
         self.out == 0
     }
 
-    /// Submits a slice. [`Workers::has_room`] must be true, and ticket numbers must be consecutive.
+    /// Hands a slice of records to an encoder. [`Workers::has_room`] must be true, and
+    /// `ticket.number` must be one more than in the previous call, starting at 0.
     pub(crate) fn submit(&mut self, slice: Slice, ticket: Ticket) {
         self.out += 1;
         if let Some(encoder) = &mut self.inline {
@@ -154,7 +157,8 @@ impl Workers {
         }
     }
 
-    /// Returns the next group in ticket order, if it is ready.
+    /// Returns the encoded batches of the next slice in submission order, or `None` if that slice
+    /// is not finished yet.
     pub(crate) fn take(&mut self) -> Option<Done> {
         let done = self.shared.done.lock().remove(&self.next)?;
         self.next += 1;
@@ -235,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_work_is_divided() {
+    fn uncompressed_text_uses_a_single_encoder() {
         let count = |codec, format| {
             encoder_count(&BatchSettings { codec, format, workers: 3, ..BatchSettings::default() })
         };

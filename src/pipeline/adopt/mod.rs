@@ -2,8 +2,8 @@
 //!
 //! The records go into the orphan's own spool, under its instance ID and record numbers. Each
 //! commit stores the ring positions that it consumed, so if recovery itself crashes, the next
-//! process resumes after them without loss or duplicates (I3). Unreadable data is kept and
-//! reported, never deleted.
+//! process resumes after them without loss or duplicates. Unreadable data is kept and reported,
+//! never deleted.
 
 use std::io::Read;
 use std::path::Path;
@@ -30,7 +30,8 @@ use crate::{ring, slots, spool};
 
 /// The maximum number of ring records per commit, which keeps each step of an adoption short.
 const SLICE_RECORDS_MAX: u32 = 1 << 14;
-/// A cap on counts read from an untrusted arena, which prevents overflow.
+/// The cap on the record count that is read from an orphan's arena. The arena may be corrupt, and a
+/// larger value could overflow.
 const COUNT_MAX: u64 = 1 << 62;
 
 /// The reason why an orphan could not be adopted. Its files are kept.
@@ -82,12 +83,13 @@ impl Options {
     }
 }
 
-/// An orphan under recovery. The records in its rings are committed to its spool one slice at a
-/// time.
+/// An orphan that is being recovered. The records in its rings are committed to its spool in small
+/// steps.
 ///
-/// The arena moves to a new slot in three cases: damage hides which record numbers were used, the
-/// spool cannot be written, or the arena file is a copy. The new slot has a new instance ID and is
-/// adopted like any other orphan, so a crash at any point is still safe.
+/// The arena is moved to a new slot with an empty spool if its records cannot be appended to the
+/// old spool. That is the case if damage hides which record numbers were used, if the spool cannot
+/// be written, or if the arena file is a copy whose original may still be in use. The new slot has
+/// a new instance ID and is adopted like any other orphan, so a crash at any point is still safe.
 pub(crate) struct OpenOrphan {
     slot: Slot,
     /// The spool's writer and reader. `None` if the owner died before creating the spool, or if its
@@ -100,8 +102,11 @@ pub(crate) struct OpenOrphan {
 }
 
 impl OpenOrphan {
-    /// Opens the spool and the rings of the orphan `slot`. The arena moves to a new slot under
-    /// `slot_dirs` if it cannot stay with its spool, or if `moves_rings` is set.
+    /// Opens the spool and the rings of the orphan `slot`.
+    ///
+    /// The arena is moved to a new slot under `slot_dirs` if its records cannot safely be appended
+    /// to this spool (see `OpenOrphan`). `moves_rings` forces that move, for a retry after a
+    /// failure.
     pub(crate) fn begin(
         slot: Slot,
         options: &Options,
@@ -143,13 +148,14 @@ impl OpenOrphan {
         Ok(Self { slot, spool, rings: Some(rings), rings_moved_to: None })
     }
 
-    /// Returns the instance ID of the slot to which the arena moved, if it did. The caller must
-    /// adopt that slot too.
+    /// Returns the ID of the new slot if opening this orphan moved its arena there. The caller must
+    /// adopt that slot too, or the records in the rings stay undelivered.
     pub(crate) fn rings_moved_to(&self) -> Option<InstanceId> {
         self.rings_moved_to
     }
 
-    /// Encodes and commits the next slice from the rings. Returns false once they are empty.
+    /// Moves a limited number of records from the orphan's rings to its spool. Returns false if
+    /// there was nothing left to commit.
     pub(crate) fn commit_next(&mut self) -> Result<bool, AdoptError> {
         match (&mut self.rings, &mut self.spool) {
             (Some(rings), Some((writer, _))) => rings.commit_next(writer),
@@ -198,8 +204,9 @@ impl OpenOrphan {
     }
 }
 
-/// Saves the read positions of a sidecar's sources from the spools of all orphans. This must run
-/// before those sources resume reading.
+/// Copies the sidecar's read positions, such as offsets in followed files, from each orphaned spool
+/// to a file of their own. The sidecar must call this before it resumes reading, because these
+/// positions can be newer than its checkpoints.
 pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
     for slot_dirs in slot_dirs.searched() {
         for slot in slot_dirs.orphans().into_iter().filter_map(|left| slot_dirs.adopt(left)) {
@@ -209,11 +216,11 @@ pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
     }
 }
 
-/// The numbers of the next group and the next record.
+/// The sequence number of the spool's next commit, and the number of its next record.
 type Next = (u64, u64);
-/// The result of `open_spool`: the spool if there is one, how far each ring or other source has
-/// been copied into it, and the numbers with which to continue writing. The numbers are `None` if
-/// there is no spool or its end is corrupt.
+/// The result of `open_spool`, which has three parts: the spool's writer and reader, if there is a
+/// spool; the read position up to which each ring or other source is committed; and the numbers of
+/// the next commit and record, unless there is no spool or its end is corrupt.
 type OpenedSpool = (Option<(spool::Writer, spool::Reader)>, Vec<SourcePosition>, Option<Next>);
 
 fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, AdoptError> {
@@ -261,8 +268,11 @@ fn move_arena(from: &Slot, fresh: &Slot, options: &spool::Options) -> Result<(),
     moved
 }
 
-/// Returns the arena of a slot and the index of the slot's destination in it. An arena that is
-/// corrupt or of an unknown version is set aside.
+/// Opens the arena of `slot`, and returns it with the index of the slot's destination among the
+/// arena's destinations. Returns `None` if there is no usable arena.
+///
+/// An arena that is corrupt or of an unknown version is renamed and kept, together with the ring
+/// read `positions`, for a version that can read it.
 fn open_arena(
     slot: &Slot,
     positions: &[SourcePosition],
@@ -343,12 +353,14 @@ struct OrphanRings {
     refused: u64,
     unreported: Unreported,
     crash: Option<Crash>,
-    /// The next record number according to the arena. All lower numbers were assigned to records.
+    /// The number of records that the dead process had committed, according to the arena. Record
+    /// numbers below this are taken and must not be reused.
     numbered: u64,
-    /// The records that were delivered or reported as lost, according to the arena.
+    /// Which records had already been delivered or reported as lost when the process died,
+    /// according to the arena. If the spool lacks these records, they do not count as a new loss.
     ended: spool::ResolvedWatermark,
-    /// Whether the arena file is a copy. The owner of the original may have logged more records
-    /// after the copy was made.
+    /// Whether the arena file is a copy of the one that its owner created. That process may have
+    /// kept running and used further record numbers, so recovery must not continue its numbering.
     is_copy: bool,
 }
 
@@ -420,7 +432,8 @@ impl OrphanRings {
         self.consumer.is_drained() && self.unreported.count == 0 && self.crash.is_none()
     }
 
-    /// Encodes and commits the next slice. Returns false once the rings are empty.
+    /// Reads a limited number of records from the rings, encodes them and commits them to `writer`.
+    /// Returns false if there was nothing left to commit.
     fn commit_next(&mut self, writer: &mut spool::Writer) -> Result<bool, AdoptError> {
         let mut slice = Slice::default();
         let limits = Limits { bytes: RAW_BATCH_BYTES_MAX / 2, records: SLICE_RECORDS_MAX };

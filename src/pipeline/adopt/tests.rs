@@ -1,5 +1,5 @@
-//! What the rings of a left slot hold: each record once, wherever they go and whatever had been
-//! read of them.
+//! Tests that recovery finds each record in an orphan's rings exactly once, even if the arena moves
+//! to another slot or the rings were partly read.
 
 use std::os::unix::fs::{FileExt, PermissionsExt};
 
@@ -11,7 +11,7 @@ use crate::primitives::ids::StreamId;
 use crate::record::{Record, Severity};
 use crate::ring::Producer;
 
-/// A process as far as its slot goes: the batcher's work is done by hand.
+/// Simulates the process that owns a slot. The test performs the batcher's steps itself.
 struct Owner {
     slot: Slot,
     arena: Arc<Arena>,
@@ -53,7 +53,8 @@ impl Owner {
         }
     }
 
-    /// Takes what is in the rings; into memory alone where the disk `refuses` it.
+    /// Drains and releases the rings. If `refuses` is set, the records are not written to the
+    /// spool's files, as if the spool had fallen back to memory.
     fn drain(&mut self, refuses: bool) {
         let mut slice = Slice::default();
         let limits = Limits { bytes: RAW_BATCH_BYTES_MAX / 2, records: u32::MAX };
@@ -80,8 +81,8 @@ impl Owner {
         self.writer.publish();
     }
 
-    /// Is killed; the numbers of the records that others find, in whichever slot, and whether they
-    /// found damage.
+    /// Simulates a crash and adopts the slot. Returns the numbers of the recovered records, and
+    /// whether recovery found damage.
     fn die(self, slot_dirs: &SlotDirs, is_disk_full: bool) -> (Vec<u32>, bool) {
         let Owner { slot, options, clock, arena, consumer, writer, .. } = self;
         let instance = slot.instance();
@@ -90,7 +91,8 @@ impl Owner {
     }
 }
 
-/// Delivers what is in a left slot, and in those that are made of it.
+/// Adopts the orphan `left` and any slot that its arena moves to. Returns the sorted numbers of the
+/// records in them, and whether recovery found damage.
 pub(in crate::pipeline) fn adopt(
     slot_dirs: &SlotDirs,
     options: &Options,
@@ -102,7 +104,7 @@ pub(in crate::pipeline) fn adopt(
     let (mut found, mut is_damaged) = (Vec::new(), false);
     while let Some((place, instance, moves_rings)) = waiting.pop() {
         let slot = searched[place].adopt(instance).unwrap();
-        // Each place has that of the first release behind it.
+        // Each location has two entries in `searched`, so the other location is at 0 or 2.
         let rings_to = if moves_rings { 2 - place } else { place };
         let to = &searched[rings_to];
         let mut adopting = OpenOrphan::begin(slot, options, clock, to, moves_rings).unwrap();
@@ -143,10 +145,10 @@ pub(in crate::pipeline) fn log(
     }
 }
 
-/// The newest group in a file names positions that the arena is far beyond.
+/// The ring positions of the last commit on disk are far behind those in the arena.
 #[test]
-fn what_was_delivered_from_memory_is_not_sent_again_and_what_is_behind_it_is_found() {
-    // Within one chunk, and over several of which the first were given back.
+fn recovery_skips_records_delivered_from_memory_and_finds_later_ones() {
+    // The records fit in one chunk, or span several of which the first are already freed.
     for bytes in [100, 4_000] {
         let dir = tempfile::tempdir().unwrap();
         let slot_dirs = slot_dirs(dir.path());
@@ -164,9 +166,9 @@ fn what_was_delivered_from_memory_is_not_sent_again_and_what_is_behind_it_is_fou
     }
 }
 
-/// The ring of a thread that ended begins anew behind the positions that the spool names.
+/// A second thread reuses the ring of an exited one, after the positions that the spool stores.
 #[test]
-fn a_ring_that_had_another_thread_before_moves_whole() {
+fn a_reused_ring_keeps_all_records_when_the_arena_moves() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let mut owner = Owner::new(&slot_dirs);
@@ -180,17 +182,17 @@ fn a_ring_that_had_another_thread_before_moves_whole() {
     assert_eq!(owner.die(&slot_dirs, true), ((0..20).collect(), false));
 }
 
-/// A process of another version left them, say. What was committed is delivered, the rest by
-/// whoever can read it.
+/// The arena may come from another version. The committed records are delivered at once, and the
+/// rest by a process that can read the arena.
 #[test]
-fn rings_that_cannot_be_read_wait_for_somebody_who_can() {
+fn an_unreadable_arena_is_kept_until_it_can_be_read() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let mut owner = Owner::new(&slot_dirs);
     let mut producer = Producer::claim(owner.arena.clone()).unwrap();
     let arena = owner.slot.arena_path();
     log(&mut producer, 0..10, 100);
-    // Killed before the rings were told what was committed.
+    // Simulate a crash after the commit but before the rings are released.
     let before = fs::read(&arena).unwrap();
     owner.drain(false);
     write_over(&arena, &before);
@@ -208,7 +210,7 @@ fn rings_that_cannot_be_read_wait_for_somebody_who_can() {
     assert!(!slot_dirs.has_orphans() && !dir.path().join("ring/test").exists());
 }
 
-/// Where somebody may have it mapped.
+/// Overwrites the start of the file without truncating it, since it may be mapped.
 fn write_over(path: &Path, bytes: &[u8]) {
     fs::OpenOptions::new().write(true).open(path).unwrap().write_all_at(bytes, 0).unwrap();
 }

@@ -5,8 +5,8 @@
 //! as a *group* of batches. Groups are committed in order. If the spool is full, one group waits in
 //! memory and further records wait in the rings.
 //!
-//! The order of a commit is fixed (I3): the group is written to the spool, then the sources release
-//! its records, and only then is the sender woken. A crash between these steps loses and duplicates
+//! The order of a commit is fixed: the group is written to the spool, then the sources release its
+//! records, and only then is the sender woken. A crash between these steps loses and duplicates
 //! nothing, because the group stores the source positions.
 //!
 //! The batcher polls and deliberately lags behind. A consumer that closely follows its producers
@@ -38,18 +38,20 @@ use crate::spool::CommitError;
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::file;
 
-/// The buffer usage of a source, from 0 to 1, at which the open slice is sealed regardless of its
-/// age.
+/// Once the rings or another source's buffer are this full, from 0 to 1, the batcher encodes the
+/// records that it has collected without waiting for `linger`. Their commit frees buffer space.
 const PRESSURE: f64 = 0.8;
-/// The equivalent of `PRESSURE` for rings with several destinations. It is lower, because even a
-/// small slice can keep many records of other destinations from being freed.
+/// The threshold that applies in addition to `PRESSURE` if the client has several destinations. It
+/// is lower and has no minimum size, because the destinations share the rings: a few records that
+/// one has not committed can keep many records of the others from being freed.
 const SHARED_PRESSURE: f64 = 0.6;
 /// The buffer usage of the sources, from 0 to 1, below which the batcher polls less often.
-const ROOMY: f64 = 0.125;
-/// How often the sources are polled per linger while their usage is below [`ROOMY`].
+const LOW_USAGE: f64 = 0.125;
+/// How many times per `linger` period the batcher polls the rings and other sources while their
+/// usage is below [`LOW_USAGE`].
 const POLLS_PER_LINGER: u32 = 4;
-/// The minimum size of a slice that is sealed because of [`PRESSURE`]. A smaller slice would free
-/// too little buffer space.
+/// The minimum number of bytes that the batcher must have collected before full rings (see
+/// [`PRESSURE`]) make it encode them early. Committing fewer would free too little ring space.
 const PRESSURE_BYTES_MIN: usize = 64 * 1024;
 /// The interval between checks that the spool's files still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -74,7 +76,8 @@ pub(crate) struct Batcher {
     calibration: Calibration,
     next_ticket: u64,
     next_record: u64,
-    /// The number of committed groups, which is also the next ticket to be committed.
+    /// The number of slices that are committed to the spool. This is also the `Ticket::number` of
+    /// the next one to commit.
     committed_tickets: u64,
     last_batch: Option<u64>,
     /// The number of the last batch in the latest committed group that has an application's record
@@ -85,11 +88,11 @@ pub(crate) struct Batcher {
     flush: Option<Flush>,
     served: u64,
     reported_at: Option<Moment>,
-    /// The `Ticket::number` of the slice of records that holds the latest loss report. It is
-    /// cleared once that slice is committed to the spool.
+    /// The sequence number (`Ticket::number`) of the slice that holds the latest loss report, or
+    /// `None` once that slice is committed to the spool.
     report: Option<u64>,
-    /// Whether the group with the latest loss report also has other records of severity ERROR or
-    /// above.
+    /// Whether the slice with the latest loss report also has application records of severity ERROR
+    /// or above. The encoded batches cannot tell, because the report is an ERROR record itself.
     report_has_errors: bool,
     checked_at: Option<Moment>,
     /// The effective user ID at the last check, to detect a change of user.
@@ -97,18 +100,20 @@ pub(crate) struct Batcher {
     pause: Duration,
 }
 
-/// A flush in progress. It covers a fixed set of records, so continued logging cannot starve it.
+/// A flush in progress. It only waits for the records that were accepted before it began, so it
+/// completes even if the application keeps logging.
 struct Flush {
     request: u64,
-    /// The ticket number below which all groups must be committed to complete the flush. `None`
-    /// until all records accepted before the request are submitted to the workers.
+    /// The flush's records are all in the spool once `Batcher::committed_tickets` reaches this
+    /// number. It is `None` while some of them have not been handed to the encoders yet.
     ticket: Option<u64>,
 }
 
 impl Batcher {
     /// Creates a batcher for an empty spool.
     ///
-    /// The records of all `sources` use the stream IDs of `arena`.
+    /// The stream table in `arena` maps stream IDs to topics for the records of all `sources`, not
+    /// only for those from the rings.
     pub(crate) fn new(
         shared: DestinationContext,
         sources: Vec<Box<dyn RecordSource>>,
@@ -161,11 +166,11 @@ impl Batcher {
         self.workers.begin();
     }
 
-    /// Returns the spool's writer after the thread has ended, and whether all records are
-    /// committed.
+    /// Consumes the batcher after its thread has ended. Returns the spool's writer, and true if all
+    /// accepted records are committed.
     ///
-    /// Records can remain if the spool was full or if they arrived at the last moment. The slot
-    /// must then be kept even if its spool is drained.
+    /// Records can remain in the rings if the spool was full or if they arrived at the last moment.
+    /// The slot must then be kept, even if everything in its spool is delivered.
     pub(crate) fn into_writer(mut self) -> (spool::Writer, bool) {
         self.mark();
         (self.writer, self.blocked.is_none() && has_reached_mark(&self.sources))
@@ -188,10 +193,10 @@ impl Batcher {
         self.backpressure.move_to(moved.slot_dirs);
     }
 
-    /// Runs one round, and returns true once the batcher should exit.
+    /// Runs one iteration of the batcher's loop, and returns true once the thread should exit. That
+    /// is after a stop request, when all accepted records are committed or a commit has failed.
     ///
-    /// The batcher exits after a stop request, once all accepted records are committed or a commit
-    /// fails. The round does not sleep if the thread `is_busy` with other work.
+    /// An idle iteration ends with a sleep, unless `is_busy` says that the thread has other work.
     pub(crate) fn step(&mut self, is_busy: bool) -> bool {
         self.begin_flush();
         let stops = self.shared.mailbox.batcher_stops();
@@ -251,7 +256,7 @@ impl Batcher {
             // Each poll of a ring costs its producer a cache miss, so a few polls per linger
             // suffice while there is room. A producer wakes the batcher if the arena fills sooner.
             self.pause = batch.poll_busy;
-            if self.used_share() < ROOMY {
+            if self.used_share() < LOW_USAGE {
                 self.pause = self.pause.max(batch.linger / POLLS_PER_LINGER);
             }
         }
@@ -263,11 +268,12 @@ impl Batcher {
         self.sources.iter().map(|source| source.used_share()).fold(0.0, f64::max)
     }
 
-    /// Returns how long the open slice may wait for more records. The linger is extended while the
-    /// sender is behind, but only until the rings begin to fill.
+    /// Returns how long the batcher may collect records before it encodes them. This is the
+    /// `linger` option, which may be extended while the sender is behind and the rings are nearly
+    /// empty.
     fn linger(&self) -> Duration {
         let oldest_ms = self.shared.mailbox.oldest_flowing_ms();
-        let lag = match oldest_ms > 0 && self.used_share() < ROOMY {
+        let lag = match oldest_ms > 0 && self.used_share() < LOW_USAGE {
             true => Duration::from_nanos(self.shared.clock.wall_nanos())
                 .saturating_sub(Duration::from_millis(oldest_ms)),
             false => Duration::ZERO,
@@ -275,9 +281,12 @@ impl Batcher {
         linger::effective(&self.shared.settings, self.sources.len() == 1, lag)
     }
 
-    /// Returns whether the open slice must go to the workers now because of its size, record count
-    /// or age, the sources' buffer usage, or `is_urgent`. `more` is true if the last drain left
-    /// records in the sources.
+    /// Returns whether the records collected so far must be encoded now instead of waiting for
+    /// more. That depends on their size, count and age, and on how full the rings and other sources
+    /// are.
+    ///
+    /// `more` is true if the last drain left records in the sources. `is_urgent` skips the wait, as
+    /// for a flush.
     fn is_due(&self, more: bool, is_urgent: bool) -> bool {
         if self.slice.is_empty() {
             return false;
@@ -298,7 +307,8 @@ impl Batcher {
         Duration::from_nanos(now.abs_diff(self.calibration.wall_nanos_of(ticks)))
     }
 
-    /// Sends the open slice to the workers, and to the console if that is enabled.
+    /// Numbers the records collected so far and hands them to the encoders as one slice. They are
+    /// also printed if the console is enabled.
     fn submit(&mut self) {
         self.sources.iter_mut().for_each(|source| source.seal(&mut self.slice));
         self.calibration = self.shared.clock.calibrate().steadied(&self.calibration);
@@ -319,7 +329,9 @@ impl Batcher {
         self.workers.submit(mem::replace(&mut self.slice, spare), ticket);
     }
 
-    /// Commits the finished groups in ticket order. Returns whether any was committed.
+    /// Commits the batches that the encoders have finished, in the order in which their slices were
+    /// submitted, starting with a failed commit that awaits its retry. Returns whether any commit
+    /// succeeded.
     fn commit_ready(&mut self) -> bool {
         let mut committed = false;
         if let Some(group) = self.blocked.take() {
@@ -377,8 +389,9 @@ impl Batcher {
         true
     }
 
-    /// Handles a failed commit. Nothing is dropped here: the rings fill up, and `ring.full`
-    /// applies.
+    /// Counts a failed commit, and asks the sender to evict batches if the spool is full and the
+    /// policy allows it. No record is dropped here. If commits keep failing, the rings fill up, and
+    /// the `ring.full` option decides what happens to log calls.
     fn on_commit_failed(&mut self, error: &CommitError) {
         self.backpressure.on_commit_failed(error, self.shared.clock.moment());
         let counters = &self.shared.counters.batch;
@@ -406,7 +419,8 @@ impl Batcher {
         self.sources.iter_mut().for_each(|source| source.mark());
     }
 
-    /// Tells the [`FlushTracker`] once all records accepted before the flush request are committed.
+    /// Advances the flush in progress, if any. Once all records accepted before the request are in
+    /// the spool, it tells the [`FlushTracker`] which batch the flush must wait for.
     fn serve_flush(&mut self) {
         let Some(flush) = &mut self.flush else { return };
         let is_submitted = self.slice.is_empty() && !self.refusals.is_due();
@@ -420,10 +434,11 @@ impl Batcher {
         }
     }
 
-    /// Returns whether to add loss reports to the open slice.
+    /// Returns whether to generate loss reports now.
     ///
-    /// Reports are normally `REPORT_INTERVAL` apart. The interval is ignored if `is_urgent` is set,
-    /// or if unreported losses are about to be forgotten.
+    /// Reports are normally `REPORT_INTERVAL` apart. They are generated sooner if `is_urgent` is
+    /// set, as during a flush, or if so many losses are unreported that some could be dropped from
+    /// the bounded list of losses.
     fn reports_losses(&self, is_urgent: bool) -> bool {
         let now = self.shared.clock.moment();
         let is_due = is_urgent || is_over(self.reported_at, REPORT_INTERVAL, now);
@@ -441,7 +456,8 @@ impl Batcher {
         self.report = Some(self.next_ticket);
     }
 
-    /// Submits the open slice and then a slice of refusal reports, if any are due.
+    /// Generates the reports of refused log calls that are due, and sends them to the encoders. The
+    /// records collected so far are sent first, because the reports need a slice of their own.
     fn report_refusals(&mut self) {
         let clock = self.shared.clock;
         self.refusals.poll(clock.moment(), false);
@@ -501,7 +517,7 @@ impl Batcher {
         self.backpressure.drops_oldest()
             && settings.ring.full != RingFull::Block
             && settings.role.is_none()
-            && self.backpressure.is_tight(&self.writer)
+            && self.backpressure.is_nearly_full(&self.writer)
             // A spool with a small share of the quota always looks nearly full, so the backlog must
             // also be large.
             && counters.sender().stored_bytes >= self.writer.quota_bytes() / 2
@@ -522,7 +538,8 @@ impl Batcher {
         }
     }
 
-    /// Publishes how many accepted records wait in the sources while draining is blocked.
+    /// Updates the `waiting` counter: the number of accepted records that are still in the rings or
+    /// other sources because the batcher cannot take more. It is 0 while the batcher can drain.
     fn count_waiting(&mut self) {
         let mut waiting = 0;
         if !self.can_drain() {

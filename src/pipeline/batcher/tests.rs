@@ -1,4 +1,4 @@
-//! A second source beside the rings is what this file has of it: one type with three methods.
+//! Tests the batcher with a second record source besides the rings.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -20,14 +20,15 @@ use crate::record::{Record, Severity};
 use crate::ring::{Arena, Producer};
 use crate::slots::{Slot, SlotDirs};
 
-/// With the number of a ring, and places far beyond that one's end.
+/// The test source uses the same index as ring 0, and positions far beyond that ring's end, so that
+/// confusing the two would lose records.
 const PART: PartId = PartId { source: SourceId(77), index: 0 };
 const LINE_BYTES: u64 = 1 << 20;
 
-/// A file that grows: its lines have the numbers below `end`.
+/// A simulated growing file, whose lines are numbered up to `end`, exclusive.
 struct File {
     end: u32,
-    /// Whether its reader is killed before it hears of the next commit.
+    /// Whether to simulate a crash between the next commit and the call to `release`.
     kills: bool,
 }
 
@@ -58,9 +59,9 @@ impl RecordSource for Lines {
     }
 }
 
-/// A process without its sending thread.
+/// A simulated process with a batcher but no sender.
 struct Process {
-    /// Owned as long as the process lives.
+    /// Keeps the slot locked until the process is dropped.
     _slot: Slot,
     arena: Arc<Arena>,
     batcher: Batcher,
@@ -107,7 +108,7 @@ impl Process {
         Self { _slot: stores.slot, arena, batcher, spool_dir, spool_options }
     }
 
-    /// Commits all that was accepted.
+    /// Commits all accepted records.
     fn flush(&mut self) {
         let request = self.batcher.shared.flush_tracker.request();
         while self.batcher.served < request {
@@ -115,7 +116,7 @@ impl Process {
         }
     }
 
-    /// Ends it as it stands; the numbers that others find in its slot.
+    /// Simulates a crash, and returns the numbers of the records that recovery finds in the slot.
     fn die(self, slot_dirs: &SlotDirs) -> Vec<u32> {
         let DestinationContext { instance, settings, clock, .. } = self.batcher.shared.clone();
         let options = Options::new(settings, self.spool_options.clone());
@@ -127,7 +128,7 @@ impl Process {
 }
 
 #[test]
-fn a_second_source_has_its_place_committed_with_its_records_and_disturbs_no_ring() {
+fn a_second_source_commits_its_position_with_its_records_independently_of_rings() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let file = Arc::new(Mutex::new(File { end: 1_010, kills: false }));
@@ -138,7 +139,7 @@ fn a_second_source_has_its_place_committed_with_its_records_and_disturbs_no_ring
     first.flush();
     log(&mut producer, 10..20, 100);
     *file.lock().unwrap() = File { end: 1_020, kills: true };
-    // The rings have not heard of the commit either.
+    // The panic also keeps the rings from being released.
     catch_unwind(AssertUnwindSafe(|| first.flush())).unwrap_err();
     log(&mut producer, 20..30, 100);
     drop(producer);
@@ -157,7 +158,7 @@ fn a_second_source_has_its_place_committed_with_its_records_and_disturbs_no_ring
 }
 
 #[test]
-fn codec_auto_compresses_unless_records_wait_for_the_processor_alone() {
+fn codec_auto_compresses_unless_only_the_batcher_is_behind() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let shrinks = |end, stored_bytes| {

@@ -16,7 +16,8 @@ pub(super) struct Headers {
     common: CommonHeaders,
     /// The complete headers of a record without attributes, for each severity.
     plain: [CommonHeaders; Severity::ALL.len()],
-    /// The attributes of the previous record. The lines of a file repeat them.
+    /// The encoded attributes of the latest record that had any. Consecutive records often have the
+    /// same attributes, for example the lines of one file, and can then share cached headers.
     last_attributes: Vec<u8>,
     /// The cached headers for `last_attributes`: one entry per severity, and a last entry without a
     /// severity header. Each entry is filled when a record first needs it.
@@ -32,8 +33,12 @@ struct Converter {
 }
 
 impl Converter {
-    /// Converts a record's attributes to header strings. Returns `None` if they affect the
-    /// client-wide headers, in which case the caller must use `all`.
+    /// Converts a record's own attributes to strings, without the attributes that all of the
+    /// client's records share.
+    ///
+    /// Returns `None` if the record overrides a shared attribute or may add to the resource. The
+    /// cached headers of the shared attributes then do not apply, and the caller must use
+    /// `Converter::all`.
     fn own<'a>(&'a mut self, fields: Fields<'a>) -> Option<Fields<'a>> {
         if !self.stores_types {
             let is_overridden = |(name, _)| fields.pairs().any(|(own, _)| overrides(own, name));
@@ -74,9 +79,11 @@ impl Headers {
         Self { converter, has_nanos, common, plain, last_attributes: Vec::new(), repeated: None }
     }
 
-    /// Returns whether a record gets a header with its time in nanoseconds. Besides when it is
-    /// configured, this is the case if attribute types are stored and the record's source supplied
-    /// a time with sub-millisecond precision.
+    /// Returns whether a record with the timestamp `time`, which is `nanos` since the Unix epoch,
+    /// gets a header with its time in nanoseconds. Kafka's own timestamp only has milliseconds.
+    ///
+    /// The header is added if it is configured. It is also added if the output preserves attribute
+    /// types and the record came with its own wall-clock time that is not a whole millisecond.
     #[inline]
     pub(super) fn has_nanos(&self, time: Time, nanos: u64) -> bool {
         self.has_nanos
@@ -85,9 +92,9 @@ impl Headers {
                 && !nanos.is_multiple_of(NANOS_PER_MILLI)
     }
 
-    /// Returns whether `fields` are empty or equal the previous record's attributes. Cached headers
-    /// can then be reused, which is faster than a plan. Otherwise remembers `fields` for the next
-    /// call.
+    /// Returns whether the attributes `fields` are empty or equal to those of the previous record
+    /// that had any. Their encoded headers can then come from a cache, which is the fastest way to
+    /// write them. Otherwise this remembers `fields` for the next call.
     #[inline]
     pub(super) fn repeats(&mut self, fields: Fields<'_>) -> bool {
         let is_repeated = fields.is_empty() || fields.as_bytes() == self.last_attributes;
@@ -111,7 +118,8 @@ impl Headers {
         compile_headers(out, variant.severity, &Vec::from_iter(time.into_iter().chain(own)));
     }
 
-    /// Appends a record. `is_repeated` is what [`Headers::repeats`] returned for it.
+    /// Appends `record` to `builder`, with `fields` as its headers and a time of `nanos` since the
+    /// Unix epoch. `is_repeated` must be the result of [`Headers::repeats`] for `fields`.
     #[inline]
     pub(super) fn push(
         &mut self,
@@ -143,7 +151,9 @@ impl Headers {
         })
     }
 
-    /// Appends a record for which no complete set of cached headers applies.
+    /// The slow path of `push`, which encodes some or all headers for this record alone. It is
+    /// needed if the record has a nanosecond timestamp header, or other attributes than the
+    /// previous record.
     #[inline(never)]
     fn push_unique(
         &mut self,

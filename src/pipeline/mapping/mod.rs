@@ -45,7 +45,8 @@ pub(crate) struct Mapping {
     plans: Plans,
     renderer: Box<Renderer>,
     extended: ExtendedCall,
-    /// Whether the messages that logdrive adds become JSON objects.
+    /// Whether the message of a record that logdrive generates itself, such as a loss report, is
+    /// wrapped in a JSON object.
     wraps_notices: bool,
 }
 
@@ -56,8 +57,9 @@ enum Layout {
 }
 
 impl Mapping {
-    /// Creates the mapping for an output with `scheme`. `origin` holds client-wide attributes in
-    /// addition to the configured ones, such as the host name.
+    /// Creates the mapping for the output that `scheme` selects. `origin` holds attributes that
+    /// describe this process, such as the host name. Every record gets them in addition to the
+    /// configured attributes.
     pub(crate) fn new(settings: &BatchSettings, origin: Fields<'_>, scheme: &Scheme) -> Self {
         let stores_types = scheme.makes_documents;
         let resource = Resource::new(settings, origin);
@@ -75,7 +77,9 @@ impl Mapping {
         Self { template, with_template, layout, plans, renderer, extended, wraps_notices }
     }
 
-    /// Returns the body for a message that logdrive adds to the application's records.
+    /// Returns the message body for a record that logdrive generates itself, such as a loss report.
+    /// For Kafka's protocol with `format=text`, it is wrapped as `{"message":...}`, because
+    /// consumers may expect every value to be JSON.
     #[cold]
     pub(crate) fn notice(&self, message: &[u8]) -> Vec<u8> {
         if !self.wraps_notices {
@@ -87,14 +91,17 @@ impl Mapping {
         object
     }
 
-    /// Drops the compiled plans if their cache is persistently full. Call this only between slices.
+    /// Clears the cache of plans (precompiled record encoders) if it has been full for a long time.
+    /// Call this only between slices, not while one is being encoded.
     pub(crate) fn evict_plans(&mut self) {
         self.plans.evict();
     }
 
-    /// Appends `call` by using the compiled plan of its call site, and returns the length of its
-    /// message. Returns `None` if the record must be expanded and passed to [`Mapping::push`]
-    /// instead.
+    /// Appends the unformatted log call `call` to `builder` by using its call site's plan, a
+    /// precompiled encoder. Returns the length of the formatted message.
+    ///
+    /// Returns `None` if no plan applies. The caller must then format the record and pass it to
+    /// [`Mapping::push`].
     #[inline]
     pub(crate) fn push_call(
         &mut self,
@@ -116,7 +123,8 @@ impl Mapping {
         Some(rendered.message_bytes)
     }
 
-    /// Like [`Mapping::push_call`], for a call that also carries context attributes.
+    /// Like [`Mapping::push_call`], for a log call that also has `context`: attributes that come
+    /// from the caller's logging context instead of the call's arguments.
     pub(crate) fn push_call_in_context(
         &mut self,
         builder: &mut Builder,
@@ -235,9 +243,11 @@ impl Layout {
     }
 }
 
-/// Ends the record value in the plan that `out` compiles, and appends the severity header and the
-/// headers in `others`. If a header has a [`Slot`], that placeholder supplies its value for each
-/// record.
+/// Finishes the precompiled encoder that `out` builds: ends the Kafka record's value, and appends
+/// the severity header and the headers in `others`.
+///
+/// A header without a [`Slot`] is constant. For the others, the `Slot` says which part of each
+/// record supplies the value.
 fn compile_headers(
     out: &mut Compiler,
     severity: Severity,
@@ -256,8 +266,11 @@ fn compile_headers(
     }
 }
 
-/// Like [`add_template`], but adds the `template` attribute to the outline of a call site. Returns
-/// `None` if the call site already has an attribute of that name.
+/// Like [`add_template`], but for a precompiled encoder: adds the `template` attribute as a
+/// constant to `outline`, the description of a call site's records.
+///
+/// Returns `None`, which prevents compilation, if the call site already has an attribute of that
+/// name or the attribute cannot be added.
 fn add_constant_template(
     outline: &mut Outline,
     choice: Template,
@@ -275,8 +288,11 @@ fn add_constant_template(
     }
 }
 
-/// Returns the attributes of `record`. If `choice` yields a `template` attribute for the record, it
-/// comes last and replaces any attribute of that name.
+/// Returns the attributes of `record`, plus the `template` attribute (its format string or that
+/// string's hash) if `choice` enables it and the record has a format string.
+///
+/// The added attribute comes last and replaces any other of that name. `out` is the buffer for the
+/// result.
 #[inline(never)]
 fn add_template<'a>(
     out: &'a mut FieldsBuf,
@@ -374,7 +390,7 @@ mod tests {
         crate::record::Record { severity, stream, ticks: 0, key: None, attributes, body }.encoded()
     }
 
-    /// Headers and value of a record as `batch` maps it, in words.
+    /// Maps a record with the settings `batch`, and returns its headers and value as text.
     fn mapped(batch: &BatchSettings, attributes: &[(&str, &[u8])]) -> String {
         mapped_record(batch, &RecordView::parse(&encoded(b"text", attributes)).unwrap())
     }
@@ -383,7 +399,7 @@ mod tests {
         let (mut builder, mut out) = (Builder::default(), Vec::new());
         let calibration = Calibration { ticks: 0, wall_nanos: 7_000_000, nanos_per_tick: 1 << 32 };
         let mut mapping = Mapping::new(batch, Fields::default(), &KAFKA);
-        // Of equal records the second and the third have ways of their own.
+        // Repeated records take cached paths, which must write the same bytes as the first.
         (0..3).for_each(|_| mapping.push(&mut builder, record, &calibration));
         let identity = BatchIdentity {
             instance: InstanceId([1; 16]),
@@ -407,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_of_every_record_give_way_to_a_records_own() {
+    fn record_attributes_override_client_wide_attributes() {
         let attributes = Some("service:shop, host:web1".to_owned());
         let mut batch = BatchSettings { attributes, ..BatchSettings::default() };
         assert_eq!(mapped(&batch, &[]), "severity=WARN service=shop host=web1 text");
@@ -439,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_says_which_one_it_is_however_its_text_was_made() {
+    fn deferred_and_preformatted_statements_get_the_same_template() {
         use crate::record::Reader;
         use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteBody};
 

@@ -61,7 +61,8 @@ fn text(rng: &mut Rng) -> Vec<u8> {
     }
 }
 
-/// Returns a word, and the bytes of a variable-length value.
+/// Returns a random argument of type `kind` as a log call stores it: a 64-bit value and no bytes,
+/// or for a string or byte array, its length and its bytes.
 fn value(rng: &mut Rng, kind: Kind) -> (u64, Vec<u8>) {
     match kind {
         Kind::Text | Kind::Bytes => Some(text(rng)).map(|it| (it.len() as u64, it)).unwrap(),
@@ -123,8 +124,11 @@ fn sealed(mut builder: Builder) -> String {
     out.escape_ascii().to_string()
 }
 
-/// Writes records of one random call site in three ways: by the plan of the call site, by that of
-/// the shape, and without a plan. Returns the share that the first plan accepted.
+/// Encodes records of one random call site in three ways and asserts that the bytes are equal: with
+/// the plan (precompiled encoder) for the call site, with the plan for the records' attribute names
+/// and types, and with the general encoder.
+///
+/// Returns the fraction of the records that could use the call site's plan.
 fn compare(seed: u64) -> f64 {
     const RECORDS: u32 = 24;
     let rng = &mut Rng::with_seed(seed);
@@ -199,8 +203,9 @@ proptest! {
     }
 }
 
-/// Writes calls of one site with random contexts, by plan and through the reader. Returns how many
-/// the plans accepted.
+/// Encodes log calls of one call site with random context attributes, both with precompiled plans
+/// and with the general encoder, and asserts that the bytes are equal. Returns how many of the
+/// calls could use a plan.
 fn compare_in_context(seed: u64) -> usize {
     let rng = &mut Rng::with_seed(seed);
     let [(mut planned, sends_types), (mut general, _)] =

@@ -6,14 +6,15 @@ use crate::record::shapes::Shapes;
 use crate::record::site::{Call, Table};
 use crate::record::value::{Fields, Kind};
 
-/// The limit on the memory of all plans. Once it is reached, new call sites and shapes use the
-/// general encoders.
+/// The limit on the memory of an encoder's cached plans (precompiled record encoders). Once it is
+/// reached, records that have no plan yet use the slower general encoders.
 const PLAN_BYTES_MAX: usize = 4 << 20;
-/// After this many records found no room for a plan, all plans are dropped, so that unused plans do
-/// not occupy the cache forever.
+/// The cache of plans (precompiled record encoders) is cleared after this many records could not
+/// get a plan because it was full. Otherwise plans that are no longer used would occupy it forever.
 const MISSES_MAX: u32 = 1 << 20;
 
-/// The properties of a record that select its plan, in addition to its call site or shape.
+/// The properties of a record that are compiled into a plan (a precompiled encoder) as constants.
+/// Records of one call site need different plans if they differ in these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Variant {
     pub(super) severity: Severity,
@@ -23,7 +24,8 @@ pub(super) struct Variant {
 
 #[derive(Debug, Default)]
 pub(super) struct Plans {
-    /// The plans of each call site, indexed by its descriptor.
+    /// The plans (precompiled encoders) of each call site, indexed by the call site's number. An
+    /// entry is `None` until that call site logs.
     sites: Vec<Option<Box<Site>>>,
     shapes: Shapes<Variants>,
     budget: Budget,
@@ -31,17 +33,18 @@ pub(super) struct Plans {
 
 #[derive(Debug)]
 struct Site {
-    /// The number of values that the call site logs, and a mask with a bit for each value of
-    /// variable length.
+    /// The number of values that the call site logs, and a mask in which bit `i` is set if value
+    /// `i` has a variable length, as a string does.
     layout: (usize, u64),
     variants: Variants,
 }
 
-/// The plans of one call site or shape. A plan of `None` marks a variant that cannot be compiled.
+/// The plans (precompiled encoders) of one call site, or of one list of attribute names and types.
+/// There is one per `Variant`, which is `None` if compilation failed.
 #[derive(Debug, Default)]
 struct Variants {
-    /// Whether the call site or shape has occurred before. One that occurs only once is not worth
-    /// compiling.
+    /// Whether a record of this call site, or with these attribute names and types, was seen
+    /// before. Compiling an encoder for a single record would not pay off.
     is_seen: bool,
     plans: Vec<(Variant, Option<Plan>)>,
 }
@@ -53,8 +56,11 @@ struct Budget {
 }
 
 impl Plans {
-    /// Returns the plan for `call`, and a mask with a bit for each value of variable length.
-    /// Returns `None` if no plan applies.
+    /// Returns the plan (the precompiled encoder) for the call site of `call`, and a mask in which
+    /// bit `i` is set if the call's value `i` has a variable length, as a string does.
+    ///
+    /// `compile` is called if the plan is not cached. Returns `None` if the record needs the
+    /// general encoder.
     #[inline]
     pub(super) fn of_call(
         &mut self,
@@ -69,7 +75,9 @@ impl Plans {
         (site.layout.0 == call.words.len()).then_some((plan, site.layout.1))
     }
 
-    /// Like [`Plans::of_call`], for a call with a context. Each shape of context has its own plan.
+    /// Like [`Plans::of_call`], for a log call that also has attributes from the caller's logging
+    /// `context`. Each combination of call site and context attribute names and types has its own
+    /// plan.
     #[inline]
     pub(super) fn of_call_in_context(
         &mut self,
@@ -90,8 +98,8 @@ impl Plans {
         Some((variants.get(variant, &mut self.budget, || compile(table))?, variable))
     }
 
-    /// Returns the position of the call's site in `sites`, after adding it if it is new. Returns
-    /// `None` if `table` has no descriptor for it.
+    /// Adds the call site of `call` to `self.sites` if it is new, and returns its index there.
+    /// Returns `None` if the call-site `table` does not describe it.
     #[inline(always)]
     fn ensure_site(&mut self, call: &Call<'_>, table: &mut Table) -> Option<usize> {
         let index = usize::from(call.index);
@@ -117,7 +125,8 @@ impl Plans {
         self.shapes.get(&[fields], Variants::default).get(variant, &mut self.budget, compile)
     }
 
-    /// Drops all plans if too many records could not get a plan because the cache was full.
+    /// Clears the cache once `MISSES_MAX` records could not get a precompiled encoder because it
+    /// was full.
     pub(super) fn evict(&mut self) {
         if self.budget.misses >= MISSES_MAX {
             *self = Self::default();

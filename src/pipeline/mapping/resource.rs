@@ -53,9 +53,10 @@ impl Resource {
         self.common.fields()
     }
 
-    /// Splits `fields` into the record's own attributes and its resource, which includes the
-    /// client-wide attributes. Restores the types of attributes that an older version stored as
-    /// strings.
+    /// Splits `fields` into the record's own attributes and its resource, and returns them in that
+    /// order. The resource includes the attributes that all of the client's records share.
+    ///
+    /// Attributes that an older version of logdrive stored as strings get their types back.
     pub(super) fn split(&mut self, fields: Fields<'_>) -> (Fields<'_>, Fields<'_>) {
         self.own.clear();
         self.merged.clear();

@@ -1,6 +1,6 @@
 //! The [`RecordSource`] trait for sources of records, and its implementation for the rings.
 //!
-//! The batcher always drains, commits and releases in that order (I3). A group may hold records of
+//! The batcher always drains, commits and releases in that order. One commit may hold records of
 //! several sources, and stores the read position of each. After a crash, a source resumes from the
 //! position in the spool, so no record is lost or duplicated.
 //!
@@ -28,9 +28,11 @@ mod spare;
 pub(crate) use empty::EmptySource;
 pub(crate) use rings::Rings;
 
-/// Returns the sources of a process: its rings, followed by those of a sidecar.
+/// Returns everything that the batcher reads records from: the rings first, then `others`, such as
+/// a sidecar's files and sockets.
 ///
-/// Stored positions identify a source by its `ids::SourceId`, so those IDs must never be reused.
+/// The spool stores each source's read position under its `ids::SourceId`, so an ID must never be
+/// reused for another kind of source.
 pub(crate) fn with_rings(
     rings: Rings,
     others: Vec<Box<dyn RecordSource>>,
@@ -65,25 +67,29 @@ pub(crate) trait RecordSource: Send {
     /// Appends records to `slice` up to `limits`. Returns true if more are waiting.
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool;
 
-    /// Adds to `slice` the read positions that have changed since the last call. They are committed
-    /// atomically with its records.
+    /// Called when `slice` is complete and about to be encoded. The source adds those of its read
+    /// positions that have changed since the last call. They are committed atomically with the
+    /// records, so that reading resumes at the right place after a crash.
     fn seal(&mut self, slice: &mut Slice);
 
-    /// Tells the source the stream and the record numbers of each batch of a committed group.
-    /// Called before `release` for that group.
+    /// Tells the source which record numbers were assigned in a commit: `_batches` yields the
+    /// stream and the range of numbers of each batch. It is called before `release` for the same
+    /// commit.
     fn on_numbers_assigned(&mut self, _batches: &mut dyn Iterator<Item = (StreamId, Range<u64>)>) {}
 
-    /// Frees the records of a committed group.
+    /// Tells the source that its records up to `positions` are committed to the spool, so that it
+    /// can free them.
     ///
-    /// `positions` includes those of other sources. All record numbers below `next_record` are now
-    /// assigned.
+    /// `positions` also holds the read positions of other sources. `next_record` is the record
+    /// number that follows the last committed record.
     fn release(&mut self, positions: &[SourcePosition], next_record: u64);
 
-    /// Remembers which records have been accepted so far, so that `has_reached_mark` can tell a
-    /// flush when they are all drained.
+    /// Marks the current end of the accepted records. A flush calls this, and then polls
+    /// `has_reached_mark` to learn when all records up to that point are drained.
     fn mark(&mut self) {}
 
-    /// Returns whether all records before the last mark have been drained.
+    /// Returns whether all records that were accepted before the last call to `mark` have been
+    /// drained.
     fn has_reached_mark(&self) -> bool {
         true
     }
@@ -98,10 +104,10 @@ pub(crate) trait RecordSource: Send {
         0.0
     }
 
-    /// Does periodic work. Called once per batcher round.
+    /// Does periodic work. It is called once per iteration of the batcher's loop.
     ///
-    /// While the spool is nearly full, the `_limited` streams must accept only severity `_from` and
-    /// above.
+    /// Until the next call, the streams in `_limited` must refuse records with a severity below
+    /// `_from`. The set is empty unless the spool is nearly full.
     fn maintain(&mut self, _now: Moment, _limited: StreamSet, _from: Severity) {}
 
     /// Returns the external input that is still unread, or `None` for in-memory sources.

@@ -28,7 +28,8 @@ use crate::sys::mapping::Mapping;
 use crate::sys::mutex::Mutex;
 use crate::{ring, slots};
 
-/// The interval between updates of the arena's time anchor and checks of its file.
+/// How often the batcher checks that the arena's file still exists, and stores the current clock
+/// calibration in it. Recovery needs that calibration to convert timestamps to wall-clock time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The limit on arena replacements per client. Each old arena keeps its address range until the
 /// client is dropped.
@@ -49,11 +50,13 @@ struct Destination {
     next_record: u64,
     /// The number of slices that were submitted for encoding and are not committed yet.
     uncommitted: u32,
-    /// The number of free chunks at the destination's last drain.
+    /// The number of free arena chunks when this destination's batcher last drained the rings. If
+    /// there are fewer when it is about to sleep, and the arena is half full, it stays awake.
     free_before: u32,
     /// Whether the destination's batcher is asleep and wants producers to wake it.
     is_asleep: bool,
-    /// The streams that the destination limits, and the lowest severity that they admit.
+    /// The streams that this destination restricts because its spool is nearly full, and the lowest
+    /// severity that those streams still accept.
     limit: (StreamSet, Severity),
 }
 
@@ -120,8 +123,10 @@ impl State {
         self.consumer.arena()
     }
 
-    /// Hard-links the file of an arena with several destinations into the slots that lack it.
-    /// Returns whether any slot has the file, or false if the arena has only one destination.
+    /// Hard-links the arena's file into each destination's slot that lacks it, so that every slot
+    /// can be recovered on its own. Returns whether at least one slot has the file.
+    ///
+    /// With a single destination, this does nothing and returns false.
     fn link(&self, arena: &Arena) -> bool {
         if !arena.is_shared() {
             return false;
@@ -165,10 +170,11 @@ impl State {
         }
     }
 
-    /// Replaces the arena if its file was deleted, since recovery could not find it.
+    /// Replaces the arena if its file was deleted, because its records could not be recovered after
+    /// a crash. For example, systemd-logind deletes a user's files in `/dev/shm` at logout.
     ///
-    /// systemd-logind deletes a user's files in `/dev/shm` at logout. The sender, which holds the
-    /// slot's locks, recreates the directories first. A later call then creates the arena.
+    /// If the slot's directories are gone too, this call only asks the sender, which holds the
+    /// slot's locks, to recreate them. A later call then creates the arena.
     fn replace_nameless_arena(&mut self) {
         let is_nameless = |it: &&Destination| self.arena().has_lost_its_name(&it.path);
         let nameless = Vec::from_iter(self.destinations.iter().filter(is_nameless));
@@ -195,8 +201,9 @@ impl State {
         prepare::create_arena(path, parts, &self.options, self.is_sparse, Arena::allocate_directory)
     }
 
-    /// Prepares free chunks of the arena in advance, so that log calls neither allocate nor take
-    /// page faults. A sparse arena also releases the memory that it no longer needs.
+    /// Faults in free chunks of the arena in advance, so that log calls neither allocate memory nor
+    /// take page faults. If the arena's file is sparse, this also returns the memory of unneeded
+    /// chunks to the system.
     fn resize(&mut self, now: Moment) {
         if !self.arena().is_sparse() {
             return self.arena().warm_up(MARGIN_CHUNKS_MAX);
@@ -231,7 +238,9 @@ impl State {
         }
     }
 
-    /// Applies the union of all destinations' limits to the arena.
+    /// Tells the arena which log calls to refuse because a spool is nearly full. All destinations
+    /// share the rings, so a stream is restricted if any of them restricts it, and the highest
+    /// minimum severity applies.
     fn apply_limits(&self) {
         let limits = self.destinations.iter().map(|it| it.limit);
         let limits = limits.filter(|(streams, _)| *streams != StreamSet::NONE);

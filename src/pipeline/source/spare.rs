@@ -7,15 +7,19 @@ use crate::primitives::ids::Moment;
 /// The period over which peak usage is measured. Memory is released after it has been unused for
 /// one to two windows.
 const WINDOW: Duration = Duration::from_secs(10);
-/// The minimum margin during the first window. It is small, since the process may be short-lived.
+/// The minimum number of arena chunks that stay allocated beyond the peak usage, during the first
+/// `WINDOW`. It is small, since the process may be short-lived.
 const FIRST_MARGIN_CHUNKS: u32 = 2;
-/// The fewest spare chunks that stay allocated once the first [`WINDOW`] has passed. They hold a
-/// record of the default `record.bytes_max`, even if tmpfs fills up.
+/// The minimum number of arena chunks that stay allocated beyond the peak usage, after the first
+/// [`WINDOW`]. They have room for a record of the default `record.bytes_max`, even if tmpfs fills
+/// up.
 const MARGIN_CHUNKS_MIN: u32 = 20;
-/// The largest margin of spare chunks above the recent peak, which amounts to 1 MiB.
+/// The maximum number of 16 KiB arena chunks that stay allocated beyond the recent peak usage,
+/// which amounts to 1 MiB.
 pub(super) const MARGIN_CHUNKS_MAX: u32 = 64;
 
-/// The most chunks that were in use during the current and the previous window.
+/// Tracks the highest number of arena chunks that were in use recently, that is, in the current and
+/// the previous period of length `WINDOW`.
 #[derive(Default)]
 pub(super) struct RecentPeak {
     current: u32,
@@ -29,7 +33,8 @@ impl RecentPeak {
         self.current = self.current.max(used);
     }
 
-    /// Returns how many free chunks should be allocated while `used` are in use.
+    /// Returns how many free arena chunks should stay backed by memory, given that `used` chunks
+    /// are in use now. That is enough to reach the recent peak again, plus a margin.
     pub(super) fn spare_chunks(&mut self, now: Moment, used: u32) -> u32 {
         if now.since(*self.window_start.get_or_insert(now)) >= WINDOW {
             *self = Self { current: 0, previous: Some(self.current), window_start: Some(now) };
