@@ -13,11 +13,12 @@ use std::time::Duration;
 
 use crate::sys::mutex::{Condvar, Mutex};
 
-/// The limit on flush requests that are tracked separately while their committed records await
-/// delivery. Further requests complete together.
+/// The maximum number of flush requests that wait separately for the delivery of their records.
+/// Beyond that, the newest waiting request is merged with the next one, and both complete together.
 const SERVED_MAX: usize = 1024;
 
-/// A callback that the sender calls whenever more batches may have been resolved.
+/// A callback that the sender calls whenever more batches may have been acknowledged or counted as
+/// lost.
 pub(crate) type Watcher = Box<dyn Fn() + Send + Sync>;
 
 /// The progress of flush requests and batches, shared by callers, the batcher and the sender.
@@ -31,23 +32,25 @@ pub(crate) struct FlushTracker {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The flush requests whose records are committed but not yet resolved, each with the number of
-    /// its last batch.
+    /// The flush requests whose records are in the spool but not yet all acknowledged or counted as
+    /// lost, oldest first. Each entry is a request ID and the number of the last batch to wait for.
     served: VecDeque<(u64, Option<u64>)>,
-    /// The ID of the latest flush request whose records are all resolved.
+    /// The ID of the latest flush request whose records are all acknowledged or counted as lost.
     completed: u64,
     /// Whether the background threads have stopped, so that waiting is pointless.
     is_closed: bool,
     /// The batch number up to which every batch is acknowledged or counted as lost.
     resolved_through: Option<u64>,
-    /// The number of the last batch that the sender has read from the spool. Every batch up to it
-    /// is resolved, except for those in `unresolved`. Tracked only if there is a watcher.
+    /// The number of the last batch that the sender has read from the spool. Every batch up to this
+    /// one is acknowledged or counted as lost, unless it is in `unresolved`. This is only tracked
+    /// for a relay, which registers a `Watcher`.
     taken: Option<u64>,
     unresolved: BTreeSet<u64>,
 }
 
 impl FlushTracker {
-    /// Creates a tracker that calls `watcher` on the sender thread whenever batches are resolved.
+    /// Creates a tracker that also tracks individual batches. It calls `watcher` on the sender
+    /// thread whenever more batches may have been acknowledged or counted as lost.
     pub(crate) fn watched_by(watcher: Watcher) -> Self {
         Self { watcher: Some(watcher), ..Self::default() }
     }
@@ -59,14 +62,16 @@ impl FlushTracker {
         self.requested.fetch_add(1, Ordering::AcqRel) + 1
     }
 
-    /// Returns the newest request ID. The batcher must read it before draining the rings.
+    /// Returns the ID of the newest flush request. The batcher must call this before it drains the
+    /// rings, so that it sees every record that was logged before the request.
     pub(crate) fn requested(&self) -> u64 {
         // Acquire: pairs with `request`.
         self.requested.load(Ordering::Acquire)
     }
 
-    /// Records that everything accepted before `request` is committed, in batches up to
-    /// `last_batch`.
+    /// Records that every record accepted before the flush `request` is in the spool. The flush
+    /// completes once all batches up to the number `last_batch` are acknowledged or counted as
+    /// lost. `None` means that there is no batch to wait for.
     pub(crate) fn serve(&self, request: u64, last_batch: Option<u64>) {
         let mut state = self.state.lock();
         state.served.truncate(SERVED_MAX - 1);
@@ -74,8 +79,9 @@ impl FlushTracker {
         self.complete(&mut state);
     }
 
-    /// Ends all current and future waits for flush requests. They succeed if `is_resolved` is true,
-    /// which means that all records were acknowledged or counted as lost.
+    /// Ends all current and future waits for flush requests, because the background threads have
+    /// stopped. Pending flushes succeed only if `is_resolved` is true, which means that all records
+    /// were acknowledged or counted as lost.
     pub(crate) fn close(&self, is_resolved: bool) {
         let mut state = self.state.lock();
         state.is_closed = true;
@@ -97,11 +103,11 @@ impl FlushTracker {
         self.changed.notify_all();
     }
 
-    /// Publishes the sender's progress: all batches up to `through` are resolved, and those up to
-    /// `taken` have been read from the spool.
+    /// Publishes the sender's progress. All batches up to the number `through` are resolved, that
+    /// is, acknowledged or counted as lost. Those up to `taken` have been read from the spool.
     ///
-    /// `changes` lists the batches read or resolved since the last call, with `true` for those that
-    /// are still unresolved.
+    /// `changes` yields the number of each batch that was read or resolved since the last call,
+    /// with `true` if it is still unresolved.
     pub(crate) fn resolve(
         &self,
         through: Option<u64>,
@@ -147,12 +153,14 @@ impl FlushTracker {
         state.taken >= Some(batch) && !state.unresolved.contains(&batch)
     }
 
-    /// Returns whether individual batches are tracked for a watcher.
+    /// Returns whether the tracker has a `Watcher` callback, as in a relay. Only then does it track
+    /// the outcome of individual batches.
     pub(crate) fn is_watched(&self) -> bool {
         self.watcher.is_some()
     }
 
-    /// Waits until every batch up to `batch` is resolved. Returns false on timeout.
+    /// Waits until every batch up to the number `batch` is acknowledged or counted as lost. Returns
+    /// false on timeout.
     pub(crate) fn wait_through(&self, batch: u64, deadline: Duration) -> bool {
         let is_pending = |state: &mut State| state.resolved_through < Some(batch);
         let state = self.state.lock();
@@ -160,8 +168,8 @@ impl FlushTracker {
         !is_pending(&mut state)
     }
 
-    /// Waits until everything accepted before `request` is resolved. Returns false on timeout, or
-    /// if the tracker is closed first.
+    /// Waits until every record accepted before the flush `request` is acknowledged or counted as
+    /// lost. Returns false if `deadline` passes or the background threads stop before that.
     pub(crate) fn wait(&self, request: u64, deadline: Duration) -> bool {
         let is_pending = |state: &mut State| state.completed < request && !state.is_closed;
         self.changed.wait_timeout_while(self.state.lock(), deadline, is_pending).completed
@@ -178,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_ends_when_it_is_served_and_resolved() {
+    fn a_flush_completes_once_its_batches_are_committed_and_resolved() {
         let flush_tracker = FlushTracker::default();
         let request = flush_tracker.request();
         assert!(!flush_tracker.wait(request, Duration::ZERO), "not served");
@@ -194,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watcher_is_told_of_each_batch_whatever_became_of_those_before_it() {
+    fn a_watcher_sees_each_batch_resolve_independently_of_earlier_ones() {
         let calls = std::sync::Arc::new(AtomicU64::new(0));
         let seen = calls.clone();
         let flush_tracker = FlushTracker::watched_by(Box::new(move || {
@@ -222,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_waits_neither_for_later_requests_nor_for_a_closed_gate() {
+    fn a_flush_waits_neither_for_later_requests_nor_after_close() {
         let flush_tracker = FlushTracker::default();
         let (first, second) = (flush_tracker.request(), flush_tracker.request());
         flush_tracker.serve(first, Some(1));

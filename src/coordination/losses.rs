@@ -19,11 +19,11 @@ use crate::primitives::loss::{Cause, Loss};
 use crate::record::{Record, Severity};
 use crate::ring::Slice;
 
-/// The limit on the tracked ranges of the client's own lost records, about 80 KiB. Reported ranges
-/// are kept too, so that later losses can be merged with them.
+/// The maximum number of ranges of the client's own lost records that are tracked for loss reports.
+/// They take about 80 KiB. A range stays after it is reported, so that later losses can extend it.
 const RANGES_MAX: usize = 1 << 10;
-/// The limit on the tracked ranges of records that other instances have lost, up to 1.3 MiB. A
-/// crash loop leaves one range per run.
+/// The maximum number of lost record ranges that are tracked for adopted spools. They take up to
+/// 1.3 MiB. The limit is high because a crash loop leaves one range per process.
 const ORPHAN_RANGES_MAX: usize = 1 << 14;
 
 /// The limit on the client's own lost ranges whose cause is remembered, about 1 MiB.
@@ -36,10 +36,13 @@ const CAUSES_MAX: usize = 1 << 14;
 #[derive(Debug, PartialEq, Eq)]
 enum ReportState {
     Pending,
-    /// A loss report for the range was generated. That report's own record number lies within `by`.
+    /// A loss report for the range was generated. A report is a record itself, and `by` bounds its
+    /// record number. If any record in `by` is lost, the range is reported again.
     Reported {
         by: Range<u64>,
-        /// The last batch of the commit that contains the report, once it is in the spool.
+        /// Once the report is in the spool, the number of the last batch that was committed with
+        /// it. The report counts as delivered when the sender has finished all batches up to that
+        /// one.
         batch: Option<u64>,
     },
 }
@@ -52,7 +55,7 @@ pub(crate) struct Losses {
     /// Maps the first record number of each of the client's own lost ranges to the range's end and
     /// cause. The ranges do not overlap.
     causes: BTreeMap<u64, (u64, Cause)>,
-    /// The end of the last range that was evicted from `causes`.
+    /// The record number below which losses may have been removed from `causes` to limit its size.
     forgotten_end: u64,
 }
 
@@ -62,7 +65,8 @@ impl Losses {
         Self { own, ranges: Vec::new(), causes: BTreeMap::new(), forgotten_end: 0 }
     }
 
-    /// Records a loss. Returns false if it belongs to another instance and is already known.
+    /// Adds a range of lost records, to be included in the next loss report. Returns false, and
+    /// does nothing, if the range belongs to an adopted spool and was added before.
     pub(crate) fn add(&mut self, mut loss: Loss) -> bool {
         let is_own = loss.instance == self.own;
         let covers = |known: &Loss| {
@@ -124,7 +128,8 @@ impl Losses {
         (number < *end).then_some(*cause)
     }
 
-    /// Returns whether `None` from [`Losses::cause_of`] proves that record `number` was not lost.
+    /// Returns whether the history of losses still covers record `number`. If it does not, `None`
+    /// from [`Losses::cause_of`] does not prove that the record was not lost.
     pub(crate) fn remembers(&self, number: u64) -> bool {
         number >= self.forgotten_end
     }
@@ -141,11 +146,11 @@ impl Losses {
         report.count() >= RANGES_MAX / 2
     }
 
-    /// Returns whether any loss in an adopted spool has a report that is still to be generated or
-    /// delivered.
+    /// Returns whether any loss in an adopted spool still has to be reported, or has a report that
+    /// is not yet delivered.
     ///
-    /// `resolved` is the batch number up to which all batches are resolved. The caller must already
-    /// have added the losses among those batches.
+    /// All batches up to the number `resolved` are acknowledged or counted as lost. The caller must
+    /// already have added the lost ones, since a lost report would otherwise count as delivered.
     pub(crate) fn has_pending_orphans(&self, resolved: Option<u64>) -> bool {
         let is_safe = |report: &ReportState| match report {
             ReportState::Reported { batch, .. } => batch.is_some() && *batch <= resolved,
@@ -154,7 +159,8 @@ impl Losses {
         self.ranges.iter().any(|(loss, report)| loss.instance != self.own && !is_safe(report))
     }
 
-    /// Records that all reports so far are committed, in batches up to `last_batch`.
+    /// Records that all loss reports generated so far are in the spool, in batches with numbers up
+    /// to `last_batch`.
     pub(crate) fn on_reports_stored(&mut self, last_batch: Option<u64>) {
         for (_, report) in &mut self.ranges {
             if let ReportState::Reported { batch, .. } = report {
@@ -163,11 +169,12 @@ impl Losses {
         }
     }
 
-    /// Appends to `slice` one loss report per instance and cause, covering up to [`RANGES_MAX`]
-    /// ranges, and returns the number of reports.
+    /// Appends loss reports for up to [`RANGES_MAX`] unreported ranges to `slice`, one report per
+    /// instance and cause, with the timestamp `ticks`. Returns the number of reports.
     ///
-    /// `first_number` must contain the record number that the first report will get. A wider range
-    /// is safe: at worst a report is repeated.
+    /// `first_number` bounds the record number that the first report will get. It is used to notice
+    /// when a report is lost itself and must be repeated. Wide bounds are safe, since at worst a
+    /// report is repeated needlessly.
     pub(crate) fn report(
         &mut self,
         slice: &mut Slice,
@@ -268,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_lost_report_said_is_news_again() {
+    fn ranges_are_reported_again_if_their_report_is_lost() {
         let mut losses = Losses::new(InstanceId([1; 16]));
         let other = Loss { instance: InstanceId([2; 16]), ..loss(7, 1) };
         let damage =
@@ -292,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn many_that_do_not_touch_are_all_reported_and_ask_for_it_in_time() {
+    fn many_disjoint_ranges_trigger_an_early_report_of_all() {
         let mut losses = Losses::new(InstanceId([1; 16]));
         let scattered: Vec<_> = (0..RANGES_MAX as u64 / 2).map(|number| (number * 2, 1)).collect();
         for (first_record, count) in &scattered {
@@ -314,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_and_what_is_forgotten_is_known() {
+    fn the_history_is_bounded_and_knows_which_records_it_covers() {
         let mut losses = Losses::new(InstanceId([1; 16]));
         let count = CAUSES_MAX as u64 + 1_000;
         (0..count).for_each(|number| _ = losses.add(loss(number * 2, 1)));
@@ -327,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cause_of_a_number_is_known_however_its_range_came_about() {
+    fn causes_are_found_in_adjacent_and_overlapping_ranges() {
         let mut losses = Losses::new(InstanceId([1; 16]));
         for (first, count) in [(10, 5), (15, 5), (30, 2), (40, 2), (28, 20), (12, 3)] {
             losses.add(loss(first, count));
@@ -341,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn losses_of_an_adopted_slot_say_nothing_of_our_own_numbers() {
+    fn adopted_losses_do_not_affect_the_history_of_own_records() {
         let mut losses = Losses::new(InstanceId([1; 16]));
         for number in 0..=RANGES_MAX as u64 {
             losses.add(Loss { instance: InstanceId([2; 16]), ..loss(number * 2, 1) });

@@ -43,8 +43,8 @@ impl SpoolHandle {
         (losses, damages)
     }
 
-    /// Removes the spool and its slot if every record is resolved, and returns whether it did.
-    /// Otherwise they are left for the next process with this name.
+    /// Removes the spool and its slot if all of its records are delivered or counted as lost, and
+    /// returns whether it did. Otherwise the files stay for the next process with the same `name`.
     pub(crate) fn remove_drained(self) -> Result<bool, RemoveError> {
         let SpoolHandle { mut reader, writer, mut slot } = self;
         if !reader.is_drained() && reader.has_missing_files() {
@@ -109,9 +109,10 @@ pub(crate) struct Mailbox {
     compaction_wanted: AtomicBool,
 }
 
-/// Adopted spools that the sender has closed to stay within `adoption.slots_max`.
+/// The state through which the sender and the adopting thread close and reopen adopted spools, so
+/// that at most `adoption.slots_max` are open. A closed spool is called *parked*.
 ///
-/// The sender remembers which of its queues have records in a closed spool, and holds back newer
+/// The sender remembers which of its queues have records in a parked spool, and holds back newer
 /// records of those queues, so that records with the same key stay in order.
 #[derive(Default)]
 pub(crate) struct Parking {
@@ -122,7 +123,8 @@ pub(crate) struct Parking {
     pub(crate) recalled: Vec<InstanceId>,
     /// The spools that the sender asked to have reopened, but that could not be adopted again.
     pub(crate) gone: Vec<InstanceId>,
-    /// Whether an orphan waits for the sender to close a spool.
+    /// Whether an orphan cannot be adopted until the sender closes another spool, because
+    /// `adoption.slots_max` are open.
     pub(crate) wants_slot: bool,
 }
 
@@ -225,8 +227,8 @@ impl Mailbox {
         self.scans_requested.load(Ordering::Relaxed)
     }
 
-    /// Marks the first `requests` scan requests as finished. The orphans that these scans found
-    /// must already be handed to the sender.
+    /// Records that all requests to scan for orphans are complete, up to the value `requests` of
+    /// `scans_requested`. The orphans that were found must already have been handed to the sender.
     pub(crate) fn finish_scans(&self, requests: u64) {
         // Release: pairs with `is_scan_pending`, whose caller then sees the adopted spools.
         self.scans_finished.store(requests, Ordering::Release);

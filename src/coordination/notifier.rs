@@ -54,7 +54,7 @@ struct State {
     /// Whether the event thread must deliver the remaining events without pauses and then exit.
     ends: bool,
     /// Whether the notifier has stopped, after which no further event may be delivered.
-    is_cut: bool,
+    is_stopped: bool,
     /// True from [`Notifier::start`] until the thread has delivered its last event.
     is_running: bool,
 }
@@ -132,7 +132,7 @@ impl Notifier {
         if state.queue.iter_mut().any(|queued| queued.merge(&item)) {
             return;
         }
-        if state.is_cut || state.queue.len() == QUEUE_EVENTS_MAX {
+        if state.is_stopped || state.queue.len() == QUEUE_EVENTS_MAX {
             shared.counters.events.lost.add(1);
             return;
         }
@@ -153,7 +153,7 @@ impl Notifier {
         if state.calling != Some(std::thread::current().id()) {
             state = shared.wait(state, deadline, |state| state.is_running);
         }
-        state.is_cut = true;
+        state.is_stopped = true;
         shared.counters.events.lost.add(state.queue.len() as u64);
         state.queue.clear();
         if state.calling.is_some_and(|thread| thread != std::thread::current().id()) {
@@ -233,8 +233,8 @@ mod tests {
     }
 
     #[test]
-    fn events_come_in_order_losses_that_touch_as_one_and_all_of_them_before_stop_returns() {
-        let (sender, report_numbers) = mpsc::channel();
+    fn events_arrive_in_order_before_stop_returns_with_adjacent_losses_merged() {
+        let (sender, received) = mpsc::channel();
         let (notifier, counters) = notifier(move |event| sender.send(event.clone()).unwrap());
         let lose = |records, reason| {
             let cause = Cause::Dropped(reason);
@@ -247,22 +247,19 @@ mod tests {
         lose(5..10, DropReason::Quota);
         notifier.start().unwrap();
         notifier.stop(PATIENCE);
-        let report_numbers: Vec<_> = report_numbers.try_iter().collect();
+        let received: Vec<_> = received.try_iter().collect();
         let loss = |first_record, count, cause| Event::Loss {
             instance: INSTANCE,
             first_record,
             count,
             cause,
         };
-        assert_eq!(
-            report_numbers,
-            [loss(5, 15, "quota"), Event::SpoolFull, loss(20, 1, "rejected")]
-        );
+        assert_eq!(received, [loss(5, 15, "quota"), Event::SpoolFull, loss(20, 1, "rejected")]);
         assert_eq!(counters.events.lost.value(), 0);
     }
 
     #[test]
-    fn without_a_thread_there_is_nothing_to_wait_for() {
+    fn stop_does_not_wait_if_the_thread_never_started() {
         let (notifier, counters) = notifier(|_| ());
         notifier.notify(Event::SpoolFull);
         let (sender, stopped) = mpsc::channel();
@@ -276,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_callback_that_blocks_holds_up_nobody_and_what_it_misses_is_counted() {
+    fn a_blocked_callback_blocks_no_caller_and_dropped_events_are_counted() {
         let (release, blocked) = mpsc::channel::<()>();
         let (entered, inside) = mpsc::channel();
         let blocked = Mutex::new(blocked);
@@ -301,7 +298,7 @@ mod tests {
 
     #[test]
     fn a_callback_that_panics_is_counted_and_called_again() {
-        let (sender, report_numbers) = mpsc::channel();
+        let (sender, received) = mpsc::channel();
         let (notifier, counters) = notifier(move |event| {
             sender.send(()).unwrap();
             assert_eq!(*event, Event::SpoolHasRoom, "on purpose");
@@ -310,7 +307,7 @@ mod tests {
         notifier.notify(Event::SpoolFull);
         notifier.notify(Event::SpoolHasRoom);
         notifier.stop(PATIENCE);
-        assert_eq!(report_numbers.try_iter().count(), 2);
+        assert_eq!(received.try_iter().count(), 2);
         assert_eq!((counters.events.panics.value(), counters.batch.panics.value()), (1, 0));
     }
 

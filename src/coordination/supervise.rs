@@ -16,8 +16,10 @@ use crate::sys::thread::Thread;
 /// The pause after a panic, so that a recurring panic does not occupy a core.
 const PAUSE_AFTER_PANIC: Duration = Duration::from_millis(100);
 
-/// Starts a thread that takes its state from `parts` and runs `body` on that state. After a panic,
-/// `body` is run again. If the thread cannot be created, the state stays in `parts`.
+/// Starts a thread that moves its state out of `parts`, runs `body` on it, and returns the state
+/// when joined. If `body` panics, the panic is counted and `body` runs again on the same state.
+///
+/// If the thread cannot be created, the state stays in `parts`, so that the caller can retry.
 pub(crate) fn start<T: Send + 'static>(
     name: &str,
     counters: Arc<Counters>,
@@ -57,7 +59,7 @@ mod tests {
 
     #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
     #[test]
-    fn our_threads_know_that_they_are_ours() {
+    fn supervised_threads_are_marked_as_internal() {
         let parts = Arc::new(Mutex::new(Some(false)));
         let thread =
             start("test", Arc::default(), parts, |is_ours| *is_ours = own_thread::is_ours());

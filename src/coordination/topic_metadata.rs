@@ -14,8 +14,8 @@ use crate::sys::mutex::Mutex;
 /// The partition value of a batch that may go to any partition.
 pub(crate) const ANY: i32 = -1;
 
-/// The number of topics whose metadata is kept. Only adopted spools can bring more topics than
-/// this.
+/// The maximum number of topics whose metadata is kept. A client has far fewer streams, so only the
+/// topics of adopted spools can reach this limit.
 const TOPICS_MAX: usize = 1024;
 
 /// The partition count and batch size limit of each topic.
@@ -95,7 +95,8 @@ impl TopicMetadata {
         self.has_changed.store(true, Ordering::Release);
     }
 
-    /// Copies the metadata to the per-stream arrays. `topics` has the topic of each stream.
+    /// Copies the metadata to the per-stream arrays that the encoder reads without a lock. `topics`
+    /// holds each stream's topic, indexed by stream ID.
     pub(crate) fn update_streams(&self, topics: &[String]) {
         let by_topic = self.by_topic.lock();
         for (stream, topic) in topics.iter().enumerate().take(STREAMS_MAX) {
@@ -122,16 +123,18 @@ impl TopicMetadata {
         }
     }
 
-    /// Returns the current partition count of each stream, if known. The encoder takes one snapshot
-    /// per slice, so that all records with the same key sort into the same partition.
+    /// Returns the partition count of each stream's topic, indexed by stream ID, or `None` where it
+    /// is unknown. The encoder calls this once per slice, so that a concurrent update cannot sort
+    /// records with the same key into different partitions.
     pub(crate) fn partition_counts(&self) -> [Option<NonZeroU32>; STREAMS_MAX] {
         // Relaxed: only hints. A stale count makes the sender repartition batches.
         self.by_stream.each_ref().map(|count| NonZeroU32::new(count.load(Ordering::Relaxed)))
     }
 }
 
-/// Returns the partition value for a batch whose records all have `key`: the key's hash, encoded as
-/// a number below [`ANY`].
+/// Returns the value to store in place of a partition number for a batch whose records all have
+/// `key`. It encodes the key's hash, normally as a number below [`ANY`], so that `place` can choose
+/// the partition once the partition count is known.
 pub(crate) fn mark_of(key: &[u8]) -> i32 {
     match (murmur2(key) & POSITIVE).cast_signed() {
         // Hash 0 would be encoded as `ANY`. It maps to partition 0 for every partition count.
@@ -140,8 +143,9 @@ pub(crate) fn mark_of(key: &[u8]) -> i32 {
     }
 }
 
-/// Returns the partition for a batch's partition value `mark`, which is either a partition number
-/// or a key hash encoded by `mark_of`.
+/// Returns the partition to which a batch goes. `mark` is the value stored with the batch: a
+/// partition number, which is returned as it is, or a negative value from `mark_of` that encodes
+/// the hash of the batch's key.
 pub(crate) fn place(mark: i32, partition_count: NonZeroU32) -> i32 {
     if mark >= 0 { mark } else { (mark.abs_diff(ANY) % partition_count).cast_signed() }
 }
@@ -155,7 +159,7 @@ mod tests {
     use crate::outputs::kafka::murmur2::partition_of;
 
     #[test]
-    fn the_mark_of_a_key_stands_for_its_partition() {
+    fn an_encoded_key_hash_maps_to_the_partition_of_the_key() {
         let count = NonZeroU32::new(7).unwrap();
         for number in 0..1_000 {
             let key = format!("key {number}");
