@@ -22,7 +22,8 @@ use crate::sys::lock::LOCK_FILE;
 ///
 /// The name is valid neither as an application name nor as an instance ID.
 pub(crate) const SLOTS_DIR: &str = "@slots";
-/// The prefix of marker files whose modification time records the last scan for orphans.
+/// The name prefix of the marker file whose modification time tells other processes when the last
+/// scan for orphans took place.
 pub(crate) const SCAN_MARK_PREFIX: &str = "looked-";
 /// The prefix of an empty marker file, followed by a client's `name`. A client with several
 /// destinations creates one next to the slots of each.
@@ -41,25 +42,26 @@ pub(crate) const ARENA_FILE: &str = "arena";
 pub(crate) const UNREADABLE_ARENA_FILE: &str = "arena.unreadable";
 /// The file name for a recovered arena that had corrupt ranges. The file is kept for diagnosis.
 pub(crate) const DAMAGED_ARENA_FILE: &str = "arena.damaged";
-/// The file that marks a ring directory whose spool is elsewhere. Its two lines are the spool
-/// directory and the owner's process token.
+/// The file in a ring directory that points to the slot's spool directory, if the two differ. It
+/// has two lines: that directory, and the string that identifies the owning process.
 ///
-/// The rings become a slot of their own only if the recorded spool directory is under our spool
-/// root and is missing while its parent exists.
+/// A ring directory with this file is adopted through its spool. It is only adopted on its own if
+/// the spool directory is under our spool root and is missing while its parent exists.
 pub(crate) const SPOOL_DIR_FILE: &str = "spool";
 /// The file that preserves the read positions for an unreadable arena. Each line has a ring number
 /// and that ring's read position.
 pub(crate) const POSITIONS_FILE: &str = "positions";
 /// The read limit for [`POSITIONS_FILE`]: 32 bytes for each possible ring.
 const POSITIONS_BYTES_MAX: u64 = 32 * 65_536;
-/// The file in a spool directory that holds two lines: the slot's ring directory and the owner's
-/// process token (see `sys::process`).
+/// The file in a spool directory that holds two lines: the slot's ring directory, and the string
+/// that identifies the owning process (see `sys::process`).
 pub(crate) const SLOT_FILE: &str = "slot";
 /// The temporary name of [`SLOT_FILE`] while it is written.
 const NEW_SLOT_FILE: &str = "slot.new";
-/// The value that replaces the owner's process token when a running process releases a slot.
+/// The owner that a running process writes to a slot's files when it releases the slot. It matches
+/// no process, so others can adopt the slot at once.
 pub(crate) const NO_OWNER: &str = "-";
-/// The read limit for [`SLOT_FILE`] and [`SPOOL_DIR_FILE`].
+/// The maximum number of bytes to read from [`SLOT_FILE`] or [`SPOOL_DIR_FILE`].
 const NAMES_BYTES_MAX: u64 = 2 * libc::PATH_MAX as u64;
 
 /// Removes a directory of a slot whose creation failed.
@@ -86,14 +88,14 @@ fn remove_unused_above(slot_dir: &Path) {
         stats_file::remove(application_dir, instance);
     }
     for dir in slot_dir.ancestors().skip(1).take_while(|dir| dir.starts_with(application_dir)) {
-        remove_last_marks(dir);
+        remove_leftover_markers(dir);
         // This fails while other slots exist.
         let _other_slots = fs::remove_dir(dir);
     }
 }
 
-/// Returns the path of the marker file which shows that the slots in `folder` belong to one of
-/// several destinations of `client`.
+/// Returns the path of the empty marker file that names `client` as the owner of the slots in
+/// `folder`. Only a client with several destinations creates such markers, one per destination.
 pub(super) fn client_mark(folder: &Path, client: &str) -> PathBuf {
     folder.join(format!("{CLIENT_PREFIX}{client}"))
 }
@@ -104,8 +106,9 @@ pub(super) fn marked_client(folder: &Path) -> Option<String> {
     entries.find_map(|it| Some(it.file_name().to_str()?.strip_prefix(CLIENT_PREFIX)?.to_owned()))
 }
 
-/// Removes the marker files from a directory that has no slots.
-fn remove_last_marks(dir: &Path) {
+/// Empties `dir` if it contains no slots, only the marker files that record the last scan for
+/// orphans and the client's name. The directory can then be removed.
+fn remove_leftover_markers(dir: &Path) {
     let entries = || fs::read_dir(dir).into_iter().flatten().flatten();
     let is_mark = |entry: fs::DirEntry| {
         let has_prefix =
@@ -156,7 +159,7 @@ pub(crate) fn remove_empty(dir: &Path) -> io::Result<()> {
         remove_if_exists(&dir.join(LOCK_FILE))?;
         match fs::remove_dir(dir) {
             // Another process may be removing the directory at the same time.
-            Err(error) if !is_gone_or_in_other_hands(&error) => return Err(error),
+            Err(error) if !is_gone_or_not_empty(&error) => return Err(error),
             _removed_or_not_ours => {}
         }
         remove_unused_above(dir);
@@ -174,7 +177,7 @@ pub(crate) fn remove_emptied(dir: &Path) {
     }
 }
 
-fn is_gone_or_in_other_hands(error: &io::Error) -> bool {
+fn is_gone_or_not_empty(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty)
 }
 
@@ -197,7 +200,8 @@ pub(crate) fn read_bounded(path: &Path, bytes_max: u64) -> io::Result<String> {
     Ok(text)
 }
 
-/// Reads [`SLOT_FILE`] or [`SPOOL_DIR_FILE`]: the slot's other directory and the owner's token.
+/// Reads [`SLOT_FILE`] or [`SPOOL_DIR_FILE`]. Returns the slot's other directory (the ring or the
+/// spool directory, respectively) and the string that identifies the owning process.
 pub(crate) fn read_names(path: &Path) -> io::Result<(PathBuf, String)> {
     let text = read_bounded(path, NAMES_BYTES_MAX)?;
     let mut lines = text.split_terminator('\n');
@@ -256,15 +260,15 @@ pub(crate) fn write_slot_file(spool_dir: &Path, ring_dir: &Path, owner: &str) ->
     // The rename is atomic, so a crash leaves the old file intact.
     let written = fs::write(&fresh, &text).and_then(|()| fs::rename(&fresh, &path));
     let Err(error) = written else { return Ok(()) };
-    let _in_the_way_of_nothing = remove_if_exists(&fresh);
+    let _harmless_leftover = remove_if_exists(&fresh);
     // Overwriting an allocated block works even on a full disk.
     overwrite(&path, &text).map_err(|_as_before| error)
 }
 
-/// Overwrites an existing file in place.
+/// Overwrites an existing [`SLOT_FILE`] or [`SPOOL_DIR_FILE`] in place, which is not atomic.
 ///
-/// A torn write is tolerable: the first line rarely changes, and a partial token matches no
-/// process.
+/// A torn write is tolerable. The first line, a directory, rarely changes. The second line
+/// identifies the owner, and matches no process if it is incomplete.
 pub(crate) fn overwrite(path: &Path, text: &str) -> io::Result<()> {
     let mut file = file::open_private(path, OpenOptions::new().write(true))?;
     file.write_all(text.as_bytes())?;

@@ -39,13 +39,15 @@ pub(crate) struct FoundSlot {
     pub spool_dir: PathBuf,
     /// The directory of the rings.
     pub ring_dir: PathBuf,
-    /// The owner's process token, which starts with its PID, if known. Adoption changes the owner.
+    /// The string that identifies the owning process, if known. It starts with the PID (see
+    /// `sys::process`). After an adoption, it identifies the adopting process.
     pub owner_name: Option<String>,
     /// The destination of the slot's records, if known.
     pub destination: Option<Destination>,
     /// The arena's size, or `None` if it is missing or inaccessible.
     pub arena_bytes: Option<u64>,
-    /// The size of an arena that was set aside because its header is unreadable.
+    /// The size of the slot's `arena.unreadable` file, if any. Recovery gives that name to an arena
+    /// whose header it cannot read.
     pub unreadable_arena_bytes: Option<u64>,
     /// Whether the owning process is running.
     pub owner: Owner,
@@ -92,7 +94,7 @@ pub(crate) fn find_by_rings(root: &Path, seen_as_root: &Path) -> io::Result<Vec<
 
 fn slot_dirs_of(ring: &Path, spool: &Path, name: String) -> SlotDirs {
     let (ring, spool) = (ring.to_owned(), spool.to_owned());
-    SlotDirs { ring, spool, name, adopter: None, is_addressed: true, client: None }
+    SlotDirs { ring, spool, name, adopter: None, is_current_layout: true, client: None }
 }
 
 /// Returns the spool root above `dir`, if `dir` is an application, `@slots` or slot directory.
@@ -123,7 +125,7 @@ fn describe(slot_dirs: &SlotDirs, instance: InstanceId) -> FoundSlot {
     };
     FoundSlot {
         name: slot_dirs.name.clone(),
-        client: spool_dir.parent().filter(|_| slot_dirs.is_addressed).and_then(marked_client),
+        client: spool_dir.parent().filter(|_| slot_dirs.is_current_layout).and_then(marked_client),
         instance,
         destination: slot_dirs.destination(instance),
         arena_bytes: bytes(ARENA_FILE),

@@ -13,11 +13,12 @@ use crate::primitives::loss::{HEADER_BYTES, Loss};
 use crate::sys::file;
 
 pub(super) const LOSSES_FILE: &str = "losses";
-/// A `losses` file with this many entries counts as full, and does not take the losses of further
-/// orphans.
+/// The number of entries at which an orphan's `losses` file counts as full. The file collects the
+/// unreported losses of removed orphans, and a full one takes over no more.
 pub(crate) const LOSSES_FULL: usize = 256;
-/// The hard limit on the entries of a `losses` file. It exceeds what a writer can produce by
-/// appending a full file's entries to an almost full file.
+/// The maximum number of entries that are read from or written to a `losses` file. Normal use stays
+/// below it: a file only grows while it has fewer than `LOSSES_FULL` entries, by those of one other
+/// orphan.
 const ENTRIES_MAX: usize = 4 * LOSSES_FULL;
 /// The size of an entry, which is the value of a loss report's header followed by its CRC-32C.
 const ENTRY_BYTES: usize = HEADER_BYTES + 4;
@@ -68,7 +69,7 @@ mod tests {
     use crate::primitives::loss::Cause;
 
     #[test]
-    fn torn_and_corrupt_entries_cost_no_others() {
+    fn torn_and_corrupt_entries_do_not_affect_other_entries() {
         let dir = tempfile::tempdir().unwrap();
         let (dir, path) = (dir.path(), dir.path().join(LOSSES_FILE));
         let loss =

@@ -30,7 +30,7 @@ impl ScanThrottle {
     }
 
     /// Returns true if no other process has scanned since the last call. Call it once per interval.
-    pub(crate) fn is_our_turn(&mut self) -> bool {
+    pub(crate) fn should_scan(&mut self) -> bool {
         let scanned_at = self.scanned_at();
         let has_changed = scanned_at.is_some() && scanned_at != self.seen;
         self.seen = scanned_at;
@@ -54,9 +54,9 @@ impl ScanThrottle {
 mod tests {
     use super::*;
 
-    /// Turns of processes that come one after the other, an interval each.
+    /// Each round simulates one interval, in which the processes check one after the other.
     #[test]
-    fn one_of_many_looks_and_when_it_is_gone_another_does() {
+    fn one_process_scans_and_another_takes_over_when_it_exits() {
         let dir = tempfile::tempdir().unwrap();
         let slot_dirs = SlotDirs::new(Some(dir.path()), None, "test");
         let _slot = slot_dirs.create().unwrap();
@@ -64,10 +64,10 @@ mod tests {
         let mut now = SystemTime::UNIX_EPOCH;
         let mut round = |all: &mut [ScanThrottle]| -> Vec<bool> {
             let turn = |one: &mut ScanThrottle| {
-                let is_ours = one.is_our_turn();
+                let is_ours = one.should_scan();
                 if is_ours {
                     one.record_scan();
-                    // The system's clock may stand still for so short a time.
+                    // File times are too coarse to differ between scans, so the test sets them.
                     now += std::time::Duration::from_secs(1);
                     fs::File::open(&one.mark).unwrap().set_modified(now).unwrap();
                     one.seen = one.scanned_at();

@@ -30,11 +30,12 @@ pub(super) const UNFINISHED_EXTENSION: &str = "new";
 #[derive(Debug)]
 pub(crate) struct Slot {
     pub(super) instance: InstanceId,
-    /// The destination of the slot's records. `None` if it is unknown, as for a slot of the first
-    /// release.
+    /// The destination of the slot's records. `None` if it is unknown, for example because
+    /// logdrive's first release created the slot, which did not record destinations.
     pub(super) destination: Option<Destination>,
-    /// The client's name, which is set only if the client has several destinations. It names a
-    /// marker file by which a later run finds the slots of a destination that was removed.
+    /// The client's name, which is set only if the client has several destinations. It is recorded
+    /// in a marker file next to the slot, so that a later process can warn of undelivered records
+    /// if this destination is removed from the configuration.
     pub(super) client: Option<String>,
     pub(super) ring_dir: PathBuf,
     pub(super) spool_dir: PathBuf,
@@ -131,8 +132,9 @@ impl Slot {
         Ok(())
     }
 
-    /// Creates the client's marker file. `slot_dir` must exist already, because that keeps other
-    /// processes from removing the marker.
+    /// Creates the marker file with the client's name next to `slot_dir`, if the client has several
+    /// destinations. `slot_dir` must exist already, because other processes remove the marker from
+    /// a directory without slots.
     fn mark_client(&self, slot_dir: &Path) -> io::Result<()> {
         let Some((folder, client)) = slot_dir.parent().zip(self.client.as_ref()) else {
             return Ok(());
@@ -196,7 +198,8 @@ impl Slot {
         Ok(losses)
     }
 
-    /// Stores losses of this slot in its ring directory, because its spool's disk is full.
+    /// Appends `losses` to a file in the slot's ring directory. This is the fallback if they could
+    /// not be recorded in the spool, for example because its disk is full.
     pub(crate) fn keep_losses_beside_rings(&self, losses: &[Loss]) -> io::Result<()> {
         if losses.is_empty() { Ok(()) } else { inherited::append(&self.ring_dir, losses, false) }
     }
@@ -259,11 +262,12 @@ pub(crate) fn is_made(dir: &Path) -> bool {
     [SLOT_FILE, SPOOL_DIR_FILE].iter().any(|file| dir.join(file).exists())
 }
 
-/// Returns the extension for a spool directory under construction. It includes `owner`, so that
-/// another copy of this library in the same process does not remove the directory.
+/// Returns the file name extension for a spool directory that is still being created.
 ///
-/// The lock cannot protect the directory: the other copy would be granted the lock, and would
-/// release it for both by closing the file.
+/// The extension includes `owner`, which identifies this process. If the process has loaded two
+/// copies of this library, the other copy can thus tell that the directory is not abandoned. The
+/// lock cannot tell it, because POSIX locks belong to the process: the other copy would be granted
+/// the lock, and would release it for both by closing the file.
 pub(super) fn unfinished_extension(owner: &str) -> String {
     format!("{}.{UNFINISHED_EXTENSION}", owner.replace(' ', "-"))
 }

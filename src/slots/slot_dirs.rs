@@ -56,9 +56,10 @@ pub(crate) struct SlotDirs {
     /// The destination of new slots, and the rule for which orphans to adopt. `None` for tools that
     /// only inspect slots.
     pub(super) adopter: Option<Arc<Adopter>>,
-    /// True for the current layout, in which slots are under `@slots` and record their destination.
-    /// False for the first release's layout.
-    pub(super) is_addressed: bool,
+    /// True for the current directory layout, in which slots are under `<name>/@slots` and record
+    /// their destination. False for the layout of logdrive's first release, in which they are
+    /// directly under `<name>`.
+    pub(super) is_current_layout: bool,
     /// The client's name, if these directories belong to one of several destinations.
     pub(super) client: Option<String>,
 }
@@ -71,7 +72,14 @@ impl SlotDirs {
         let absolute = |dir: &Path| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
         let ring = ring_dir.map_or_else(default_root, absolute);
         let spool = spool_dir.map_or_else(|| ring.clone(), absolute);
-        Self { ring, spool, name: name.to_owned(), adopter: None, is_addressed: true, client: None }
+        Self {
+            ring,
+            spool,
+            name: name.to_owned(),
+            adopter: None,
+            is_current_layout: true,
+            client: None,
+        }
     }
 
     /// Returns the directories of a client with `settings`.
@@ -90,8 +98,8 @@ impl SlotDirs {
     /// Returns all locations to search for orphans.
     ///
     /// If `spool.dir` is set, the ring root is searched too. It holds the slots of processes that
-    /// ran without `spool.dir` or found the disk full. Each location is followed by its equivalent
-    /// in the first release's layout.
+    /// ran without `spool.dir` or found the disk full. Each location appears twice: with the
+    /// current directory layout, and then with that of logdrive's first release.
     pub(crate) fn searched(&self) -> Vec<SlotDirs> {
         let beside_rings = SlotDirs { spool: self.ring.clone(), ..self.clone() };
         let others = (self.ring != self.spool).then_some(beside_rings);
@@ -100,7 +108,7 @@ impl SlotDirs {
     }
 
     pub(super) fn of_first_release(&self) -> SlotDirs {
-        SlotDirs { is_addressed: false, ..self.clone() }
+        SlotDirs { is_current_layout: false, ..self.clone() }
     }
 
     /// Creates and locks a slot with a new random ID.
@@ -282,8 +290,11 @@ impl SlotDirs {
         instances
     }
 
-    /// Lists our destination's orphans that have no arena left, oldest first, with the size of
-    /// their segments. The list is empty unless there are more than `count_min` slots.
+    /// Lists this destination's orphans whose arena is already recovered and removed, oldest first,
+    /// each with the bytes in its segments.
+    ///
+    /// Returns an empty list without examining any slot if the application has at most `count_min`
+    /// slots.
     pub(crate) fn sealed_orphans(&self, count_min: usize) -> Vec<(InstanceId, u64)> {
         let mut instances = instances_in(&self.folder(&self.spool));
         if instances.len() <= count_min {
@@ -302,8 +313,11 @@ impl SlotDirs {
         inherited::count(&self.spool_dir(instance))
     }
 
-    /// Returns whether the slot is an orphan whose space this client may reclaim. That includes
-    /// orphans written for another standard stream, which no process may ever deliver.
+    /// Returns whether the slot is an orphan whose space this client may free.
+    ///
+    /// Besides the orphans that the client may deliver, that includes those with the same URL whose
+    /// standard output or error was another file or pipe. It may be that no process ever delivers
+    /// them.
     fn is_reclaimable(&self, instance: InstanceId) -> bool {
         let is_of_our_url = || {
             let both = self.adopter.as_ref().zip(self.destination(instance));
@@ -332,9 +346,11 @@ impl SlotDirs {
         instances
     }
 
-    /// Turns the rings of dead processes into slots if their spool was deleted or never created.
+    /// Finds the ring directories of dead processes whose spool directory was deleted or never
+    /// created, and turns each into a complete slot, so that it can be adopted.
     ///
-    /// The new slot stays in the ring directory, since the spool's disk may be full.
+    /// The ring directory also becomes the slot's spool directory, since the spool's disk may be
+    /// full.
     pub(crate) fn make_slots_of_lost_rings(&self) {
         for slot_dirs in [self.clone(), self.of_first_release()] {
             for instance in slot_dirs.lost_rings() {
@@ -366,9 +382,11 @@ impl SlotDirs {
         rings
     }
 
-    /// Returns whether the rings of `instance` refer to a spool directory that no longer exists.
-    /// The parent of that directory must exist, which rules out a file system that is merely not
-    /// mounted.
+    /// Returns whether the ring directory of `instance` names a spool directory that no longer
+    /// exists.
+    ///
+    /// Returns false if the spool directory's parent is missing too, because its file system may
+    /// just not be mounted.
     fn has_lost_its_spool(&self, instance: InstanceId) -> bool {
         let spool_dir = self.spool_dir(instance);
         let recorded = || read_names(&self.ring_dir(instance).join(SPOOL_DIR_FILE));
@@ -387,20 +405,20 @@ impl SlotDirs {
         let ours = unfinished_extension(&process::token());
         for path in entries.flatten().map(|entry| entry.path()) {
             let name = path.file_name().and_then(|name| name.to_str());
-            let is_in_the_making = path.extension().is_some_and(|e| e == UNFINISHED_EXTENSION)
+            let is_unfinished = path.extension().is_some_and(|e| e == UNFINISHED_EXTENSION)
                 && name.is_some_and(|name| !name.ends_with(&ours));
             let is_slot = name.is_some_and(|name| InstanceId::parse(name).is_some());
             // Checking the lock first cheaply rules out the slots of running processes.
             let is_free = || !SlotLock::probe(&path).unwrap_or(false);
             let is_empty = || is_free() && is_empty_but_for_the_lock(&path);
-            let is_unused = || is_in_the_making || is_slot && is_empty();
+            let is_unused = || is_unfinished || is_slot && is_empty();
             // If a running process has created the directory but not locked it yet, its attempt
             // fails and it starts over. The content is checked again under the lock, because an
             // owner may have written to it and died since the first check.
             if is_unused()
                 && fs::remove_dir(&path).is_err()
                 && let Ok(Some(lock)) = SlotLock::acquire(&path)
-                && (is_in_the_making || is_empty_but_for_the_lock(&path))
+                && (is_unfinished || is_empty_but_for_the_lock(&path))
             {
                 let _left_for_the_next = remove_unused(&path);
                 drop(lock);
@@ -440,7 +458,7 @@ impl SlotDirs {
     pub(super) fn destination(&self, instance: InstanceId) -> Option<Destination> {
         // If the spool is gone, only the ring directory still has the destination.
         let dirs = [self.spool_dir(instance), self.ring_dir(instance)];
-        self.is_addressed.then(|| dirs.iter().find_map(|dir| read_destination(dir))).flatten()
+        self.is_current_layout.then(|| dirs.iter().find_map(|dir| read_destination(dir))).flatten()
     }
 
     /// Returns the ring directory recorded in the slot file. If that is missing or invalid, it
@@ -463,7 +481,7 @@ impl SlotDirs {
     /// Returns the directory under `root` that contains the application's slots.
     pub(super) fn folder(&self, root: &Path) -> PathBuf {
         let application_dir = root.join(&self.name);
-        if self.is_addressed { application_dir.join(SLOTS_DIR) } else { application_dir }
+        if self.is_current_layout { application_dir.join(SLOTS_DIR) } else { application_dir }
     }
 
     pub(crate) fn control_file(&self) -> PathBuf {
@@ -483,10 +501,11 @@ fn is_gone(dir: &Path) -> bool {
     matches!(dir.try_exists(), Ok(false))
 }
 
-/// Returns whether `dir` holds only the rings of a slot whose spool is elsewhere.
+/// Returns whether `dir` is only the ring directory of a slot whose spool is in another directory.
 ///
-/// Such a slot is adopted through its spool, which has the ring positions. An unreadable arena
-/// whose spool is gone counts as a slot of its own.
+/// Such a directory must not be adopted on its own, because the spool records how far the rings
+/// were read. The exception is an unreadable arena whose spool is gone, for which this returns
+/// false.
 fn is_ring_directory_only(dir: &Path) -> bool {
     // If the directory cannot be listed, it is skipped until the next scan. Treating it as a slot
     // could separate the rings from their spool.
@@ -516,8 +535,9 @@ pub(crate) fn check_chosen(
     Ok(())
 }
 
-/// Counts the slots of all applications under the root of the slot directory `dir`. Orphans without
-/// an arena are excluded, since they need almost no space beyond their records.
+/// Counts the slots of all applications that share a root directory with the slot directory `dir`.
+/// The count is used to divide a tmpfs among processes. Orphans without an arena are excluded,
+/// since they need almost no space beyond their records.
 pub(crate) fn count_beside(dir: &Path) -> u64 {
     let root = application_dir(dir).parent().map(fs::read_dir);
     let names = root.into_iter().flatten().flatten().flatten().map(|name| name.path());
@@ -539,10 +559,11 @@ pub(crate) fn default_root() -> PathBuf {
     own_root_in(&parent, file::effective_user(), &process::user_outside())
 }
 
-/// Returns the root for `user` under `parent`.
+/// Returns the default root directory of `user` under `parent`, normally `logdrive-<user>`.
 ///
-/// Containers that share a tmpfs may map different host users to the same ID. If another user owns
-/// the usual directory, the host identity `outside` is appended to the name.
+/// Containers that share a tmpfs may map different host users to the same user ID. If another user
+/// owns the usual directory, `outside` is appended to the name. It is our user ID in the parent
+/// user namespace.
 fn own_root_in(parent: &Path, user: u32, outside: &str) -> PathBuf {
     let usual = parent.join(format!("logdrive-{user}"));
     let other = parent.join(format!("logdrive-{user}-{outside}"));
@@ -557,7 +578,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_that_somebody_else_has_taken_is_left_to_them() {
+    fn a_root_owned_by_another_user_is_not_used() {
         let dir = tempfile::tempdir().unwrap();
         let user = file::effective_user();
         let root = |user| own_root_in(dir.path(), user, "12346");
@@ -571,7 +592,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_that_can_never_be_had_is_refused_with_its_option() {
+    fn an_unusable_directory_is_rejected_with_the_name_of_its_option() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("file");
         fs::write(&file, b"").unwrap();

@@ -67,10 +67,12 @@ impl SourcesDir {
     }
 }
 
-/// Saves the source positions from a slot's last commit, except for those of rings.
+/// Saves a sidecar's read positions from the last commit of the orphan `slot` to a file that
+/// outlives the spool. Positions that mean nothing to a later process, such as those in the rings,
+/// are skipped.
 ///
-/// An existing file is kept, because later commits come from an adopting process. On error, the
-/// caller must not remove the spool.
+/// An existing file is not overwritten, because any later commit came from an adopting process. On
+/// error, the caller must not remove the spool.
 pub(crate) fn keep_positions(slot: &Slot, positions: &[SourcePosition]) -> io::Result<()> {
     // These sources restart their positions with each run.
     let of_one_run = [SourceId::RINGS, SourceId::INBOX, SourceId::RECORDER, SourceId::CRASH];

@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_whole_text_is_read_also_when_the_file_is_gone() {
+    fn the_newest_complete_text_is_read_even_after_the_file_is_removed() {
         let dir = tempfile::tempdir().unwrap();
         let slot_dirs = SlotDirs::new(Some(dir.path()), None, "test");
         let slot = slot_dirs.create().unwrap();
@@ -186,7 +186,7 @@ mod tests {
         writer.write("two, longer").unwrap();
         writer.write("3").unwrap();
         assert_eq!(reader.read().as_deref(), Some("3"));
-        // A kill in the middle of the next one, which goes over "two, longer".
+        // Simulate a crash during the next write, which overwrites "two, longer".
         let path = path_of(&dir.path().join("test"), instance);
         let file = OpenOptions::new().write(true).open(&path).unwrap();
         file.write_all_at(&half(4, "four")[..18], 0).unwrap();

@@ -1,5 +1,5 @@
-//! The life of slots: made, found, adopted, removed, and what is left where somebody died in
-//! between.
+//! Tests the creation, listing, adoption and removal of slots, including after a crash between two
+//! steps.
 
 use super::files::ARENA_FILE;
 use super::*;
@@ -48,14 +48,14 @@ fn a_slot_is_ours_until_dropped_then_adopted_and_removed() {
     assert!(adopt_all(&slot_dirs).is_empty());
 }
 
-/// As a client has them that sends to this URL.
+/// Returns the slot directories of a client that sends to `url`.
 fn roots_to(dir: &Path, url: &str) -> SlotDirs {
     let settings = Config::from_url(url).unwrap().settings().unwrap();
     slot_dirs(dir).of_adopter(Adopter::new(&settings))
 }
 
 #[test]
-fn what_was_meant_for_another_destination_is_not_ours_and_takes_no_room_of_ours() {
+fn slots_of_another_destination_are_not_adopted_or_counted_in_the_quota() {
     let dir = tempfile::tempdir().unwrap();
     let [audit, access] = ["receivers://audit/x", "receivers://access/x"].map(|url| {
         let slot_dirs = roots_to(dir.path(), url);
@@ -88,7 +88,7 @@ fn rings_that_need_a_slot_of_their_own_keep_their_destination() {
 }
 
 #[test]
-fn slots_of_the_first_release_are_anybodys_and_it_does_not_find_ours() {
+fn first_release_slots_are_adopted_and_current_slots_are_hidden_from_that_release() {
     let dir = tempfile::tempdir().unwrap();
     let (ours, first) =
         (roots_to(dir.path(), "kafka://a/x"), slot_dirs(dir.path()).of_first_release());
@@ -105,8 +105,8 @@ fn slots_of_the_first_release_are_anybodys_and_it_does_not_find_ours() {
     assert!(adopted[0].lies_beside(&ours.create().unwrap()), "one quota");
 }
 
-/// Whoever closes a descriptor of a file gives up all its locks on it: a program that copies its
-/// own state directory.
+/// A process loses its POSIX locks on a file when it closes any descriptor of that file, for
+/// example while copying its own state directory.
 #[test]
 fn a_slot_whose_owner_runs_without_its_lock_is_left_alone() {
     let dir = tempfile::tempdir().unwrap();
@@ -116,7 +116,7 @@ fn a_slot_whose_owner_runs_without_its_lock_is_left_alone() {
     drop(slot);
     let mut owner =
         Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    // Its first answer shows that it has started: until then the kernel gives it another token.
+    // Wait until the child has started, because its process token differs until then.
     owner.stdin.as_mut().unwrap().write_all(b"?").unwrap();
     owner.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
     let ring_dir = slot_dirs.ring_dir(instance);
@@ -130,7 +130,7 @@ fn a_slot_whose_owner_runs_without_its_lock_is_left_alone() {
 }
 
 #[test]
-fn slots_are_found_with_their_owners_and_strangers_are_passed_over() {
+fn find_lists_slots_with_their_owners_and_ignores_other_entries() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let slot = slot_dirs.create().unwrap();
@@ -147,7 +147,7 @@ fn slots_are_found_with_their_owners_and_strangers_are_passed_over() {
 }
 
 #[test]
-fn the_rings_of_a_slot_whose_spool_lies_elsewhere_are_no_slot() {
+fn a_separate_ring_directory_is_not_a_slot_of_its_own() {
     let dir = tempfile::tempdir().unwrap();
     let slot = slot_dirs(dir.path()).create().unwrap();
     fs::write(slot.arena_path(), b"arena").unwrap();
@@ -159,7 +159,7 @@ fn the_rings_of_a_slot_whose_spool_lies_elsewhere_are_no_slot() {
 }
 
 #[test]
-fn rings_whose_spool_was_deleted_are_a_slot_again_but_not_where_the_disk_is_gone() {
+fn rings_are_adopted_if_their_spool_was_deleted_but_not_if_it_is_unmounted() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let (gone, stays) = (slot_dirs.create().unwrap(), slot_dirs.create().unwrap());
@@ -180,7 +180,7 @@ fn rings_whose_spool_was_deleted_are_a_slot_again_but_not_where_the_disk_is_gone
 }
 
 #[test]
-fn what_processes_without_a_spool_directory_left_is_found_by_those_with_one() {
+fn orphans_under_the_ring_root_are_found_when_spool_dir_is_set() {
     let dir = tempfile::tempdir().unwrap();
     let with = slot_dirs(dir.path());
     let left = SlotDirs::new(Some(&with.ring), None, "test").create().unwrap();
@@ -193,7 +193,7 @@ fn what_processes_without_a_spool_directory_left_is_found_by_those_with_one() {
 }
 
 #[test]
-fn a_disk_without_a_free_block_still_takes_the_name_of_an_adopter() {
+fn the_owner_is_overwritten_in_place_if_no_file_can_be_created() {
     let dir = tempfile::tempdir().unwrap();
     let ring_dir = dir.path().join("ring");
     write_slot_file(dir.path(), &ring_dir, "a long name of the first owner").unwrap();
@@ -226,7 +226,7 @@ fn rings_of_another_copy_of_the_library_are_not_taken_though_their_spool_was_nev
 }
 
 #[test]
-fn the_quota_sees_the_files_of_all_slots_but_the_own() {
+fn the_quota_counts_the_segments_of_all_other_slots() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let (own, other) = (slot_dirs.create().unwrap(), slot_dirs.create().unwrap());
@@ -240,7 +240,7 @@ fn the_quota_sees_the_files_of_all_slots_but_the_own() {
 }
 
 #[test]
-fn what_is_not_ours_keeps_the_directory() {
+fn removing_a_slot_keeps_unknown_files() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let slot = slot_dirs.create().unwrap();
@@ -251,7 +251,7 @@ fn what_is_not_ours_keeps_the_directory() {
 }
 
 #[test]
-fn what_is_kept_for_others_waits_for_nobody_but_is_found() {
+fn a_slot_with_only_unknown_or_quarantined_files_is_listed_but_not_adopted() {
     let dir = tempfile::tempdir().unwrap();
     let separate = slot_dirs(dir.path());
     let together = SlotDirs::new(Some(&dir.path().join("one")), None, "test");
@@ -278,7 +278,7 @@ fn what_is_kept_for_others_waits_for_nobody_but_is_found() {
 }
 
 #[test]
-fn siblings_that_close_and_clean_up_cost_nobody_a_slot() {
+fn slot_creation_survives_concurrent_removal_and_cleanup() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let closing = || {
@@ -298,12 +298,13 @@ fn siblings_that_close_and_clean_up_cost_nobody_a_slot() {
 }
 
 #[test]
-fn what_was_left_unfinished_is_removed_and_what_is_being_made_is_not() {
+fn unfinished_directories_are_removed_unless_they_are_still_being_created() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let made = slot_dirs.spool_dir(InstanceId([1; 16])).with_extension(UNFINISHED_EXTENSION);
     let left = slot_dirs.spool_dir(InstanceId([2; 16])).with_extension(UNFINISHED_EXTENSION);
-    // Of another copy of this library in our process, whose lock is no hindrance to us.
+    // This directory belongs to another copy of the library in this process, so a lock cannot
+    // protect it.
     let beside = unfinished_extension(&process::token());
     let beside = slot_dirs.spool_dir(InstanceId([3; 16])).with_extension(beside);
     for dir in [&made, &left, &beside] {
@@ -317,7 +318,7 @@ fn what_was_left_unfinished_is_removed_and_what_is_being_made_is_not() {
 }
 
 #[test]
-fn what_an_adopter_left_of_a_removal_is_removed_by_the_next_and_what_is_being_removed_is_not() {
+fn partly_removed_slots_are_cleaned_up_unless_they_are_locked() {
     let dir = tempfile::tempdir().unwrap();
     let slot_dirs = slot_dirs(dir.path());
     let [empty, locked, in_hand] =
