@@ -9,8 +9,8 @@ use crate::outputs::SCHEMES;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-impl Site {
-    fn quiet(scheme: &'static str, options: &str) -> Self {
+impl Harness {
+    fn with_fast_link(scheme: &'static str, options: &str) -> Self {
         Self::healthy(scheme, 2, 1 << 30, &format!("&codec=none{options}"))
     }
 
@@ -23,8 +23,8 @@ impl Site {
     }
 
     fn stored(&self) -> Vec<String> {
-        let outdoors = self.outdoors.lock();
-        let lines = outdoors.receivers.iter().flat_map(|receiver| &receiver.lines);
+        let network = self.network.lock();
+        let lines = network.receivers.iter().flat_map(|receiver| &receiver.lines);
         lines.map(|line| line.trim_matches(['<', '~', '>']).to_owned()).collect()
     }
 
@@ -35,12 +35,12 @@ impl Site {
     /// The records that are neither stored nor rejected.
     fn missing<'a>(&self, records: &'a [String]) -> Vec<&'a String> {
         let mut ended = BTreeSet::from_iter(self.stored());
-        ended.extend(self.outdoors.lock().script.unretriable.clone());
+        ended.extend(self.network.lock().script.unretriable.clone());
         records.iter().filter(|it| it.ends_with("good") && !ended.contains(*it)).collect()
     }
 
     /// Logs a record every few seconds until `is_done`.
-    fn trickle(&mut self, is_done: impl Fn(&Self) -> bool) -> bool {
+    fn log_until(&mut self, is_done: impl Fn(&Self) -> bool) -> bool {
         (0..300).any(|_| {
             self.log(TOPIC, ["good"]);
             self.advance(3 * SECOND);
@@ -49,14 +49,14 @@ impl Site {
     }
 }
 
-fn play(scheme: &'static str, seed: u64) {
-    let (mut dice, context) = (Dice(!seed), format!("{scheme}, seed {seed}"));
-    let servers = if scheme == "kafka" { 1 } else { 1 + dice.roll(3) as usize };
-    let options = ["", "&spool.store=file", "&spool.order=fresh_first"][dice.roll(3) as usize];
-    let mut site = Site::new(seed, scheme, servers, &format!("&codec=none{options}"));
+fn run_random_scenario(scheme: &'static str, seed: u64) {
+    let (mut rng, context) = (Rng(!seed), format!("{scheme}, seed {seed}"));
+    let servers = if scheme == "kafka" { 1 } else { 1 + rng.below(3) as usize };
+    let options = ["", "&spool.store=file", "&spool.order=fresh_first"][rng.below(3) as usize];
+    let mut harness = Harness::new(seed, scheme, servers, &format!("&codec=none{options}"));
     let loses_responses = seed.is_multiple_of(2);
     if !loses_responses {
-        site.outdoors.lock().next_trouble = Moment(u64::MAX);
+        harness.network.lock().next_fault_at = Moment(u64::MAX);
     }
     let bad: &[&str] = match scheme {
         "kafka" | "receivers" => &[POISON],
@@ -64,40 +64,40 @@ fn play(scheme: &'static str, seed: u64) {
         _http => &[POISON, POISON, CRASH, RESET],
     };
     let (mut healthy, mut blocked) = (Vec::new(), Vec::new());
-    site.outdoors.lock().script.is_blocked = true;
-    site.outdoors.lock().script.records_max = (dice.roll(4) == 0).then_some(5);
+    harness.network.lock().script.is_blocked = true;
+    harness.network.lock().script.records_max = (rng.below(4) == 0).then_some(5);
     for round in 0..60 {
         if round % 10 == 0 {
             let statuses = ["400 x", "401 x", "403 x", "500 x", "429 x\r\nRetry-After: 9", RESET];
-            let script = &mut site.outdoors.lock().script;
-            script.status = statuses.get(dice.roll(15) as usize).copied();
-            script.failing_percent = [0, 0, 10, 60][dice.roll(4) as usize];
+            let script = &mut harness.network.lock().script;
+            script.status = statuses.get(rng.below(15) as usize).copied();
+            script.failing_percent = [0, 0, 10, 60][rng.below(4) as usize];
         }
-        let count = 1 + dice.roll(8);
-        let kinds = (0..count).map(|_| *bad.get(dice.roll(120) as usize).unwrap_or(&"good"));
-        healthy.extend(site.log(TOPIC, kinds));
-        blocked.extend(site.log(BLOCKED, ["good"; 2]));
-        let longest = [SECOND / 100, 8 * SECOND][dice.roll(2) as usize];
-        site.advance(dice.pause(longest));
+        let count = 1 + rng.below(8);
+        let kinds = (0..count).map(|_| *bad.get(rng.below(120) as usize).unwrap_or(&"good"));
+        healthy.extend(harness.log(TOPIC, kinds));
+        blocked.extend(harness.log(BLOCKED, ["good"; 2]));
+        let longest = [SECOND / 100, 8 * SECOND][rng.below(2) as usize];
+        harness.advance(rng.duration_up_to(longest));
     }
     {
-        let mut outdoors = site.outdoors.lock();
-        (outdoors.script.status, outdoors.script.failing_percent) = (None, 0);
-        outdoors.next_trouble = Moment(u64::MAX);
+        let mut network = harness.network.lock();
+        (network.script.status, network.script.failing_percent) = (None, 0);
+        network.next_fault_at = Moment(u64::MAX);
     }
-    let flows = site.trickle(|site| site.missing(&healthy).is_empty());
-    assert!(flows, "{context}: {:?}, {} dropped", site.missing(&healthy), site.dropped());
-    site.outdoors.lock().script.is_blocked = false;
-    let drains = site.trickle(|site| site.sender.counters.sender().stored == 0);
-    assert!(drains, "{context}: {:?}", site.sender.counters.sender());
-    assert_eq!(site.missing(&blocked), [""; 0], "{context}");
+    let flows = harness.log_until(|harness| harness.missing(&healthy).is_empty());
+    assert!(flows, "{context}: {:?}, {} dropped", harness.missing(&healthy), harness.dropped());
+    harness.network.lock().script.is_blocked = false;
+    let drains = harness.log_until(|harness| harness.sender.counters.sender().stored == 0);
+    assert!(drains, "{context}: {:?}", harness.sender.counters.sender());
+    assert_eq!(harness.missing(&blocked), [""; 0], "{context}");
 
-    let (stored, distinct) = (site.stored(), BTreeSet::from_iter(site.stored()));
-    assert!(distinct.len() + site.dropped() >= site.next_record as usize, "{context}");
+    let (stored, distinct) = (harness.stored(), BTreeSet::from_iter(harness.stored()));
+    assert!(distinct.len() + harness.dropped() >= harness.next_record as usize, "{context}");
     if scheme == "kafka" || !loses_responses && scheme != "syslog" {
-        assert_eq!(stored.len() + site.dropped(), site.next_record as usize, "{context}");
+        assert_eq!(stored.len() + harness.dropped(), harness.next_record as usize, "{context}");
         assert!(
-            servers > 1 || distinct.is_disjoint(&site.outdoors.lock().script.unretriable),
+            servers > 1 || distinct.is_disjoint(&harness.network.lock().script.unretriable),
             "{context}"
         );
     }
@@ -108,30 +108,31 @@ fn random_server_behaviour_drops_only_rejected_records_and_blocks_no_healthy_top
     // Any value other than a number, such as `soak`, asks for many seeds.
     let seeds = 6 * std::env::var("TEST_FACTOR").map_or(1, |it| it.parse().unwrap_or(100));
     for seed in 0..seeds {
-        SCHEMES.iter().for_each(|scheme| play(scheme.name, seed));
+        SCHEMES.iter().for_each(|scheme| run_random_scenario(scheme.name, seed));
     }
 }
 
 #[test]
 fn a_backlog_of_many_batches_blocks_no_other_topic_and_arrives_in_order() {
     for (scheme, batches) in [("kafka", 13_000), ("receivers", 2_000)] {
-        let mut site = Site::quiet(scheme, "&spool.store=file&lanes=1");
-        site.outdoors.lock().script.is_blocked = true;
-        let mut expected = Vec::from_iter((0..batches).flat_map(|_| site.log(BLOCKED, ["good"])));
+        let mut harness = Harness::with_fast_link(scheme, "&spool.store=file&lanes=1");
+        harness.network.lock().script.is_blocked = true;
+        let mut expected =
+            Vec::from_iter((0..batches).flat_map(|_| harness.log(BLOCKED, ["good"])));
         for restarts in [true, false] {
-            let healthy = site.log(TOPIC, ["good"]);
-            expected.extend(site.log(BLOCKED, ["good"]));
-            site.advance(2 * SECOND);
-            assert_eq!(site.missing(&healthy), [""; 0], "{scheme}");
-            assert!(site.resolved_through() < Some(1), "{scheme}");
+            let healthy = harness.log(TOPIC, ["good"]);
+            expected.extend(harness.log(BLOCKED, ["good"]));
+            harness.advance(2 * SECOND);
+            assert_eq!(harness.missing(&healthy), [""; 0], "{scheme}");
+            assert!(harness.resolved_through() < Some(1), "{scheme}");
             if restarts {
-                site = site.restart();
-                site.adopt();
+                harness = harness.restart();
+                harness.adopt();
             }
         }
-        site.outdoors.lock().script.is_blocked = false;
-        site.drain();
-        let mut stored = site.stored().split_off(2);
+        harness.network.lock().script.is_blocked = false;
+        harness.drain();
+        let mut stored = harness.stored().split_off(2);
         if scheme != "kafka" {
             stored.sort();
             expected.sort();
@@ -142,32 +143,32 @@ fn a_backlog_of_many_batches_blocks_no_other_topic_and_arrives_in_order() {
 
 #[test]
 fn a_full_spool_drops_the_oldest_deferred_records() {
-    let mut site = Site::quiet("receivers", "&spool.bytes_max=16MiB");
-    site.outdoors.lock().script.is_blocked = true;
+    let mut harness = Harness::with_fast_link("receivers", "&spool.bytes_max=16MiB");
+    harness.network.lock().script.is_blocked = true;
     let (long, mut newest) = (format!("{}good", " ".repeat(50_000)), Vec::new());
     for _ in 0..500 {
-        newest = site.log(BLOCKED, [long.as_str()]);
-        site.log(TOPIC, ["good"]);
-        site.advance(SECOND / 50);
+        newest = harness.log(BLOCKED, [long.as_str()]);
+        harness.log(TOPIC, ["good"]);
+        harness.advance(SECOND / 50);
     }
-    assert_eq!(site.stored().len(), 500);
-    site.outdoors.lock().script.is_blocked = false;
-    site.drain();
-    assert!(site.dropped() > 100 && site.missing(&newest).is_empty());
-    assert_eq!(site.stored().len() + site.dropped(), 1_000);
+    assert_eq!(harness.stored().len(), 500);
+    harness.network.lock().script.is_blocked = false;
+    harness.drain();
+    assert!(harness.dropped() > 100 && harness.missing(&newest).is_empty());
+    assert_eq!(harness.stored().len() + harness.dropped(), 1_000);
 }
 
 #[test]
 fn a_merged_batch_arrives_once_after_the_link_has_become_too_slow_for_its_deadline() {
-    let mut site = Site::quiet("kafka", "");
+    let mut harness = Harness::with_fast_link("kafka", "");
     for rate in [1 << 30, 5_000] {
-        site.outdoors.lock().link = Some((SECOND / 500, rate));
-        (0..50).for_each(|_| site.commit(TOPIC, -1, ["x".repeat(5_000)]));
-        site.advance(600 * SECOND);
-        assert_eq!(site.sender.counters.sender().stored, 0);
+        harness.network.lock().link = Some((SECOND / 500, rate));
+        (0..50).for_each(|_| harness.commit(TOPIC, -1, ["x".repeat(5_000)]));
+        harness.advance(600 * SECOND);
+        assert_eq!(harness.sender.counters.sender().stored, 0);
     }
-    assert!(site.sender.cx.retries > 0);
-    assert_eq!(site.received().len(), 100);
+    assert!(harness.sender.cx.retries > 0);
+    assert_eq!(harness.received().len(), 100);
 }
 
 #[test]
@@ -182,11 +183,15 @@ fn one_bad_record_is_isolated_without_other_traffic() {
     let built = cases.into_iter().filter(|(name, _)| SCHEMES.iter().any(|it| it.name == *name));
     for (scheme, bad) in built {
         for (count, position) in [(2, 0), (2, 1), (200, 0), (200, 77), (200, 199)] {
-            let mut site = Site::quiet(scheme, "");
+            let mut harness = Harness::with_fast_link(scheme, "");
             let all =
-                site.log(TOPIC, (0..count).map(|at| if at == position { bad } else { "good" }));
-            site.drain();
-            assert_eq!((site.dropped(), site.missing(&all).len()), (1, 0), "{scheme} {position}");
+                harness.log(TOPIC, (0..count).map(|at| if at == position { bad } else { "good" }));
+            harness.drain();
+            assert_eq!(
+                (harness.dropped(), harness.missing(&all).len()),
+                (1, 0),
+                "{scheme} {position}"
+            );
         }
     }
 }
@@ -196,17 +201,17 @@ fn one_bad_record_is_isolated_without_other_traffic() {
 fn a_server_that_accepts_nothing_is_probed_and_the_backlog_is_kept() {
     for scheme in ["http", "elasticsearch", "otlp"] {
         for status in ["400 x", "404 x", "500 x", RESET] {
-            let mut site = Site::quiet(scheme, "");
-            site.outdoors.lock().script.status = Some(status);
-            (0..30).for_each(|_| drop(site.log(TOPIC, ["good"; 50])));
-            site.advance(200 * SECOND);
-            let requests = site.outdoors.lock().script.requests;
+            let mut harness = Harness::with_fast_link(scheme, "");
+            harness.network.lock().script.status = Some(status);
+            (0..30).for_each(|_| drop(harness.log(TOPIC, ["good"; 50])));
+            harness.advance(200 * SECOND);
+            let requests = harness.network.lock().script.requests;
             assert!(requests < 70, "{scheme} {status}: {requests}");
-            site.outdoors.lock().script.status = None;
-            let took = site.drain();
+            harness.network.lock().script.status = None;
+            let took = harness.drain();
             assert!(took < 40 * SECOND, "{scheme} {status}: {took:?}");
             let dropped = if (scheme, status) == ("otlp", "400 x") { 49 + requests } else { 0 };
-            assert_eq!((site.dropped(), site.stored().len()), (dropped, 1_500 - dropped));
+            assert_eq!((harness.dropped(), harness.stored().len()), (dropped, 1_500 - dropped));
         }
     }
 }
@@ -215,12 +220,12 @@ fn a_server_that_accepts_nothing_is_probed_and_the_backlog_is_kept() {
 #[test]
 fn good_records_overtake_a_long_run_of_bad_ones() {
     for batch_records in [1, 400] {
-        let mut site = Site::quiet("http", "");
+        let mut harness = Harness::with_fast_link("http", "");
         let kinds = [[POISON; 200], ["good"; 200]].concat();
-        kinds.chunks(batch_records).for_each(|kinds| drop(site.log(TOPIC, kinds.to_vec())));
-        site.advance(60 * SECOND);
-        assert_eq!(site.stored().len(), 200, "{batch_records}");
-        assert!(site.trickle(|site| site.dropped() == 200));
+        kinds.chunks(batch_records).for_each(|kinds| drop(harness.log(TOPIC, kinds.to_vec())));
+        harness.advance(60 * SECOND);
+        assert_eq!(harness.stored().len(), 200, "{batch_records}");
+        assert!(harness.log_until(|harness| harness.dropped() == 200));
     }
 }
 
@@ -229,83 +234,83 @@ fn good_records_overtake_a_long_run_of_bad_ones() {
 fn retry_after_is_honoured_up_to_five_minutes() {
     for (status, seconds) in [("429 x\r\nRetry-After: 30", 30), ("503 x\r\nRetry-After: 9999", 300)]
     {
-        let mut site = Site::quiet("otlp", "");
-        site.outdoors.lock().script.status = Some(status);
-        site.log(TOPIC, ["good"]);
-        site.advance(SECOND);
-        site.outdoors.lock().script.status = None;
-        site.log("other", ["good"]);
-        site.advance((seconds - 1) * SECOND);
-        assert_eq!(site.outdoors.lock().script.requests, 1);
-        assert!(site.drain() < SECOND);
+        let mut harness = Harness::with_fast_link("otlp", "");
+        harness.network.lock().script.status = Some(status);
+        harness.log(TOPIC, ["good"]);
+        harness.advance(SECOND);
+        harness.network.lock().script.status = None;
+        harness.log("other", ["good"]);
+        harness.advance((seconds - 1) * SECOND);
+        assert_eq!(harness.network.lock().script.requests, 1);
+        assert!(harness.drain() < SECOND);
     }
 }
 
 #[cfg(feature = "http")]
 #[test]
 fn rejected_documents_cost_one_more_request() {
-    let mut site = Site::quiet("elasticsearch", "");
-    site.log(TOPIC, ["good", POISON].repeat(100));
-    site.drain();
-    assert_eq!((site.stored().len(), site.dropped()), (100, 100));
-    assert_eq!(site.outdoors.lock().script.requests, 2);
-    let reason = &site.sender.counters.sender().receivers[0].last_failure;
+    let mut harness = Harness::with_fast_link("elasticsearch", "");
+    harness.log(TOPIC, ["good", POISON].repeat(100));
+    harness.drain();
+    assert_eq!((harness.stored().len(), harness.dropped()), (100, 100));
+    assert_eq!(harness.network.lock().script.requests, 2);
+    let reason = &harness.sender.counters.sender().receivers[0].last_failure;
     assert_eq!(reason, "topic lines: 400 mapper_parsing_exception: bad lines 000001 poison!");
 }
 
 #[cfg(feature = "http")]
 #[test]
-fn a_restart_continues_after_the_records_that_have_ended() {
-    let mut site = Site::quiet("elasticsearch", "");
-    site.outdoors.lock().script.is_blocked = true;
-    let all = site.log(TOPIC, ["good", POISON, "good", BLOCKED, "good", BLOCKED, "good"]);
-    site.advance(SECOND);
-    let mut site = site.restart();
-    site.outdoors.lock().script.is_blocked = false;
-    site.adopt();
-    site.drain();
-    assert_eq!(site.stored(), [0, 2, 4, 6, 3, 5].map(|index| all[index].clone()));
-    let stats = site.sender.counters.sender();
+fn a_restart_resends_only_pending_records() {
+    let mut harness = Harness::with_fast_link("elasticsearch", "");
+    harness.network.lock().script.is_blocked = true;
+    let all = harness.log(TOPIC, ["good", POISON, "good", BLOCKED, "good", BLOCKED, "good"]);
+    harness.advance(SECOND);
+    let mut harness = harness.restart();
+    harness.network.lock().script.is_blocked = false;
+    harness.adopt();
+    harness.drain();
+    assert_eq!(harness.stored(), [0, 2, 4, 6, 3, 5].map(|index| all[index].clone()));
+    let stats = harness.sender.counters.sender();
     assert_eq!((stats.adopted_delivered, stats.adopted_dropped), (2, 0));
 }
 
 #[cfg(feature = "http")]
 #[test]
 fn new_records_wait_for_the_spools_of_earlier_runs() {
-    let mut site = Site::quiet("http", "");
-    let mut expected = site.log("earlier", ["good"]);
-    let mut site = site.restart();
-    expected.extend(site.log(TOPIC, ["good"]));
-    site.advance(SECOND);
-    assert_eq!(site.stored(), [""; 0]);
-    site.adopt();
-    site.drain();
-    assert_eq!(site.stored(), expected);
+    let mut harness = Harness::with_fast_link("http", "");
+    let mut expected = harness.log("earlier", ["good"]);
+    let mut harness = harness.restart();
+    expected.extend(harness.log(TOPIC, ["good"]));
+    harness.advance(SECOND);
+    assert_eq!(harness.stored(), [""; 0]);
+    harness.adopt();
+    harness.drain();
+    assert_eq!(harness.stored(), expected);
 }
 
 #[cfg(feature = "http")]
 #[test]
 fn a_repeated_429_delays_only_its_topic() {
-    let mut site = Site::quiet("http", "");
-    site.outdoors.lock().script.status = Some("429 x\r\nRetry-After: 30");
-    site.log(TOPIC, ["good"]);
-    site.advance(31 * SECOND);
-    site.outdoors.lock().script.status = None;
-    let other = site.log("other", ["good"]);
-    site.advance(28 * SECOND);
-    assert_eq!(site.stored(), other);
-    assert!(site.drain() < 2 * SECOND);
+    let mut harness = Harness::with_fast_link("http", "");
+    harness.network.lock().script.status = Some("429 x\r\nRetry-After: 30");
+    harness.log(TOPIC, ["good"]);
+    harness.advance(31 * SECOND);
+    harness.network.lock().script.status = None;
+    let other = harness.log("other", ["good"]);
+    harness.advance(28 * SECOND);
+    assert_eq!(harness.stored(), other);
+    assert!(harness.drain() < 2 * SECOND);
 }
 
 #[test]
 fn deferred_records_that_were_overwritten_count_as_damaged() {
     use std::os::unix::fs::FileExt;
 
-    let mut site = Site::quiet("receivers", "&spool.store=file");
-    site.outdoors.lock().script.is_blocked = true;
-    (0..900).for_each(|_| drop(site.log(BLOCKED, ["good"])));
-    site.advance(SECOND);
-    let dir = site.sender.cx.backlog.own().slot.spool_dir().to_owned();
+    let mut harness = Harness::with_fast_link("receivers", "&spool.store=file");
+    harness.network.lock().script.is_blocked = true;
+    (0..900).for_each(|_| drop(harness.log(BLOCKED, ["good"])));
+    harness.advance(SECOND);
+    let dir = harness.sender.cx.backlog.own().slot.spool_dir().to_owned();
     for path in std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
         let bytes = std::fs::read(&path).unwrap_or_default();
         if let Some(at) = bytes.windows(11).position(|text| text == b"000400 good") {
@@ -313,33 +318,33 @@ fn deferred_records_that_were_overwritten_count_as_damaged() {
             file.write_all_at(&[0; 2_000], at as u64).unwrap();
         }
     }
-    site.outdoors.lock().script.is_blocked = false;
-    site.drain();
-    let damaged = site.sender.counters.sender().damaged as usize;
+    harness.network.lock().script.is_blocked = false;
+    harness.drain();
+    let damaged = harness.sender.counters.sender().damaged as usize;
     assert!((1..20).contains(&damaged), "{damaged}");
-    assert_eq!(site.stored().len() + site.dropped() + damaged, 900);
-    assert_eq!(site.resolved_through(), Some(899));
+    assert_eq!(harness.stored().len() + harness.dropped() + damaged, 900);
+    assert_eq!(harness.resolved_through(), Some(899));
 }
 
 #[cfg(feature = "http")]
 #[test]
 fn an_index_whose_mapping_fits_no_document_keeps_the_backlog() {
-    let mut site = Site::quiet("elasticsearch", "");
-    (0..4).for_each(|_| drop(site.log(TOPIC, [POISON; 600])));
-    site.advance(30 * SECOND);
-    assert_eq!(site.dropped(), 600);
-    assert!(site.outdoors.lock().script.requests < 30);
+    let mut harness = Harness::with_fast_link("elasticsearch", "");
+    (0..4).for_each(|_| drop(harness.log(TOPIC, [POISON; 600])));
+    harness.advance(30 * SECOND);
+    assert_eq!(harness.dropped(), 600);
+    assert!(harness.network.lock().script.requests < 30);
 }
 
 #[cfg(feature = "http")]
 #[test]
 fn otlp_resumes_when_its_newest_record_is_accepted() {
-    let mut site = Site::quiet("otlp", "");
-    (0..200).for_each(|_| drop(site.log(TOPIC, [POISON])));
-    site.advance(20 * SECOND);
-    let newest = site.log(TOPIC, [POISON, "good"]);
-    site.advance(21 * SECOND);
-    assert_eq!(site.stored(), newest[1..]);
+    let mut harness = Harness::with_fast_link("otlp", "");
+    (0..200).for_each(|_| drop(harness.log(TOPIC, [POISON])));
+    harness.advance(20 * SECOND);
+    let newest = harness.log(TOPIC, [POISON, "good"]);
+    harness.advance(21 * SECOND);
+    assert_eq!(harness.stored(), newest[1..]);
 }
 
 #[cfg(feature = "http")]
@@ -347,17 +352,20 @@ fn otlp_resumes_when_its_newest_record_is_accepted() {
 fn valid_otlp_batches_behind_rejected_ones_are_delivered() {
     for (bad, good, good_records) in [(200, 400, 1), (30, 100, 5), (200, 5, 80), (1_000, 20, 1)] {
         for gap in [Duration::ZERO, SECOND / 25] {
-            let mut site = Site::quiet("otlp", "");
+            let mut harness = Harness::with_fast_link("otlp", "");
             for batch in 0..bad + good {
-                site.log(
+                harness.log(
                     TOPIC,
                     if batch < bad { vec![POISON] } else { vec!["good"; good_records] },
                 );
-                site.advance(gap);
+                harness.advance(gap);
             }
-            site.advance(25 * SECOND);
-            assert_eq!(site.stored().len(), good * good_records, "{bad} {good} {gap:?}");
-            assert!(site.trickle(|site| site.dropped() >= bad.min(200)), "{bad} {good} {gap:?}");
+            harness.advance(25 * SECOND);
+            assert_eq!(harness.stored().len(), good * good_records, "{bad} {good} {gap:?}");
+            assert!(
+                harness.log_until(|harness| harness.dropped() >= bad.min(200)),
+                "{bad} {good} {gap:?}"
+            );
         }
     }
 }
@@ -365,45 +373,47 @@ fn valid_otlp_batches_behind_rejected_ones_are_delivered() {
 #[cfg(feature = "http")]
 #[test]
 fn otlp_requests_grow_again_after_a_rejection() {
-    let mut site = Site::quiet("otlp", "");
-    site.log(TOPIC, [POISON]);
-    site.drain();
-    (0..3_000).for_each(|_| drop(site.log(TOPIC, ["good"])));
-    site.drain();
-    let requests = site.outdoors.lock().script.requests;
+    let mut harness = Harness::with_fast_link("otlp", "");
+    harness.log(TOPIC, [POISON]);
+    harness.drain();
+    (0..3_000).for_each(|_| drop(harness.log(TOPIC, ["good"])));
+    harness.drain();
+    let requests = harness.network.lock().script.requests;
     assert!((50..200).contains(&requests), "{requests}");
-    assert_eq!(site.stored().len(), 3_000);
+    assert_eq!(harness.stored().len(), 3_000);
 }
 
 #[cfg(feature = "http")]
 #[test]
 fn probes_of_a_bad_otlp_server_drop_nothing_while_another_works() {
-    let mut site = Site::new(0, "otlp", 2, "&codec=none&lanes=2");
-    site.outdoors.lock().next_trouble = Moment(u64::MAX);
-    site.outdoors.lock().script.status = Some("400 x");
-    assert!(site.trickle(|site| site.dropped() > 0 && !site.stored().is_empty()));
-    let dropped = site.dropped();
-    assert!(site.trickle(|site| site.outdoors.lock().script.unretriable.len() > dropped + 10));
-    site.drain();
+    let mut harness = Harness::new(0, "otlp", 2, "&codec=none&lanes=2");
+    harness.network.lock().next_fault_at = Moment(u64::MAX);
+    harness.network.lock().script.status = Some("400 x");
+    assert!(harness.log_until(|harness| harness.dropped() > 0 && !harness.stored().is_empty()));
+    let dropped = harness.dropped();
+    assert!(
+        harness.log_until(|harness| harness.network.lock().script.unretriable.len() > dropped + 10)
+    );
+    harness.drain();
     assert!(dropped <= 2, "{dropped}");
-    assert_eq!(site.stored().len() + dropped, site.next_record as usize);
+    assert_eq!(harness.stored().len() + dropped, harness.next_record as usize);
 }
 
 #[cfg(feature = "http")]
 #[test]
-fn a_stray_success_during_an_outage_proves_no_record_at_fault() {
+fn one_success_during_an_outage_does_not_cause_a_drop() {
     for status in ["400 x", "502 x"] {
         // By then both records have failed alone.
         for stray in 5..12 {
-            let mut site = Site::quiet("http", "");
-            site.outdoors.lock().script.status = Some(status);
-            site.outdoors.lock().script.exempt_request = Some(stray);
-            site.log(TOPIC, ["good"; 2]);
-            site.advance(300 * SECOND);
-            assert_eq!((site.stored().len(), site.dropped()), (1, 0), "{status} {stray}");
-            site.outdoors.lock().script.status = None;
-            site.drain();
-            assert_eq!(site.stored().len(), 2, "{status} {stray}");
+            let mut harness = Harness::with_fast_link("http", "");
+            harness.network.lock().script.status = Some(status);
+            harness.network.lock().script.exempt_request = Some(stray);
+            harness.log(TOPIC, ["good"; 2]);
+            harness.advance(300 * SECOND);
+            assert_eq!((harness.stored().len(), harness.dropped()), (1, 0), "{status} {stray}");
+            harness.network.lock().script.status = None;
+            harness.drain();
+            assert_eq!(harness.stored().len(), 2, "{status} {stray}");
         }
     }
 }

@@ -1,14 +1,15 @@
-//! The sending side in virtual time: receivers that die and hang, networks that lose what is on its
-//! way, answers that refuse. Hours pass in milliseconds, and every record is accounted for.
+//! Tests of the sender in virtual time, against servers that crash, hang and return errors, and
+//! connections that lose data. Each test checks what became of every record.
 //!
-//! The receivers judge sequences as Kafka does: a restart leaves a producer's last batch only.
+//! The Kafka servers check sequence numbers as a broker does, and remember only the last batch of
+//! each producer after a restart.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, IoSlice};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::PoisonError;
 
-use self::site::Site;
+use self::harness::Harness;
 use super::runtime::Stream;
 use super::*;
 use crate::batch::{Builder, Compressor, Header, Record, RecordIter};
@@ -26,29 +27,29 @@ use crate::{batch, spool};
 
 mod capacity;
 mod errors;
+mod harness;
 mod merging;
 mod servers;
-mod site;
 
 const SEEDS: u64 = 60;
 const BATCHES: u64 = 40;
 const RECORDS_MAX: u64 = 5;
 const TOPIC: &str = "lines";
 
-/// A record for which its batch is rejected.
+/// A server rejects any batch with a record that contains this text.
 const POISON: &str = "poison";
-/// For so long receivers and networks fail; then all is well.
-const TROUBLE: Duration = Duration::from_secs(600);
-/// So long after that, at most, everything is delivered.
-const RECOVERY: Duration = Duration::from_secs(300);
-/// Batches of a producer that a broker recognises while it runs.
-const REMEMBERED: usize = 5;
+/// Random server and network faults occur for this long after the start.
+const FAULT_PERIOD: Duration = Duration::from_secs(600);
+/// All records must be delivered within this time after the faults have ended.
+const RECOVERY_TIME_MAX: Duration = Duration::from_secs(300);
+/// How many recent batches of a producer a running broker recognizes as duplicates.
+const CACHED_BATCHES: usize = 5;
 
-/// SplitMix64: the same on every machine.
-struct Dice(u64);
+/// A SplitMix64 random number generator, which gives the same sequence on every machine.
+struct Rng(u64);
 
-impl Dice {
-    fn roll(&mut self, sides: u64) -> u64 {
+impl Rng {
+    fn below(&mut self, sides: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut value = self.0;
         value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -56,20 +57,20 @@ impl Dice {
         (value ^ (value >> 31)) % sides
     }
 
-    fn pause(&mut self, longest: Duration) -> Duration {
-        Duration::from_nanos(self.roll(longest.as_nanos() as u64) + 1)
+    fn duration_up_to(&mut self, longest: Duration) -> Duration {
+        Duration::from_nanos(self.below(longest.as_nanos() as u64) + 1)
     }
 }
 
 type Queue = VecDeque<(Moment, Vec<u8>)>;
 
 /// One connection between the sender and a receiver.
-struct Wire {
-    /// None once the sender has left it: what is on its way still arrives.
+struct Connection {
+    /// `None` once the sender has closed the connection. Bytes in transit still reach the receiver.
     lane: Option<LaneId>,
     receiver: usize,
-    stands_at: Moment,
-    is_told: bool,
+    established_at: Moment,
+    is_connect_reported: bool,
     is_broken: bool,
 
     to_receiver: Queue,
@@ -78,20 +79,21 @@ struct Wire {
     broker: Broker,
 }
 
-impl Wire {
+impl Connection {
     fn reset(&mut self, now: Moment) {
         if !self.is_broken {
             self.is_broken = true;
             self.to_receiver.clear();
-            // The reset is heard, if somebody listens.
+            // An empty message signals the reset, unless the sender has closed the connection.
             self.to_sender = self.lane.map(|_| (now, Vec::new())).into_iter().collect();
         }
     }
 }
 
-/// What a receiver knows of a producer: the sequence that follows, and its last batches.
+/// A receiver's state for one producer: the next expected sequence number, and the headers and
+/// offsets of the recent batches.
 #[derive(Clone, Default)]
-struct Known {
+struct ProducerState {
     next: i32,
     last: VecDeque<(Header, u64)>,
 }
@@ -100,7 +102,7 @@ struct Receiver {
     down_until: Option<Moment>,
     hangs_until: Moment,
     lines: Vec<String>,
-    producers: BTreeMap<(String, i32, i64, i16), Known>,
+    producers: BTreeMap<(String, i32, i64, i16), ProducerState>,
 }
 
 impl Receiver {
@@ -110,10 +112,10 @@ impl Receiver {
     }
 }
 
-/// All that is outside of the sender.
-struct Outdoors {
+/// The simulated environment of the sender: the clock, the connections and the servers.
+struct Network {
     now: Moment,
-    dice: Dice,
+    rng: Rng,
     scheme: &'static str,
     partitions: i32,
     /// Round-trip time and bytes per second. Without them, delays are short and random.
@@ -121,9 +123,9 @@ struct Outdoors {
     link_busy_until: Moment,
     /// When the batcher wakes the sender next.
     wake_at: Moment,
-    next_trouble: Moment,
-    wires: Vec<Wire>,
-    /// Indices of the wires on which something can still happen.
+    next_fault_at: Moment,
+    connections: Vec<Connection>,
+    /// The indices in `connections` of those that are open or still have bytes in transit.
     live: Vec<usize>,
     receivers: Vec<Receiver>,
     next_producer: i64,
@@ -131,22 +133,22 @@ struct Outdoors {
 }
 
 #[derive(Clone)]
-struct Shared(Arc<std::sync::Mutex<Outdoors>>);
+struct SharedNetwork(Arc<std::sync::Mutex<Network>>);
 
-/// Its index among the wires.
-struct End(Shared, usize);
+/// The sender's end of a simulated connection. The number is its index in `Network::connections`.
+struct SimulatedStream(SharedNetwork, usize);
 
-impl Shared {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Outdoors> {
+impl SharedNetwork {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Network> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Outdoors {
+impl Network {
     fn one_way(&mut self) -> Duration {
         match self.link {
             Some((round_trip, _)) => round_trip / 2,
-            None => self.dice.pause(Duration::from_millis(5)),
+            None => self.rng.duration_up_to(Duration::from_millis(5)),
         }
     }
 
@@ -158,56 +160,63 @@ impl Outdoors {
         self.link_busy_until.after(self.one_way())
     }
 
-    /// The next moment at which something happens by itself.
+    /// Returns when the next event is due: a connection, an arrival of bytes, a restart or a fault.
     fn next_event(&self) -> Option<Moment> {
-        let wires = self.live.iter().map(|index| &self.wires[*index]).flat_map(|wire| {
-            let stands = (!wire.is_told).then_some(wire.stands_at);
-            let queues = [&wire.to_receiver, &wire.to_sender];
-            stands.into_iter().chain(queues.into_iter().filter_map(|queue| Some(queue.front()?.0)))
-        });
+        let connections =
+            self.live.iter().map(|index| &self.connections[*index]).flat_map(|connection| {
+                let connect_event =
+                    (!connection.is_connect_reported).then_some(connection.established_at);
+                let queues = [&connection.to_receiver, &connection.to_sender];
+                connect_event
+                    .into_iter()
+                    .chain(queues.into_iter().filter_map(|queue| Some(queue.front()?.0)))
+            });
         let receivers = self.receivers.iter().filter_map(|receiver| receiver.down_until);
-        let trouble = (self.next_trouble.0 < u64::MAX).then_some(self.next_trouble);
-        wires.chain(receivers).chain(trouble).min()
+        let next_fault = (self.next_fault_at.0 < u64::MAX).then_some(self.next_fault_at);
+        connections.chain(receivers).chain(next_fault).min()
     }
 
-    /// Everything that is due; the lanes that have something to hear.
-    fn happen(&mut self) -> Vec<(LaneId, bool)> {
-        if self.now >= self.next_trouble {
-            self.make_trouble();
+    /// Processes all events that are due, and returns the lanes that have a socket event.
+    fn process_due_events(&mut self) -> Vec<(LaneId, bool)> {
+        if self.now >= self.next_fault_at {
+            self.inject_fault();
         }
         for receiver in &mut self.receivers {
             receiver.down_until.take_if(|until| *until <= self.now);
         }
         let mut ready = Vec::new();
-        let wires = &self.wires;
-        self.live.retain(|it| wires[*it].lane.is_some() || !wires[*it].to_receiver.is_empty());
+        let connections = &self.connections;
+        self.live.retain(|it| {
+            connections[*it].lane.is_some() || !connections[*it].to_receiver.is_empty()
+        });
         for index in self.live.clone() {
             self.serve(index);
             let now = self.now;
-            let wire = &mut self.wires[index];
-            let stands = !wire.is_told && (wire.stands_at <= now || wire.is_broken);
-            wire.is_told |= stands;
-            let has_bytes = wire.to_sender.front().is_some_and(|(at, _)| *at <= now);
-            if stands || has_bytes {
-                ready.extend(wire.lane.map(|lane| (lane, true)));
+            let connection = &mut self.connections[index];
+            let connect_event = !connection.is_connect_reported
+                && (connection.established_at <= now || connection.is_broken);
+            connection.is_connect_reported |= connect_event;
+            let has_bytes = connection.to_sender.front().is_some_and(|(at, _)| *at <= now);
+            if connect_event || has_bytes {
+                ready.extend(connection.lane.map(|lane| (lane, true)));
             }
         }
         ready
     }
 
-    fn make_trouble(&mut self) {
-        if self.now.0 >= TROUBLE.as_nanos() as u64 {
-            self.next_trouble = Moment(u64::MAX);
+    fn inject_fault(&mut self) {
+        if self.now.0 >= FAULT_PERIOD.as_nanos() as u64 {
+            self.next_fault_at = Moment(u64::MAX);
             return;
         }
-        self.next_trouble = self.now.after(self.dice.pause(Duration::from_secs(20)));
-        let victim = self.dice.roll(self.receivers.len() as u64) as usize;
-        let until = self.now.after(self.dice.pause(Duration::from_secs(40)));
-        match self.dice.roll(3) {
+        self.next_fault_at = self.now.after(self.rng.duration_up_to(Duration::from_secs(20)));
+        let victim = self.rng.below(self.receivers.len() as u64) as usize;
+        let until = self.now.after(self.rng.duration_up_to(Duration::from_secs(40)));
+        match self.rng.below(3) {
             0 => self.receivers[victim].hangs_until = until,
-            1 => self.break_wires(victim),
+            1 => self.reset_connections(victim),
             _ => {
-                self.break_wires(victim);
+                self.reset_connections(victim);
                 let receiver = &mut self.receivers[victim];
                 receiver.down_until = Some(until);
                 for known in receiver.producers.values_mut() {
@@ -217,36 +226,38 @@ impl Outdoors {
         }
     }
 
-    fn break_wires(&mut self, receiver: usize) {
+    fn reset_connections(&mut self, receiver: usize) {
         let now = self.now;
-        for wire in self.wires.iter_mut().filter(|wire| wire.receiver == receiver) {
-            wire.reset(now);
+        for connection in
+            self.connections.iter_mut().filter(|connection| connection.receiver == receiver)
+        {
+            connection.reset(now);
         }
     }
 
-    /// Has a receiver read and answer what has arrived.
+    /// Lets the receiver read and answer the requests that have arrived on a connection.
     fn serve(&mut self, index: usize) {
         loop {
             let now = self.now;
-            let wire = &mut self.wires[index];
-            let hangs_until = self.receivers[wire.receiver].hangs_until;
-            let Some((at, _)) = wire.to_receiver.front_mut() else { return };
+            let connection = &mut self.connections[index];
+            let hangs_until = self.receivers[connection.receiver].hangs_until;
+            let Some((at, _)) = connection.to_receiver.front_mut() else { return };
             *at = (*at).max(hangs_until);
             if *at > now {
                 return;
             }
-            let Some((_, bytes)) = wire.to_receiver.pop_front() else { return };
-            wire.unread.extend_from_slice(&bytes);
+            let Some((_, bytes)) = connection.to_receiver.pop_front() else { return };
+            connection.unread.extend_from_slice(&bytes);
             match self.scheme {
                 "kafka" | "receivers" => {
-                    while let Some(frame) = next_frame(&mut self.wires[index].unread) {
+                    while let Some(frame) = next_frame(&mut self.connections[index].unread) {
                         self.answer(index, &frame);
                     }
                 }
                 "syslog" if bytes.is_empty() => self.respond(index, bytes),
                 "syslog" => self.serve_syslog(index),
                 _http => {
-                    if let Some(request) = take_post(&mut wire.unread) {
+                    if let Some(request) = take_post(&mut connection.unread) {
                         self.serve_post(index, &request);
                     }
                 }
@@ -256,11 +267,11 @@ impl Outdoors {
 
     fn answer(&mut self, index: usize, frame: &[u8]) {
         let mut out = Vec::new();
-        let mut broker = self.wires[index].broker.clone();
+        let mut broker = self.connections[index].broker.clone();
         self.next_producer += 1;
         let producer = self.next_producer;
         if let Handled::Append(append) = broker.handle(frame, || producer, &mut out).unwrap() {
-            self.append(self.wires[index].receiver, &append, &mut out);
+            self.append(self.connections[index].receiver, &append, &mut out);
         }
         if let (request, server::Request::Metadata(_)) = server::Request::decode(frame).unwrap() {
             out = with_partitions(&out, request.api_version, self.partitions);
@@ -270,23 +281,23 @@ impl Outdoors {
 
     fn respond(&mut self, index: usize, out: Vec<u8>) {
         let at = self.now.after(self.one_way());
-        let wire = &mut self.wires[index];
-        if wire.lane.is_some() {
-            let at = wire.to_sender.back().map_or(at, |(last, _)| at.max(*last));
-            wire.to_sender.push_back((at, out));
+        let connection = &mut self.connections[index];
+        if connection.lane.is_some() {
+            let at = connection.to_sender.back().map_or(at, |(last, _)| at.max(*last));
+            connection.to_sender.push_back((at, out));
         }
     }
 
     fn append(&mut self, receiver: usize, append: &Append<'_>, out: &mut Vec<u8>) {
-        let in_trouble = self.next_trouble.0 < u64::MAX;
+        let has_faults = self.next_fault_at.0 < u64::MAX;
         let replies: Vec<(&str, Vec<PartitionReply>)> = append
             .topics
             .iter()
             .map(|topic| {
                 let partitions = topic.partitions.iter().map(|partition| {
-                    let fault = if in_trouble { self.dice.roll(12) } else { u64::MAX };
+                    let fault = if has_faults { self.rng.below(12) } else { u64::MAX };
                     let outcome = match fault {
-                        // Not stored, and said so.
+                        // The batch is not stored, and the response is an error.
                         0 => Err(ErrorCode::NotEnoughReplicas),
                         1 => Err(ErrorCode::LeaderNotAvailable),
                         fault => {
@@ -295,7 +306,7 @@ impl Outdoors {
                                 (topic.name, partition.index),
                                 partition.records.unwrap(),
                             );
-                            // Stored, and not said so.
+                            // With fault 2, the batch is stored, but the response is an error.
                             if fault == 2 { Err(ErrorCode::RequestTimedOut) } else { stored }
                         }
                     };
@@ -318,7 +329,7 @@ impl Outdoors {
         if self.script.is_blocked && topic == servers::BLOCKED {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
-        let judges_order = self.scheme == "kafka";
+        let checks_order = self.scheme == "kafka";
         let receiver = &mut self.receivers[receiver];
         let (header, mut records) = (Header::decode(bytes).unwrap(), Vec::new());
         batch::decompress(header.codec, &bytes[batch::HEADER_BYTES..], 4 << 20, &mut records)
@@ -339,14 +350,14 @@ impl Outdoors {
             assert_eq!(*first, header, "a retry has identical bytes");
             return Ok(*offset);
         }
-        if judges_order && !is_new && sequence != known.next {
+        if checks_order && !is_new && sequence != known.next {
             return Err(ErrorCode::OutOfOrderSequenceNumber);
         }
         let offset = receiver.lines.len() as u64;
         known.next = sequence + header.record_count;
         known.last.push_back((header, offset));
         // Our own receivers remember far more than a test sends.
-        if judges_order && known.last.len() > REMEMBERED {
+        if checks_order && known.last.len() > CACHED_BATCHES {
             known.last.pop_front();
         }
         receiver.lines.extend(lines);
@@ -388,7 +399,7 @@ fn with_partitions(frame: &[u8], version: i16, count: i32) -> Vec<u8> {
     out
 }
 
-impl Runtime for Shared {
+impl Runtime for SharedNetwork {
     fn now(&self) -> Moment {
         self.lock().now
     }
@@ -403,47 +414,47 @@ impl Runtime for Shared {
         address: SocketAddr,
         _options: &SocketOptions,
     ) -> io::Result<Box<dyn Stream>> {
-        let mut outdoors = self.lock();
+        let mut network = self.lock();
         let receiver = usize::from(address.port()) - 1;
-        let stands_at = outdoors.now.after(outdoors.one_way() * 2);
-        let is_broken = outdoors.receivers[receiver].down_until.is_some();
+        let established_at = network.now.after(network.one_way() * 2);
+        let is_broken = network.receivers[receiver].down_until.is_some();
         let broker = Broker::new(Ipv4Addr::LOCALHOST.to_string(), address.port(), |_| true);
-        outdoors.wires.push(Wire {
+        network.connections.push(Connection {
             lane: Some(lane),
             receiver,
-            stands_at,
-            is_told: false,
+            established_at,
+            is_connect_reported: false,
             is_broken,
             to_receiver: Queue::new(),
             to_sender: Queue::new(),
             unread: Vec::new(),
             broker,
         });
-        let index = outdoors.wires.len() - 1;
-        outdoors.live.push(index);
-        Ok(Box::new(End(self.clone(), index)))
+        let index = network.connections.len() - 1;
+        network.live.push(index);
+        Ok(Box::new(SimulatedStream(self.clone(), index)))
     }
 
     fn disconnect(&mut self, _stream: Box<dyn Stream>) {}
 
     fn wait(&mut self, timeout: Option<Duration>) -> io::Result<Vec<(LaneId, bool)>> {
-        let mut outdoors = self.lock();
-        let until = timeout.map_or(Moment(u64::MAX), |timeout| outdoors.now.after(timeout));
-        let until = until.min(outdoors.wake_at);
+        let mut network = self.lock();
+        let until = timeout.map_or(Moment(u64::MAX), |timeout| network.now.after(timeout));
+        let until = until.min(network.wake_at);
         loop {
-            let ready = outdoors.happen();
-            let next = outdoors.next_event().filter(|next| *next <= until);
+            let ready = network.process_due_events();
+            let next = network.next_event().filter(|next| *next <= until);
             if !ready.is_empty() {
                 return Ok(ready);
             }
             match next {
                 Some(next) => {
-                    assert!(next > outdoors.now, "what was due has not happened");
-                    outdoors.now = next;
+                    assert!(next > network.now, "a due event was not processed");
+                    network.now = next;
                 }
                 None => {
-                    assert!(until.0 < u64::MAX, "nothing will ever happen again");
-                    outdoors.now = until;
+                    assert!(until.0 < u64::MAX, "the sender would wait forever");
+                    network.now = until;
                     return Ok(Vec::new());
                 }
             }
@@ -451,54 +462,54 @@ impl Runtime for Shared {
     }
 }
 
-impl Drop for End {
+impl Drop for SimulatedStream {
     fn drop(&mut self) {
-        let mut outdoors = self.0.lock();
-        let wire = &mut outdoors.wires[self.1];
-        wire.lane = None;
-        wire.is_told = true;
-        wire.to_sender.clear();
+        let mut network = self.0.lock();
+        let connection = &mut network.connections[self.1];
+        connection.lane = None;
+        connection.is_connect_reported = true;
+        connection.to_sender.clear();
     }
 }
 
-impl Stream for End {
+impl Stream for SimulatedStream {
     fn encrypt(&mut self, _session: tls::Session) {}
 
     fn connected(&mut self) -> io::Result<bool> {
-        let outdoors = self.0.lock();
-        let wire = &outdoors.wires[self.1];
-        match wire.is_broken {
+        let network = self.0.lock();
+        let connection = &network.connections[self.1];
+        match connection.is_broken {
             true => Err(ErrorKind::ConnectionRefused.into()),
-            false => Ok(wire.stands_at <= outdoors.now),
+            false => Ok(connection.established_at <= network.now),
         }
     }
 
     fn send(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<Option<usize>> {
-        let mut outdoors = self.0.lock();
+        let mut network = self.0.lock();
         let bytes = pieces.iter().map(|piece| &**piece).collect::<Vec<_>>().concat();
-        let at = outdoors.arrival(bytes.len());
-        let wire = &mut outdoors.wires[self.1];
-        if wire.is_broken {
+        let at = network.arrival(bytes.len());
+        let connection = &mut network.connections[self.1];
+        if connection.is_broken {
             return Err(ErrorKind::ConnectionReset.into());
         }
-        let at = wire.to_receiver.back().map_or(at, |(last, _)| at.max(*last));
+        let at = connection.to_receiver.back().map_or(at, |(last, _)| at.max(*last));
 
         let count = bytes.len();
-        wire.to_receiver.push_back((at, bytes));
+        connection.to_receiver.push_back((at, bytes));
         Ok(Some(count))
     }
 
     fn receive(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        let mut outdoors = self.0.lock();
-        let now = outdoors.now;
-        let wire = &mut outdoors.wires[self.1];
-        let Some((at, bytes)) = wire.to_sender.front_mut() else { return Ok(None) };
+        let mut network = self.0.lock();
+        let now = network.now;
+        let connection = &mut network.connections[self.1];
+        let Some((at, bytes)) = connection.to_sender.front_mut() else { return Ok(None) };
         if *at > now {
             return Ok(None);
         }
         if bytes.is_empty() {
-            wire.to_sender.clear();
-            return if wire.is_broken {
+            connection.to_sender.clear();
+            return if connection.is_broken {
                 Err(ErrorKind::ConnectionReset.into())
             } else {
                 Ok(Some(0))
@@ -508,7 +519,7 @@ impl Stream for End {
         buffer[..count].copy_from_slice(&bytes[..count]);
         bytes.drain(..count);
         if bytes.is_empty() {
-            wire.to_sender.pop_front();
+            connection.to_sender.pop_front();
         }
         Ok(Some(count))
     }
@@ -518,11 +529,12 @@ impl Stream for End {
     }
 
     fn finish(&mut self) -> io::Result<bool> {
-        let mut outdoors = self.0.lock();
-        let (now, one_way) = (outdoors.now, outdoors.one_way());
-        let wire = &mut outdoors.wires[self.1];
-        let read_at = wire.to_receiver.back().map_or(now, |(at, _)| *at).max(now.after(one_way));
-        wire.to_receiver.push_back((read_at, Vec::new()));
+        let mut network = self.0.lock();
+        let (now, one_way) = (network.now, network.one_way());
+        let connection = &mut network.connections[self.1];
+        let read_at =
+            connection.to_receiver.back().map_or(now, |(at, _)| *at).max(now.after(one_way));
+        connection.to_receiver.push_back((read_at, Vec::new()));
         Ok(true)
     }
 
@@ -533,26 +545,27 @@ impl Stream for End {
     fn close(&mut self) {}
 }
 
-impl Site {
-    /// Sends batches through all trouble; the lines that each receiver has then.
+impl Harness {
+    /// Sends batches while random faults occur, and checks that every record arrives. Returns the
+    /// lines that each receiver has stored.
     fn run(mut self, seed: u64) -> Vec<Vec<String>> {
-        let mut dice = Dice(!seed);
+        let mut rng = Rng(!seed);
         let mut committed = 0;
         let mut commit_at = Moment(1);
-        let deadline = Moment(0).after(TROUBLE + RECOVERY);
+        let deadline = Moment(0).after(FAULT_PERIOD + RECOVERY_TIME_MAX);
         while committed < BATCHES || self.resolved_through() != Some(BATCHES - 1) {
-            let now = self.outdoors.lock().now;
-            assert!(now < deadline, "seed {seed}: not delivered long after all is well");
+            let now = self.network.lock().now;
+            assert!(now < deadline, "seed {seed}: not delivered after the faults ended");
             if committed < BATCHES && now >= commit_at {
-                let numbers = self.next_record..=self.next_record + dice.roll(RECORDS_MAX);
+                let numbers = self.next_record..=self.next_record + rng.below(RECORDS_MAX);
                 self.commit(TOPIC, -1, numbers.map(|number| number.to_string()));
                 committed += 1;
-                commit_at = now.after(dice.pause(TROUBLE / BATCHES as u32));
+                commit_at = now.after(rng.duration_up_to(FAULT_PERIOD / BATCHES as u32));
             }
             self.sender.step().unwrap();
         }
         let records = self.next_record;
-        let receivers = std::mem::take(&mut self.outdoors.lock().receivers);
+        let receivers = std::mem::take(&mut self.network.lock().receivers);
         let lines: Vec<Vec<String>> = receivers.into_iter().map(|it| it.lines).collect();
         let mut all: Vec<u64> = lines.iter().flatten().map(|line| line.parse().unwrap()).collect();
         all.sort_unstable();
@@ -563,9 +576,9 @@ impl Site {
 }
 
 #[test]
-fn receivers_get_every_record_and_each_of_them_once() {
+fn every_record_arrives_and_no_receiver_stores_it_twice() {
     for seed in 0..SEEDS {
-        for lines in Site::new(seed, "receivers", 3, "").run(seed) {
+        for lines in Harness::new(seed, "receivers", 3, "").run(seed) {
             let mut once = lines.clone();
             once.sort_unstable();
             once.dedup();
@@ -577,7 +590,7 @@ fn receivers_get_every_record_and_each_of_them_once() {
 #[test]
 fn a_partition_gets_every_record_once_and_in_order() {
     for seed in 0..SEEDS {
-        let lines = Site::new(seed, "kafka", 1, "").run(seed).remove(0);
+        let lines = Harness::new(seed, "kafka", 1, "").run(seed).remove(0);
         let in_order = (0..lines.len()).map(|number| number.to_string());
         assert!(lines.iter().cloned().eq(in_order), "seed {seed}: {lines:?}");
     }

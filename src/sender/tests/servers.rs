@@ -4,22 +4,24 @@ use std::collections::BTreeSet;
 
 use super::*;
 
-/// A record that causes status 500, and one that ends the connection.
+/// Texts that make a request fail: `CRASH` with status 500, and `RESET` with a connection reset.
 pub(super) const CRASH: &str = "crash";
 pub(super) const RESET: &str = "reset";
 
-/// A topic that can be blocked. Its records start with its name.
+/// The topic that servers refuse while `Script::is_blocked` is set. Its records start with its
+/// name.
 pub(super) const BLOCKED: &str = "blocked";
 
 /// How the servers behave, and what they have seen.
 #[derive(Default)]
 pub(super) struct Script {
     pub(super) is_blocked: bool,
-    /// A status, and any headers, for every request to the first server.
+    /// If set, the first server answers every request with this status and any headers that follow
+    /// it.
     pub(super) status: Option<&'static str>,
-    /// The number of one request that does not get that status.
+    /// The number, counted from 1, of one request to which `status` does not apply.
     pub(super) exempt_request: Option<usize>,
-    /// Of a hundred requests or bulk items, those that fail for no reason.
+    /// The percentage of requests and bulk items that fail at random.
     pub(super) failing_percent: u64,
     pub(super) records_max: Option<usize>,
     pub(super) requests: usize,
@@ -32,26 +34,26 @@ fn records_in(bytes: &[u8]) -> Vec<String> {
     text.split("<~").skip(1).map(|rest| rest.split("~>").next().unwrap().to_owned()).collect()
 }
 
-impl Outdoors {
+impl Network {
     pub(super) fn serve_syslog(&mut self, index: usize) {
-        let wire = &mut self.wires[index];
-        for record in records_in(&std::mem::take(&mut wire.unread)) {
+        let connection = &mut self.connections[index];
+        for record in records_in(&std::mem::take(&mut connection.unread)) {
             if record.contains(RESET) {
-                return wire.reset(self.now);
+                return connection.reset(self.now);
             }
-            self.receivers[wire.receiver].lines.push(record);
+            self.receivers[connection.receiver].lines.push(record);
         }
     }
 
     pub(super) fn serve_post(&mut self, index: usize, request: &[u8]) {
-        let (mut records, server) = (records_in(request), self.wires[index].receiver);
+        let (mut records, server) = (records_in(request), self.connections[index].receiver);
         let has = |word: &str| records.iter().any(|record| record.contains(word));
         let (script, is_bulk) = (&mut self.script, self.scheme == "elasticsearch");
         script.requests += 1;
         let status = match script.status {
             Some(status) if server == 0 && script.exempt_request != Some(script.requests) => status,
-            _ if self.dice.roll(100) < script.failing_percent => {
-                ["429 x", "500 x", "502 x", "503 x", RESET][self.dice.roll(5) as usize]
+            _ if self.rng.below(100) < script.failing_percent => {
+                ["429 x", "500 x", "502 x", "503 x", RESET][self.rng.below(5) as usize]
             }
             _ if script.records_max.is_some_and(|limit| records.len() > limit) => "413 x",
             _ if script.is_blocked && has(BLOCKED) && !is_bulk => "404 x",
@@ -62,7 +64,7 @@ impl Outdoors {
         };
         let mut body = String::new();
         match status {
-            RESET => return self.wires[index].reset(self.now),
+            RESET => return self.connections[index].reset(self.now),
             "200 x" => {
                 if is_bulk {
                     body = self.index(&mut records);
@@ -81,8 +83,8 @@ impl Outdoors {
         let mut items = Vec::new();
         records.retain(|record| {
             let (status, kind) = if self.script.is_blocked && record.contains(BLOCKED) {
-                (400, ["index_closed", "validation", "unheard_of"][self.dice.roll(3) as usize])
-            } else if self.dice.roll(100) < self.script.failing_percent {
+                (400, ["index_closed", "validation", "unheard_of"][self.rng.below(3) as usize])
+            } else if self.rng.below(100) < self.script.failing_percent {
                 (429, "rejected_execution")
             } else if record.contains("odd") {
                 (400, "unheard_of")

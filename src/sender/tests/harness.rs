@@ -1,11 +1,12 @@
-//! A sender in the simulation, with a real spool, and restarts of its process.
+//! The test harness: a real sender and spool on the simulated network, whose process can be
+//! restarted.
 
 use super::*;
 
-pub(super) struct Site {
+pub(super) struct Harness {
     pub(super) sender: Sender,
     pub(super) writer: spool::Writer,
-    pub(super) outdoors: Shared,
+    pub(super) network: SharedNetwork,
     pub(super) next_record: u64,
     next_batch: u64,
     compressor: Compressor,
@@ -13,7 +14,7 @@ pub(super) struct Site {
     dir: tempfile::TempDir,
 }
 
-impl Site {
+impl Harness {
     pub(super) fn new(seed: u64, scheme: &'static str, receivers: usize, options: &str) -> Self {
         let hosts: Vec<String> = (1..=receivers).map(|port| format!("127.0.0.1:{port}")).collect();
         let url = format!("{scheme}://{}/{TOPIC}?name=test{options}", hosts.join(","));
@@ -21,41 +22,42 @@ impl Site {
         // Virtual time does not wait for encoder threads.
         settings.batch.workers = 0;
         let settings = Arc::new(settings);
-        let outdoors = Shared(Arc::new(std::sync::Mutex::new(Outdoors {
+        let network = SharedNetwork(Arc::new(std::sync::Mutex::new(Network {
             now: Moment(1),
-            dice: Dice(seed),
+            rng: Rng(seed),
             scheme,
             partitions: 1,
             link: None,
             link_busy_until: Moment(0),
             wake_at: Moment(u64::MAX),
-            next_trouble: Moment(2),
-            wires: Vec::new(),
+            next_fault_at: Moment(2),
+            connections: Vec::new(),
             live: Vec::new(),
             receivers: (0..receivers).map(|_| Receiver::new()).collect(),
             next_producer: 0,
             script: Default::default(),
         })));
-        let site = Self::start(tempfile::tempdir().unwrap(), settings, outdoors);
-        site.sender.mailbox.finish_adoption();
-        site
+        let harness = Self::start(tempfile::tempdir().unwrap(), settings, network);
+        harness.sender.mailbox.finish_adoption();
+        harness
     }
 
-    /// One healthy destination behind a link with this round-trip time and bytes per second.
+    /// Creates a sender with one server that never fails. The link has a round-trip time of
+    /// `rtt_ms` and carries `rate` bytes per second.
     pub(super) fn healthy(scheme: &'static str, rtt_ms: u64, rate: u64, options: &str) -> Self {
-        let site = Self::new(0, scheme, 1, options);
-        site.outdoors.lock().link = Some((Duration::from_millis(rtt_ms), rate));
-        site.outdoors.lock().next_trouble = Moment(u64::MAX);
-        site
+        let harness = Self::new(0, scheme, 1, options);
+        harness.network.lock().link = Some((Duration::from_millis(rtt_ms), rate));
+        harness.network.lock().next_fault_at = Moment(u64::MAX);
+        harness
     }
 
-    fn start(dir: tempfile::TempDir, settings: Arc<Settings>, outdoors: Shared) -> Self {
+    fn start(dir: tempfile::TempDir, settings: Arc<Settings>, network: SharedNetwork) -> Self {
         let slot = SlotDirs::new(Some(dir.path()), None, "test").create().unwrap();
         let options = spool_options(&settings);
         let (writer, reader) = spool::create(slot.spool_dir(), slot.instance(), &options).unwrap();
         let (poller, counters) = (Poller::new().unwrap(), Arc::<Counters>::default());
         let compressor = Compressor::new(settings.batch.codec, None).unwrap();
-        let seed = outdoors.lock().dice.roll(u64::MAX);
+        let seed = network.lock().rng.below(u64::MAX);
         let mut sender = Sender::new(Parts {
             mailbox: Arc::new(Mailbox::new(slot.instance())),
             own: SpoolHandle { reader, writer: None, slot },
@@ -64,7 +66,7 @@ impl Site {
             credentials: CredentialReloader::start(&settings, poller.waker()).unwrap(),
             settings,
             seed,
-            runtime: Box::new(outdoors.clone()),
+            runtime: Box::new(network.clone()),
             waker: poller.waker(),
             flush_tracker: Arc::default(),
             notifier: Notifier::new(None, counters.clone()),
@@ -72,11 +74,11 @@ impl Site {
             rejection_mode: RejectionMode::Divided,
             in_flight_bytes_total: options.bytes_max / 4,
         });
-        sender.cx.pool.start(outdoors.now());
+        sender.cx.pool.start(network.now());
         Self {
             dir,
             _poller: poller,
-            outdoors,
+            network,
             sender,
             writer,
             compressor,
@@ -89,7 +91,7 @@ impl Site {
     pub(super) fn restart(self) -> Self {
         let settings = self.sender.cx.settings.clone();
         drop((self.sender, self.writer));
-        Self::start(self.dir, settings, self.outdoors)
+        Self::start(self.dir, settings, self.network)
     }
 
     pub(super) fn adopt(&mut self) {
@@ -113,7 +115,7 @@ impl Site {
         partition: i32,
         lines: impl IntoIterator<Item = String>,
     ) {
-        let (mut builder, timestamp_ms) = (Builder::default(), self.outdoors.wall_ms());
+        let (mut builder, timestamp_ms) = (Builder::default(), self.network.wall_ms());
         for line in lines {
             let (value, headers) = (Some(line.as_bytes()), std::iter::empty());
             builder.push(&Record { timestamp_ms, key: None, value, headers });
@@ -139,7 +141,7 @@ impl Site {
         let group = spool::Group { first_record, positions: &[], batches: &[batch] };
         let is_committed = (0..100).any(|_| {
             self.writer.commit(&group).is_ok() || {
-                self.sender.cx.backlog.refresh(self.outdoors.now());
+                self.sender.cx.backlog.refresh(self.network.now());
                 quota::make_space(&mut self.sender.cx.backlog);
                 false
             }
@@ -150,34 +152,39 @@ impl Site {
         self.next_batch += 1;
     }
 
-    /// The last batch of our own spool up to which all are resolved.
+    /// Returns the highest batch number in this process's spool up to which every batch has a final
+    /// outcome.
     pub(super) fn resolved_through(&mut self) -> Option<u64> {
         self.sender.cx.backlog.own().reader.batch_watermarks().0
     }
 
     pub(super) fn advance(&mut self, time: Duration) {
-        let until = self.outdoors.now().after(time);
-        self.outdoors.lock().wake_at = until;
-        while self.outdoors.now() < until {
+        let until = self.network.now().after(time);
+        self.network.lock().wake_at = until;
+        while self.network.now() < until {
             self.sender.step().unwrap();
         }
     }
 
     /// Runs until the spools are empty, and returns how long that took.
     pub(super) fn drain(&mut self) -> Duration {
-        let start = self.outdoors.now();
+        let start = self.network.now();
         loop {
-            let elapsed = self.outdoors.now().since(start);
-            assert!(elapsed < RECOVERY, "not drained: {:?}", self.sender.counters.sender());
+            let elapsed = self.network.now().since(start);
+            assert!(
+                elapsed < RECOVERY_TIME_MAX,
+                "not drained: {:?}",
+                self.sender.counters.sender()
+            );
             self.advance(Duration::from_millis(2) + elapsed / 20);
             if self.sender.counters.sender().stored == 0 {
-                return self.outdoors.now().since(start);
+                return self.network.now().since(start);
             }
         }
     }
 
     pub(super) fn received(&self) -> Vec<String> {
-        self.outdoors.lock().receivers[0].lines.clone()
+        self.network.lock().receivers[0].lines.clone()
     }
 }
 
