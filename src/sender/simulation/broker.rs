@@ -7,7 +7,7 @@ use super::cluster::{Cluster, Metadata, topic_name};
 use super::log;
 use super::log::Outcome;
 use super::network::WALL_START_MS;
-use super::scenario::{Place, Setup, pick};
+use super::scenario::{Location, Setup, pick};
 use super::trace::Trace;
 use crate::batch;
 use crate::outputs::kafka::errors::ErrorCode;
@@ -38,7 +38,7 @@ const ERRORS_AFTER_APPEND: [ErrorCode; 3] = [
     ErrorCode::RequestTimedOut,
 ];
 
-/// One broker at one moment.
+/// Handles one request at one broker, at the virtual time `now`.
 pub(super) struct Handler<'a> {
     pub now: u64,
     pub broker: usize,
@@ -47,12 +47,12 @@ pub(super) struct Handler<'a> {
     pub setup: &'a Setup,
     pub rng: &'a mut Rng,
     pub trace: &'a mut Trace,
-    /// Where the request appended a batch.
-    pub appended: Option<Place>,
+    /// The partition to which the request appended a batch, if it did.
+    pub appended: Option<Location>,
 }
 
 impl Handler<'_> {
-    /// Takes a request without its size, and returns the response with it.
+    /// Answers a request. `frame` excludes the size prefix, and the returned response includes it.
     pub(super) fn respond(&mut self, frame: &[u8]) -> Vec<u8> {
         let reader = &mut Reader::new(frame);
         let head = RequestHeader::decode(reader).unwrap();
@@ -188,15 +188,15 @@ impl Handler<'_> {
         for data in &request.topics {
             let (topic, mut partitions) = (self.topic_index(data.name), Vec::new());
             for &produce::PartitionData { index, records } in &data.partitions {
-                let place = Place { broker: self.broker, topic, partition: index as usize };
-                let outcome = self.produce_batch(place, &decode(records.unwrap()));
+                let location = Location { broker: self.broker, topic, partition: index as usize };
+                let outcome = self.produce_batch(location, &decode(records.unwrap()));
                 let mut answer = produce::PartitionOutcome::failed(index, outcome.error.into());
                 answer.base_offset = outcome.base_offset;
                 answer.log_start_offset = outcome.log_start_offset;
                 let invalid = |batch_index| produce::RecordError { batch_index, message: None };
                 answer.record_errors = outcome.invalid_records.into_iter().map(invalid).collect();
                 if answer.error == ErrorCode::NotLeaderOrFollower
-                    && let Some((hint, endpoint)) = self.leader_hint(place)
+                    && let Some((hint, endpoint)) = self.leader_hint(location)
                 {
                     answer.current_leader = Some(hint);
                     response.node_endpoints.retain(|known| *known != endpoint);
@@ -212,18 +212,19 @@ impl Handler<'_> {
     /// `KafkaApis.getCurrentLeader`.
     fn leader_hint(
         &self,
-        place: Place,
+        location: Location,
     ) -> Option<(produce::LeaderHint, produce::NodeEndpoint<'static>)> {
         let view = self.cluster.metadata(self.now, self.broker);
         let (leader, leader_epoch) =
-            *view.topics[place.topic].as_ref()?.leaders.get(place.partition)?;
+            *view.topics[location.topic].as_ref()?.leaders.get(location.partition)?;
         let (index, port) = view.brokers.into_iter().find(|(index, _)| Some(*index) == leader)?;
         let (node_id, port) = (index as i32, i32::from(port));
         let endpoint = produce::NodeEndpoint { node_id, host: HOST, port, rack: None };
         Some((produce::LeaderHint { leader_id: node_id, leader_epoch }, endpoint))
     }
 
-    /// Catches up with the periodic `UnifiedLog.removeExpiredProducers`.
+    /// Expires idle producers if the periodic check is due, as `UnifiedLog.removeExpiredProducers`
+    /// does.
     fn expire_producers(&mut self) {
         let checked_at_ms = self.wall_ms() / EXPIRY_INTERVAL_MS * EXPIRY_INTERVAL_MS;
         if std::mem::replace(&mut self.cluster.expired_at_ms, checked_at_ms) < checked_at_ms {
@@ -237,10 +238,10 @@ impl Handler<'_> {
         WALL_START_MS + self.now as i64
     }
 
-    fn produce_batch(&mut self, place: Place, batch: &log::Batch) -> Outcome {
+    fn produce_batch(&mut self, location: Location, batch: &log::Batch) -> Outcome {
         self.cluster.received += batch.records.len();
-        let (outcome, remark) = match self.admit(place) {
-            Ok(()) => self.append(place, batch),
+        let (outcome, remark) = match self.admit(location) {
+            Ok(()) => self.append(location, batch),
             Err(error) => (Outcome::error(error.number()), ""),
         };
         self.note(|| {
@@ -253,8 +254,8 @@ impl Handler<'_> {
             format!(
                 "Produce t{}/{} producer {producer_id}.{epoch} sequence {base_sequence}+{} \
                  records {ids} {bytes} B -> {result}{remark}",
-                place.topic,
-                place.partition,
+                location.topic,
+                location.partition,
                 records.len(),
             )
         });
@@ -263,12 +264,12 @@ impl Handler<'_> {
 
     /// `KafkaApis.handleProduceRequest` checks permission, then existence. Then
     /// `Partition.appendRecordsToLeader` checks leadership and the number of in-sync replicas.
-    fn admit(&mut self, place: Place) -> Result<(), ErrorCode> {
-        let topic = &self.cluster.topics[place.topic];
+    fn admit(&mut self, location: Location) -> Result<(), ErrorCode> {
+        let topic = &self.cluster.topics[location.topic];
         if self.now < topic.denied_until {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
-        let partition = topic.partitions.get(place.partition);
+        let partition = topic.partitions.get(location.partition);
         let partition = partition.filter(|_| self.now >= topic.missing_until);
         if partition.ok_or(ErrorCode::UnknownTopicOrPartition)?.leader != Some(self.broker) {
             return Err(ErrorCode::NotLeaderOrFollower);
@@ -283,10 +284,10 @@ impl Handler<'_> {
     }
 
     /// Returns the outcome, and a remark for the trace.
-    fn append(&mut self, place: Place, batch: &log::Batch) -> (Outcome, &'static str) {
+    fn append(&mut self, location: Location, batch: &log::Batch) -> (Outcome, &'static str) {
         let wall_ms = self.wall_ms();
-        let topic = &mut self.cluster.topics[place.topic];
-        let partition = &mut topic.partitions[place.partition];
+        let topic = &mut self.cluster.topics[location.topic];
+        let partition = &mut topic.partitions[location.partition];
         if partition.restarted.contains(&self.broker) {
             partition.log.reload_snapshot();
         }
@@ -305,7 +306,7 @@ impl Handler<'_> {
             Some(entry) => {
                 partition.restarted.clear();
                 self.cluster.stored.extend(batch.records.iter().filter_map(record_id));
-                self.appended = Some(place);
+                self.appended = Some(location);
                 if entry.is_unchecked { " (APPENDED, producer was unknown)" } else { " (APPENDED)" }
             }
         };

@@ -1,4 +1,4 @@
-//! The promises, checked against the contents of the logs and the client's public counters.
+//! Checks the delivery guarantees against the brokers' logs and the client's public counters.
 //!
 //! * Every accepted record is stored once and unchanged, or is counted as dropped.
 //! * A key's records are in its partition, in the order in which they were logged.
@@ -6,7 +6,7 @@
 //! * No record is sent to another cluster.
 //! * A record that nothing blocks is delivered.
 //!
-//! [`Exception`] lists the documented limits of these promises.
+//! [`Exception`] lists the documented limits of these guarantees.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -18,7 +18,8 @@ use super::network::Network;
 use super::trace::Trace;
 use crate::outputs::kafka::murmur2::partition_of;
 
-/// Bytes of a batch of one record, beside its value: headers, key and compression framing.
+/// An upper bound on the bytes that a batch of one record needs in addition to the record's value:
+/// headers, key and compression framing.
 const RECORD_OVERHEAD_MAX: usize = 300;
 
 /// A record that the client accepted. Its value starts with its ID, which counts from 0.
@@ -66,7 +67,7 @@ pub(super) fn violation(kind: Kind, detail: String) -> Result<(), Violation> {
     Err(Violation { kind, detail })
 }
 
-/// Every case in which a promise does not hold. `docs/kafka.md` documents each one.
+/// The cases in which a guarantee does not hold. `docs/kafka.md` documents each one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Exception {
     /// A duplicate, if the broker had expired the producer that wrote the previous copy.
@@ -91,7 +92,7 @@ pub(super) enum Exception {
 
 #[derive(Default)]
 pub(super) struct Checker {
-    /// By ID.
+    /// The records that the client has accepted, indexed by their ID.
     pub accepted: Vec<Record>,
     /// The records below this ID were accepted before the spool was last full.
     pub evictable: usize,
@@ -100,8 +101,12 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    /// What must hold at every moment.
-    pub(super) fn check_always(&self, network: &Network, counts: Counts) -> Result<(), Violation> {
+    /// Checks the guarantees that must hold at every moment.
+    pub(super) fn check_invariants(
+        &self,
+        network: &Network,
+        counts: Counts,
+    ) -> Result<(), Violation> {
         let (received, stored) = (network.foreign.received, &network.cluster.stored);
         if received > 0 {
             return violation(Kind::ForeignCluster, format!("it received {received} records"));
@@ -123,8 +128,8 @@ impl Checker {
         })
     }
 
-    /// What must hold once the client has nothing left to send.
-    pub(super) fn check_finally(
+    /// Checks the guarantees that must hold once the client has nothing left to send.
+    pub(super) fn check_final_state(
         &mut self,
         cluster: &Cluster,
         counts: Counts,
@@ -138,7 +143,9 @@ impl Checker {
         }
         for id in self.absent(cluster).collect::<Vec<_>>() {
             let exception = self.drop_exception(cluster, id);
-            self.excuse(exception, Kind::Lost, || format!("record {id} is absent; {counts:?}"))?;
+            self.allow_if_documented(exception, Kind::Lost, || {
+                format!("record {id} is absent; {counts:?}")
+            })?;
         }
         if counts.delivered + counts.dropped != self.accepted.len() {
             let detail = format!("{} were accepted; {counts:?}", self.accepted.len());
@@ -164,7 +171,7 @@ impl Checker {
         }
     }
 
-    fn excuse(
+    fn allow_if_documented(
         &mut self,
         exception: Option<Exception>,
         kind: Kind,
@@ -175,7 +182,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Each entry is an accepted record, and its only copy.
+    /// Checks that each log entry of a topic is an unchanged, accepted record and is not a
+    /// duplicate.
     fn check_copies(&mut self, cluster: &Cluster, topic_index: usize) -> Result<(), Violation> {
         let mut copies = Vec::new();
         for (incarnation, partitions) in cluster.topics[topic_index].incarnations().enumerate() {
@@ -205,7 +213,7 @@ impl Checker {
             } else {
                 (id < self.evictable).then_some(Exception::DuplicateAfterEviction)
             };
-            self.excuse(exception, Kind::Duplicate, || {
+            self.allow_if_documented(exception, Kind::Duplicate, || {
                 let was_rejected = cluster.rejected_retries.contains(&id);
                 let remark = if was_rejected { ", after its retry failed validation" } else { "" };
                 let (first, second) = (place(first.1, first.2), place(index, entry));
@@ -215,7 +223,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Only the first copy of a record counts for the order.
+    /// Checks that the records of each key are in the key's partition and in order. Only the first
+    /// copy of a duplicated record counts for the order.
     fn check_keys(
         &mut self,
         topic_index: usize,
@@ -232,7 +241,7 @@ impl Checker {
                 };
                 let place = || format!("record {id} at t{topic_index}/{index}@{}", entry.offset);
                 if !key_partitions(key, topic).any(|it| it == index) {
-                    self.excuse(shrunk, Kind::WrongPartition, place)?;
+                    self.allow_if_documented(shrunk, Kind::WrongPartition, place)?;
                 }
                 let earlier = by_key.entry(key).or_default();
                 if earlier.contains_key(&id) {
@@ -241,7 +250,7 @@ impl Checker {
                 for (later, overtaker) in earlier.range(id..) {
                     let expired = overtaker.is_unchecked.then_some(Exception::OvertakenAfterExpiry);
                     let detail = || format!("{} follows record {later}", place());
-                    self.excuse(expired.or(shrunk), Kind::Reordered, detail)?;
+                    self.allow_if_documented(expired.or(shrunk), Kind::Reordered, detail)?;
                 }
                 earlier.insert(id, entry);
             }
@@ -256,7 +265,8 @@ fn key_partitions(key: &[u8], topic: &Topic) -> impl Iterator<Item = usize> {
     counts.map(|count| partition_of(key, count) as usize)
 }
 
-/// A record without a key may have been sent to any partition, and must then stay there.
+/// Whether a fault currently prevents the record's delivery. A record without a key may have been
+/// assigned to any partition, so it counts as blocked if any partition has no leader.
 fn is_blocked(record: &Record, topic: &Topic, now: u64) -> bool {
     let is_leaderless =
         |index: usize| topic.partitions[index % topic.partitions.len()].leader.is_none();

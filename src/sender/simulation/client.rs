@@ -41,7 +41,7 @@ const ADOPTION_POLL_MS: u64 = 200;
 /// How often the sender is asked for space before a group is refused.
 const COMMIT_ATTEMPTS: usize = 4;
 
-/// Dropping it is a kill: nothing is flushed.
+/// One simulated process. Dropping it simulates a kill, so nothing is flushed.
 pub(super) struct Client {
     sender: Sender,
     writer: spool::Writer,
@@ -89,7 +89,7 @@ impl Client {
             notifier: Notifier::new(None, counters.clone()),
         };
         let (network, deadline) = (network.clone(), Arc::<Mutex<Option<u64>>>::default());
-        let runtime = Sockets {
+        let runtime = SimulatedRuntime {
             network: network.clone(),
             deadline: deadline.clone(),
             lanes: BTreeMap::new(),
@@ -168,7 +168,8 @@ impl Client {
         (false, true)
     }
 
-    /// One round of each thread. The sender waits for its next event, but not beyond `deadline`.
+    /// Runs one iteration of the adoption thread and one of the sender. The sender waits for its
+    /// next event, but not beyond `deadline`.
     pub(super) fn step(&mut self, deadline: u64) {
         let (is_busy, now) = (self.adoption.step(), self.network.lock().now);
         let pause_ms = if is_busy { 1 } else { ADOPTION_POLL_MS };
@@ -215,13 +216,13 @@ fn settings(setup: &Setup, dir: &Path) -> Settings {
     settings
 }
 
-struct Sockets {
+struct SimulatedRuntime {
     network: Arc<Mutex<Network>>,
     deadline: Arc<Mutex<Option<u64>>>,
     lanes: BTreeMap<usize, LaneId>,
 }
 
-impl Runtime for Sockets {
+impl Runtime for SimulatedRuntime {
     fn now(&self) -> Moment {
         Moment(self.network.lock().now * NANOS_PER_MS)
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::log::{Limits, Log};
-use super::scenario::{ClusterFault, PERMANENT, Place, Setup};
+use super::scenario::{ClusterFault, Location, PERMANENT, Setup};
 
 pub(super) struct Cluster {
     pub id: &'static str,
@@ -11,7 +11,9 @@ pub(super) struct Cluster {
     pub topics: Vec<Topic>,
     /// The IDs of the records that were ever appended.
     pub stored: BTreeSet<usize>,
-    /// Stored records whose retry failed validation, which hides a duplicate.
+    /// The IDs of stored records whose retry the broker rejected as too large or for its
+    /// timestamps. The broker checks those before duplicates, so the client did not learn that they
+    /// were stored.
     pub rejected_retries: BTreeSet<usize>,
     /// Records that were sent to this cluster, whatever became of them.
     pub received: usize,
@@ -22,7 +24,7 @@ pub(super) struct Cluster {
     pub error_percent: u8,
 }
 
-/// Each `*_until` is the time at which a fault ends.
+/// A simulated broker. Each `*_until` field is the time at which a fault ends.
 #[derive(Default)]
 pub(super) struct Broker {
     pub port: u16,
@@ -43,7 +45,7 @@ pub(super) struct Topic {
     pub deleted: Vec<Vec<Partition>>,
     /// Every partition count that the name has had.
     pub counts: Vec<usize>,
-    /// The first incarnation that has fewer partitions than an earlier one.
+    /// How many times the topic had been recreated when its partition count first decreased.
     pub shrunk_at: Option<usize>,
     pub missing_until: u64,
     pub denied_until: u64,
@@ -106,10 +108,11 @@ impl Cluster {
     }
 
     /// Applies a fault. Returns the times at which [`Cluster::elect`] has more to do.
-    pub(super) fn apply(&mut self, now: u64, fault: ClusterFault, place: Place) -> Vec<u64> {
-        let metadata = self.metadata(now, place.broker);
-        let (broker, topic) = (&mut self.brokers[place.broker], &mut self.topics[place.topic]);
-        let index = place.partition % topic.partitions.len();
+    pub(super) fn apply(&mut self, now: u64, fault: ClusterFault, location: Location) -> Vec<u64> {
+        let metadata = self.metadata(now, location.broker);
+        let (broker, topic) =
+            (&mut self.brokers[location.broker], &mut self.topics[location.topic]);
+        let index = location.partition % topic.partitions.len();
         let mut elections = Vec::new();
         match fault {
             ClusterFault::Hang { ms, session_ms } => {
@@ -123,7 +126,7 @@ impl Cluster {
                 broker.port += if changes_address { 10 } else { 0 };
                 elections = vec![now + session_ms, now + ms];
                 for partition in self.topics.iter_mut().flat_map(|it| &mut it.partitions) {
-                    partition.restarted.insert(place.broker);
+                    partition.restarted.insert(location.broker);
                 }
             }
             ClusterFault::MoveLeader => {

@@ -23,10 +23,10 @@ use checker::Kind;
 use scenario::Scenario;
 
 const SEEDS: Range<u64> = 0..600;
-/// New batches could overtake one that a hung leader has appended, which is too rare for [`SEEDS`].
-/// A change to the generator changes what these seeds mean.
+/// Seeds in which new batches could overtake one that a hung leader has appended. That case is too
+/// rare to occur in [`SEEDS`]. Changing the generator changes the scenarios of these seeds.
 const RARE_SEEDS: [u64; 2] = [2_030, 2_113];
-/// The seeds that are listed for each kind of violation.
+/// The maximum number of failing seeds that are printed for each kind of violation.
 const LISTED_MAX: usize = 12;
 
 /// `SIMULATION_SEEDS` is a range such as `0..5000`, or one seed.

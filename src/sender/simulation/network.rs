@@ -9,7 +9,7 @@ use fastrand::Rng;
 use super::broker::Handler;
 use super::cluster::Cluster;
 use super::scenario::{
-    Action, ClientAction, ClusterFault, NetworkFault, Place, Scenario, Setup, Step,
+    Action, ClientAction, ClusterFault, Location, NetworkFault, Scenario, Setup, Step,
 };
 use super::trace::Trace;
 
@@ -23,23 +23,23 @@ const FOREIGN_PORT: u16 = 3_000;
 pub(super) struct Network {
     pub now: u64,
     pub cluster: Cluster,
-    /// Has the same topics and broker IDs, and must receive no record.
+    /// A second cluster with the same topics and broker IDs, which must never receive a record.
     pub foreign: Cluster,
     pub trace: Trace,
-    /// What the application does next. These end a wait.
-    pub client_actions: VecDeque<(ClientAction, Place)>,
-    /// Steps that wait for an append.
-    pub armed: VecDeque<Step>,
+    /// The application's actions that are due. `wait` returns as soon as there is one.
+    pub client_actions: VecDeque<(ClientAction, Location)>,
+    /// Steps that are due, and run as soon as a broker appends a batch.
+    pub awaiting_append: VecDeque<Step>,
     setup: Setup,
     rng: Rng,
-    /// By time, then in the order of scheduling.
+    /// The scheduled events, ordered by time and then by the order in which they were scheduled.
     events: BTreeMap<(u64, u64), Event>,
     scheduled: u64,
     connections: Vec<Connection>,
-    /// Connections with news for the client. Readiness is edge-triggered.
+    /// The connections that have a socket event for the client. Readiness is edge-triggered.
     ready: Vec<usize>,
     outage_until: u64,
-    /// Until when a port leads to the wrong server.
+    /// The ports that lead to the wrong server, each with the time at which that ends.
     misroutes: BTreeMap<u16, (u64, Server)>,
 }
 
@@ -69,7 +69,7 @@ struct Connection {
     /// Complete requests, and when they arrive.
     requests: VecDeque<(u64, Vec<u8>)>,
     /// Whether an [`Event::Serve`] is scheduled.
-    is_served: bool,
+    is_serve_scheduled: bool,
     /// The response that the broker is about to send.
     response: Option<Vec<u8>>,
     received: VecDeque<u8>,
@@ -83,7 +83,7 @@ impl Network {
             foreign: Cluster::new("foreign", FOREIGN_PORT, &scenario.setup),
             trace,
             client_actions: VecDeque::new(),
-            armed: VecDeque::new(),
+            awaiting_append: VecDeque::new(),
             setup: scenario.setup.clone(),
             rng: Rng::with_seed(!scenario.seed),
             events: BTreeMap::new(),
@@ -137,8 +137,8 @@ impl Network {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Step(step) if step.awaits_append => self.armed.push_back(step),
-            Event::Step(step) => self.apply(&step.actions, step.place),
+            Event::Step(step) if step.awaits_append => self.awaiting_append.push_back(step),
+            Event::Step(step) => self.apply(&step.actions, step.location),
             Event::Election => self.cluster.elect(self.now),
             Event::Connected(id) => {
                 self.connections[id].is_established = true;
@@ -155,20 +155,20 @@ impl Network {
         }
     }
 
-    fn apply(&mut self, actions: &[Action], place: Place) {
-        let Place { broker, topic, partition } = place;
+    fn apply(&mut self, actions: &[Action], location: Location) {
+        let Location { broker, topic, partition } = location;
         let server = Some(Server { is_foreign: false, broker });
         for action in actions {
             let index = partition % self.cluster.topics[topic].partitions.len();
             match *action {
-                Action::Client(action) => self.client_actions.push_back((action, place)),
+                Action::Client(action) => self.client_actions.push_back((action, location)),
                 Action::Network(fault) => {
                     self.note(|| format!("FAULT b{broker} {fault:?}"));
-                    self.disturb(fault, broker);
+                    self.apply_network_fault(fault, broker);
                 }
                 Action::Cluster(fault) => {
                     self.note(|| format!("FAULT b{broker} t{topic}/{index} {fault:?}"));
-                    for at in self.cluster.apply(self.now, fault, place) {
+                    for at in self.cluster.apply(self.now, fault, location) {
                         self.schedule(at, Event::Election);
                     }
                     if let ClusterFault::Restart { .. } = fault {
@@ -179,7 +179,7 @@ impl Network {
         }
     }
 
-    fn disturb(&mut self, fault: NetworkFault, broker: usize) {
+    fn apply_network_fault(&mut self, fault: NetworkFault, broker: usize) {
         let server = Some(Server { is_foreign: false, broker });
         match fault {
             NetworkFault::Reset => self.reset(|connection| connection.server == server),
@@ -226,7 +226,7 @@ impl Network {
         let Some((_, request)) = connection.requests.pop_front_if(|(at, _)| *at <= now) else {
             match connection.requests.front() {
                 Some(&(at, _)) => self.schedule(at, Event::Serve(id)),
-                None => connection.is_served = false,
+                None => connection.is_serve_scheduled = false,
             }
             return;
         };
@@ -234,10 +234,10 @@ impl Network {
         let mut handler =
             Handler { now, broker, connection: id, cluster, setup, rng, trace, appended: None };
         connection.response = Some(handler.respond(&request));
-        if let Some(place) = handler.appended
-            && let Some(step) = self.armed.pop_front()
+        if let Some(location) = handler.appended
+            && let Some(step) = self.awaiting_append.pop_front()
         {
-            self.apply(&step.actions, place);
+            self.apply(&step.actions, location);
         }
         let service_ms = self.rng.u64(..=self.setup.service_ms_max);
         self.schedule(now + service_ms, Event::Serve(id));
@@ -291,7 +291,7 @@ impl Network {
             let rest = partial.split_off(end);
             connection.requests.push_back((arrival, std::mem::replace(partial, rest).split_off(4)));
         }
-        if !std::mem::replace(&mut connection.is_served, true) {
+        if !std::mem::replace(&mut connection.is_serve_scheduled, true) {
             self.schedule(arrival, Event::Serve(id));
         }
         Ok(())
@@ -304,7 +304,8 @@ impl Network {
         Ok(Some(connection.received.read(buffer)?).filter(|count| *count > 0))
     }
 
-    /// Some of the requests that were written still reach the broker, however late it reads them.
+    /// Closes the client's end of a connection. A random number of the unread requests still reach
+    /// the broker, however late it reads them.
     pub(super) fn close(&mut self, id: usize) {
         let connection = &mut self.connections[id];
         connection.is_closed = true;

@@ -1,4 +1,5 @@
-//! Plays a scenario in three phases: faults, recovery beside the permanent faults, and the rest.
+//! Runs a scenario in three phases: with all faults, with only the permanent faults, and without
+//! faults until the spools are empty.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,13 +10,13 @@ use fastrand::Rng;
 use super::checker::{Checker, Counts, Exception, Kind, Record, Violation, violation};
 use super::client::Client;
 use super::network::Network;
-use super::scenario::{Action, ClientAction, FAULT_MS_MAX, Place, Scenario};
+use super::scenario::{Action, ClientAction, FAULT_MS_MAX, Location, Scenario};
 use super::trace::Trace;
 use crate::sys::mutex::Mutex;
 
 /// A client is stalled if nothing is stored, delivered or dropped for this long, beyond the longest
 /// fault. It covers an acknowledgement deadline and a new bootstrap.
-const PATIENCE_MS: u64 = FAULT_MS_MAX + 90_000;
+const STALL_TIMEOUT_MS: u64 = FAULT_MS_MAX + 90_000;
 /// More rounds than this in one virtual second are a busy loop.
 const ROUNDS_PER_SECOND_MAX: u32 = 20_000;
 
@@ -25,9 +26,9 @@ const SHRINK_ROUNDS_MAX: usize = 100_000;
 pub(super) struct Report {
     pub result: Result<(), Violation>,
     pub exceptions: BTreeMap<Exception, usize>,
-    /// Empty unless it was asked for.
+    /// The history of the run. Empty unless tracing was enabled.
     pub trace: String,
-    /// A measure of the work that the run took.
+    /// The number of event loop iterations, as a measure of the work that the run took.
     rounds: usize,
 }
 
@@ -73,7 +74,7 @@ impl Run<'_> {
     fn play(&mut self) -> Result<(), Violation> {
         let last_step_ms = self.scenario.steps.last().map_or(0, |step| step.at_ms);
         self.run_until(last_step_ms + 1_000, |_| false)?;
-        self.network.lock().armed.clear();
+        self.network.lock().awaiting_append.clear();
         self.start();
 
         if !self.run_while_progressing(|run| run.is_drained() || run.overdue(1).is_empty())? {
@@ -98,7 +99,7 @@ impl Run<'_> {
         self.kill();
         let now = self.network.lock().now;
         self.run_until(now + FAULT_MS_MAX, |_| false)?;
-        self.checker.check_finally(&self.network.lock().cluster, self.killed)
+        self.checker.check_final_state(&self.network.lock().cluster, self.killed)
     }
 
     /// Returns whether the condition was met before the client stalled.
@@ -108,7 +109,7 @@ impl Run<'_> {
     ) -> Result<bool, Violation> {
         let progress = |run: &Self| (run.counts(), run.network.lock().cluster.stored.len());
         while !is_done(self) {
-            let (before, deadline) = (progress(self), self.network.lock().now + PATIENCE_MS);
+            let (before, deadline) = (progress(self), self.network.lock().now + STALL_TIMEOUT_MS);
             if !self.run_until(deadline, |run| is_done(run) || progress(run) != before)? {
                 return Ok(false);
             }
@@ -149,14 +150,14 @@ impl Run<'_> {
             None => drop(self.network.lock().wait(deadline)),
         }
         let actions = std::mem::take(&mut self.network.lock().client_actions);
-        for (action, place) in actions {
-            self.act(action, place);
+        for (action, location) in actions {
+            self.act(action, location);
         }
         let counts = self.counts();
-        self.checker.check_always(&self.network.lock(), counts)
+        self.checker.check_invariants(&self.network.lock(), counts)
     }
 
-    fn act(&mut self, action: ClientAction, place: Place) {
+    fn act(&mut self, action: ClientAction, location: Location) {
         let ClientAction::Log { records, keys, keyed_percent, bytes_max, spans_topics } = action
         else {
             return if let ClientAction::Kill = action { self.kill() } else { self.start() };
@@ -168,7 +169,7 @@ impl Run<'_> {
             let start = value.len();
             value.resize(rng.usize(..=bytes_max).max(start), 0);
             value[start..].fill_with(|| b'0' + rng.u8(..64));
-            let topic = if spans_topics { rng.usize(..topics) } else { place.topic };
+            let topic = if spans_topics { rng.usize(..topics) } else { location.topic };
             let key = (rng.u8(..100) < keyed_percent).then(|| format!("k{}", rng.u32(..keys)));
             Record { topic, key: key.map(String::into_bytes), value }
         };

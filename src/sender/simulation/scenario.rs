@@ -36,7 +36,8 @@ pub(super) struct Setup {
     pub expiration_ms: i64,
     /// Other producers write to the same partitions.
     pub is_shared: bool,
-    /// The URL has addresses of its own, which no fault redirects.
+    /// Whether the URL lists separate bootstrap addresses, which no fault redirects, instead of the
+    /// brokers' advertised addresses.
     pub has_bootstrap_addresses: bool,
     pub one_way_ms: u64,
     pub service_ms_max: u64,
@@ -58,15 +59,16 @@ pub(super) struct TopicSetup {
 #[derive(Clone, Debug)]
 pub(super) struct Step {
     pub at_ms: u64,
-    /// Waits for the next append and hits its place, before the response leaves.
+    /// Whether the step waits until a broker appends a batch. It then applies to that broker and
+    /// partition, before the response is sent.
     pub awaits_append: bool,
-    pub place: Place,
+    pub location: Location,
     pub actions: Vec<Action>,
 }
 
 /// What an action applies to. The partition is taken modulo the topic's current count.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct Location {
     pub broker: usize,
     pub topic: usize,
     pub partition: usize,
@@ -150,7 +152,8 @@ pub(super) enum ClusterFault {
     DeleteRecords,
 }
 
-/// The faults that leave the outcome of a batch open count three times.
+/// The number of choices in `Generator::fault`. Faults that leave the outcome of a batch unknown
+/// have three numbers each, which makes them more likely.
 const FAULT_KINDS: usize = 22;
 
 impl Scenario {
@@ -216,16 +219,16 @@ struct Generator<'a> {
 }
 
 impl Generator<'_> {
-    fn place(&mut self) -> Place {
-        Place {
+    fn location(&mut self) -> Location {
+        Location {
             broker: self.rng.usize(..self.setup.brokers),
             topic: self.rng.usize(..self.setup.topics.len()),
             partition: self.rng.usize(..12),
         }
     }
 
-    fn add(&mut self, at_ms: u64, place: Place, actions: Vec<Action>) {
-        self.steps.push(Step { at_ms, awaits_append: false, place, actions });
+    fn add(&mut self, at_ms: u64, location: Location, actions: Vec<Action>) {
+        self.steps.push(Step { at_ms, awaits_append: false, location, actions });
     }
 
     /// Adds bursts with idle periods between them.
@@ -233,12 +236,12 @@ impl Generator<'_> {
         for burst in 0..self.rng.usize(1..5) {
             let is_first = burst == 0 && self.rng.u8(..4) > 0;
             let at_ms = if is_first { 1 } else { self.rng.u64(1..self.duration_ms) };
-            let (place, groups) = (self.place(), pick(self.rng, &[1, 2, 4, 8, 16]));
-            self.burst(at_ms, place, groups);
+            let (location, groups) = (self.location(), pick(self.rng, &[1, 2, 4, 8, 16]));
+            self.burst(at_ms, location, groups);
         }
     }
 
-    fn burst(&mut self, mut at_ms: u64, place: Place, groups: usize) {
+    fn burst(&mut self, mut at_ms: u64, location: Location, groups: usize) {
         let Setup { keys, keyed_percent, has_small_spool, .. } = *self.setup;
         let gap_ms_max = pick(self.rng, &[5, 5, 50, 500, 2_000]);
         let spans_topics = self.rng.u8(..3) == 0;
@@ -247,26 +250,27 @@ impl Generator<'_> {
         for _ in 0..groups {
             let records = self.rng.usize(1..7);
             let log = ClientAction::Log { records, keys, keyed_percent, bytes_max, spans_topics };
-            self.add(at_ms, place, vec![Action::Client(log)]);
+            self.add(at_ms, location, vec![Action::Client(log)]);
             at_ms += self.rng.u64(1..=gap_ms_max);
         }
     }
 
     /// A cluster that is down, or a topic that is missing, when the client starts.
     fn initial_faults(&mut self) {
-        let place = self.place();
+        let location = self.location();
         if self.rng.u8(..5) == 0 {
             let ms = self.duration();
-            self.add(0, place, vec![Action::Network(NetworkFault::Outage { ms })]);
+            self.add(0, location, vec![Action::Network(NetworkFault::Outage { ms })]);
         }
         if self.rng.u8(..8) == 0 {
-            let (ms, partitions) = (self.blockage(), self.setup.topics[place.topic].partitions);
-            self.add(0, place, vec![Action::Cluster(ClusterFault::Recreate { ms, partitions })]);
+            let (ms, partitions) =
+                (self.duration_or_permanent(), self.setup.topics[location.topic].partitions);
+            self.add(0, location, vec![Action::Cluster(ClusterFault::Recreate { ms, partitions })]);
         }
     }
 
-    /// Faults of an idle client find little. So a fault either hits a burst, or has a few groups at
-    /// its start and more while the client recovers.
+    /// Adds faults. A fault while the client is idle reveals little, so each one either coincides
+    /// with an existing step, or gets new records at its start and more during the recovery.
     fn faults(&mut self) {
         let kinds: Vec<usize> =
             (0..self.rng.usize(1..6)).map(|_| self.rng.usize(..FAULT_KINDS)).collect();
@@ -276,21 +280,21 @@ impl Generator<'_> {
                 let kind = pick(self.rng, &kinds);
                 actions.extend(self.fault(kind));
             }
-            let (place, awaits_append) = (self.place(), self.rng.bool());
+            let (location, awaits_append) = (self.location(), self.rng.bool());
             let mut at_ms = self.steps[self.rng.usize(..self.steps.len())].at_ms;
             if self.rng.u8(..3) > 0 {
                 at_ms = self.rng.u64(..self.duration_ms);
                 let (groups, pause_ms) = (pick(self.rng, &[1, 1, 2, 3]), self.rng.u64(..15_000));
-                self.burst(at_ms + 1, place, groups);
+                self.burst(at_ms + 1, location, groups);
                 let groups = pick(self.rng, &[0, 3, 8, 8]);
-                self.burst(at_ms + pause_ms, place, groups);
+                self.burst(at_ms + pause_ms, location, groups);
             }
-            self.steps.push(Step { at_ms, awaits_append, place, actions });
+            self.steps.push(Step { at_ms, awaits_append, location, actions });
         }
     }
 
     fn fault(&mut self, kind: usize) -> Vec<Action> {
-        let (ms, blocked_ms) = (self.duration(), self.blockage());
+        let (ms, blocked_ms) = (self.duration(), self.duration_or_permanent());
         let (rng, has_bootstrap) = (&mut *self.rng, self.setup.has_bootstrap_addresses);
         let session_ms = pick(rng, &[0, 2_000, 9_000]);
         let network = |fault| vec![Action::Network(fault)];
@@ -325,19 +329,19 @@ impl Generator<'_> {
 
     /// Up to 100 short runs, each of which leaves a spool that it could not deliver.
     fn short_runs(&mut self) {
-        let (mut at_ms, place) = (self.rng.u64(..self.duration_ms), self.place());
+        let (mut at_ms, location) = (self.rng.u64(..self.duration_ms), self.location());
         let runs = pick(self.rng, &[3, 10, 20, 20, 30, 100]);
         let obstacle = match self.rng.bool() {
             true => Action::Network(NetworkFault::Outage { ms: runs * 200 }),
             false => Action::Cluster(ClusterFault::Deny { ms: PERMANENT }),
         };
-        self.add(at_ms, place, vec![obstacle]);
+        self.add(at_ms, location, vec![obstacle]);
         let (records, keys, keyed_percent, bytes_max, spans_topics) = (3, 2, 100, 20, true);
         let log = ClientAction::Log { records, keys, keyed_percent, bytes_max, spans_topics };
         for _ in 0..runs {
             let lifetime_ms = self.rng.u64(1..100);
-            self.add(at_ms, place, vec![Action::Client(log)]);
-            self.add(at_ms + lifetime_ms, place, vec![Action::Client(ClientAction::Kill)]);
+            self.add(at_ms, location, vec![Action::Client(log)]);
+            self.add(at_ms + lifetime_ms, location, vec![Action::Client(ClientAction::Kill)]);
             at_ms += 100;
         }
     }
@@ -347,7 +351,7 @@ impl Generator<'_> {
         self.rng.u64(1..ms_max)
     }
 
-    fn blockage(&mut self) -> u64 {
+    fn duration_or_permanent(&mut self) -> u64 {
         if self.rng.u8(..4) == 0 { PERMANENT } else { self.duration() }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A line that repeats one of this many previous lines is counted there.
+/// If a new line equals one of this many previous lines, that line's count is incremented instead.
 const REPEAT_WINDOW: usize = 12;
 
 pub(super) struct Trace {
