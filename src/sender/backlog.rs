@@ -27,14 +27,15 @@ use crate::spool::{
 use crate::stats::Counters;
 use crate::stats::refusal_reports::Fate;
 
-/// With `spool.order=fresh_first`, an unread record stops counting as recent after one to two of
-/// these intervals.
+/// With `spool.order=fresh_first`, recent records are sent before older ones. A record counts as
+/// recent for at least one and at most two of these intervals after it enters the spool.
 const FRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long newer spools wait for a spool that cannot be indexed for lack of file descriptors.
 const INDEXING_WAIT_MAX: Duration = Duration::from_secs(5);
-/// The maximum number of parked (temporarily closed) spools that one read asks to reopen.
+/// The maximum number of spools that are reopened at once when a read needs a closed spool. Adopted
+/// spools are closed temporarily to stay within `adoption.slots_max`.
 const RECALLED_MAX: usize = 4;
-/// How long an adopted spool stays open after its last use before it may be parked.
+/// How long an adopted spool must be unused before it may be closed to make room for another one.
 const PARK_AFTER: Duration = Duration::from_millis(100);
 
 /// Identifies a spool. Older spools have lower IDs.
@@ -53,33 +54,36 @@ pub(super) const ADOPTED: SpoolId = SpoolId { created_ms: 0, ..OWN };
 /// A record's position in the backlog: its spool and its record number.
 pub(super) type Position = (SpoolId, u64);
 
-/// A spool frame that is available to a router, because some of its records are neither resolved
-/// nor claimed for sending.
+/// A spool frame (one stored batch) that the router can send, because some of its records are still
+/// pending and are not part of an outgoing batch yet.
 #[derive(Clone, Debug)]
 pub(super) struct Offer {
     pub(super) entry: Entry,
-    /// The frame's unresolved, unclaimed records.
+    /// The frame's records that are still pending and are not part of an outgoing batch yet.
     pub(super) selection: Selection,
-    /// With `fresh_first`, whether this is a recent frame that overtakes older ones.
+    /// Whether this frame holds recent records and may be sent ahead of older ones. Only set with
+    /// `spool.order=fresh_first`.
     is_fresh: bool,
-    /// With `fresh_first`, whether this is an old frame that exceeds the share for old frames, and
-    /// is offered only because no recent one is waiting.
+    /// Whether this frame holds old records and is offered only because its queue has no recent
+    /// ones. Old records have used up their share of the traffic, so other queues should go first.
+    /// Only set with `spool.order=fresh_first`.
     pub(super) is_out_of_turn: bool,
 }
 
-/// Where reading continues in a queue of one spool.
+/// The read position in one queue of one spool. `next` is the number of the next record to read.
 #[derive(Clone, Copy, Default)]
 struct Cursor {
     next: u64,
-    /// With `fresh_first`, the record number at which reading of recent frames continues, while
-    /// `next` is still among the older ones.
+    /// A second read position, as a record number. With `spool.order=fresh_first`, recent records
+    /// are read from here, while `next` works through the older ones.
     fresh: u64,
 }
 
 enum State {
     Open(Box<SpoolHandle>),
-    /// The spool is closed to stay within `adoption.slots_max`. Its queues keep their place in the
-    /// order, and it is *recalled* (adopted again) when a router needs them.
+    /// The spool is closed temporarily, because at most `adoption.slots_max` adopted spools may be
+    /// open. A summary of its queues stays in memory, so that its records are still sent in order.
+    /// `is_recalled` is set once the sender has asked for the spool to be reopened.
     Parked {
         queues: BTreeMap<QueueKey, QueueInfo>,
         totals: Box<Totals>,
@@ -90,11 +94,12 @@ enum State {
 struct Spool {
     state: State,
     instance: InstanceId,
-    /// The ranges of record numbers that a router has claimed, as a map from start to end.
+    /// The records that the router has taken for sending, and that must not be offered again. Each
+    /// entry maps the first record number of a range to its end.
     claims: BTreeMap<u64, u64>,
     cursors: BTreeMap<QueueKey, Cursor>,
-    /// Whether the batches that the spool's previous owner may have sent have been loaded from its
-    /// send log.
+    /// Whether the spool's send log has been read. That log lists the batches that the previous
+    /// process may have sent, which must be resent with the same sequence numbers.
     is_restored: bool,
     /// Whether the spool has lost records. If so, its files must stay until the loss report is
     /// delivered.
@@ -177,16 +182,20 @@ impl Spool {
     }
 }
 
-/// Alternates between recent frames and the backlog, for `spool.order=fresh_first`.
+/// The state for `spool.order=fresh_first`, which sends recent records first but reserves a share
+/// of the traffic for old ones.
 struct FreshFirst {
     /// The percentage of sent frames that is reserved for old records.
     share: i64,
-    /// The credit of the old records, in hundredths of a frame. They go next while it is positive.
-    owed: i64,
-    /// The record count of this process's spool at the start of each of the last two intervals.
-    marks: [u64; 2],
-    /// When the current interval began.
-    marked_at: Moment,
+    /// How far the old records are behind their `share`, in hundredths of a stored batch. While
+    /// this is positive, an old batch is sent next.
+    old_credit: i64,
+    /// The number of records that had been written to this process's spool at the start of the
+    /// previous `FRESH_INTERVAL`, and at the start of the current one. Records with numbers below
+    /// the first value are no longer recent.
+    record_counts: [u64; 2],
+    /// When the current `FRESH_INTERVAL` began.
+    interval_started_at: Moment,
 }
 
 pub(super) struct Backlog {
@@ -199,7 +208,8 @@ pub(super) struct Backlog {
     now: Moment,
     /// Whether a read has failed since the last [`Backlog::refresh`], and should be tried again.
     pub(super) is_unavailable: bool,
-    /// Batches of earlier runs that may have been sent, until the router takes them.
+    /// Kafka batches that an earlier process may have sent, as read from the send logs of adopted
+    /// spools. The router takes them from here and resends them with their saved sequence numbers.
     pub(super) restored: Vec<(Selection, EntryId, SavedBatch)>,
     losses: Vec<Loss>,
     /// The number of records from adopted spools that this process has delivered.
@@ -208,7 +218,7 @@ pub(super) struct Backlog {
     pub(super) adopted_dropped: u64,
 }
 
-/// The set of spools.
+/// Methods that add, close, reopen and remove spools.
 impl Backlog {
     pub(super) fn new(
         mut own: SpoolHandle,
@@ -223,7 +233,8 @@ impl Backlog {
         };
         own.reader.configure(queueing, tracks_batches);
         let (share, now) = (i64::from(settings.spool.backlog_share), Moment(0));
-        let fresh_first = FreshFirst { share, owed: 0, marks: [0; 2], marked_at: now };
+        let fresh_first =
+            FreshFirst { share, old_credit: 0, record_counts: [0; 2], interval_started_at: now };
         Self {
             spools: [(OWN, Spool { is_restored: true, ..Spool::new(own, now) })].into(),
             mailbox,
@@ -271,9 +282,10 @@ impl Backlog {
         }
         let records = self.fresh_first.is_some().then(|| self.own().reader.totals().records);
         if let Some((order, records)) = self.fresh_first.as_mut().zip(records)
-            && now.since(order.marked_at) >= FRESH_INTERVAL
+            && now.since(order.interval_started_at) >= FRESH_INTERVAL
         {
-            (order.marks, order.marked_at) = ([order.marks[1], records], now);
+            (order.record_counts, order.interval_started_at) =
+                ([order.record_counts[1], records], now);
         }
         has_more
     }
@@ -307,15 +319,19 @@ impl Backlog {
         self.reader(spool).into_iter().for_each(|reader| reader.remove_batch(id, false));
     }
 
-    /// Whether sending may start: no spool that is being indexed still has batches to load from its
-    /// send log.
+    /// Whether the batches that earlier processes may have sent have been loaded from all adopted
+    /// spools. Kafka batches wait for this, so that they do not overtake those. A spool whose
+    /// indexing has stalled is not waited for.
     pub(super) fn is_restored(&self) -> bool {
         self.spools.values().all(|spool| spool.is_restored || !spool.is_loading(self.now))
     }
 
-    /// Rotates adopted spools through the `adoption.slots_max` that may be open. Parks (closes) an
-    /// idle spool if an orphan is waiting to be adopted, and reopens parked spools if there is
-    /// room. Returns false if an orphan is waiting and no spool can be parked now or later.
+    /// Lets adopted spools take turns at being open, since at most `adoption.slots_max` may be.
+    ///
+    /// If another spool is waiting to be opened, this passes an idle spool to `compact` and closes
+    /// it. Otherwise it asks to reopen closed spools as far as the limit allows. Returns false if a
+    /// spool is waiting and every open spool has records that are being sent, so that none can be
+    /// closed.
     pub(super) fn rotate(&mut self, mut compact: impl FnMut(&mut Reader)) -> bool {
         if !self.mailbox.parking().wants_slot {
             if self.mailbox.adoption_done() {
@@ -352,9 +368,11 @@ impl Backlog {
         true
     }
 
-    /// Asks to reopen the oldest parked spools that hold a `wanted` queue. Returns whether one of
-    /// them will open soon, which requires room under `adoption.slots_max` or an open spool that
-    /// can be parked.
+    /// Asks to reopen the oldest of the temporarily closed spools that have a queue matching
+    /// `wanted`.
+    ///
+    /// Returns true if one will open soon. Returns false if there is no such spool, or if
+    /// `adoption.slots_max` spools are already open and busy sending.
     pub(super) fn recall_queues(&mut self, wanted: impl Fn(&QueueKey) -> bool) -> bool {
         let is_wanted = |spool: &Spool| match &spool.state {
             State::Parked { queues, .. } => queues.keys().any(&wanted),
@@ -368,7 +386,8 @@ impl Backlog {
         is_coming
     }
 
-    /// Asks `pipeline::adoption` to reopen the oldest `count` parked spools that match `wanted`.
+    /// Asks `pipeline::adoption` to reopen up to `count` temporarily closed spools that match
+    /// `wanted`, oldest first.
     fn recall(&mut self, count: usize, wanted: impl Fn(SpoolId, &Spool) -> bool) {
         let is_parked = |it: &Spool| matches!(it.state, State::Parked { .. });
         let parked = self.spools.iter_mut().filter(|(id, it)| is_parked(it) && wanted(**id, it));
@@ -382,8 +401,8 @@ impl Backlog {
         }
     }
 
-    /// Removes and returns the adopted spools whose records are all resolved. If `keeps_losses` is
-    /// set, spools that have lost records are not removed.
+    /// Removes and returns the adopted spools that have no pending records left. If `keeps_losses`
+    /// is set, spools that have lost records stay, because their loss reports are still pending.
     pub(super) fn take_drained(&mut self, keeps_losses: bool) -> Vec<SpoolHandle> {
         let is_drained = |_: &SpoolId, spool: &mut Spool| {
             let is_needed = !spool.claims.is_empty() || keeps_losses && spool.has_losses;
@@ -393,7 +412,9 @@ impl Backlog {
         drained.filter_map(|(_, spool)| spool.into_source()).collect()
     }
 
-    /// Forgets all claims, and reloads the batches that may have been sent from the send logs.
+    /// Resets the backlog after the sender has panicked. All pending records become available for
+    /// sending again, and the batches that may have been sent are reloaded from each spool's send
+    /// log.
     pub(super) fn restart(&mut self) {
         self.restored.clear();
         for spool in self.spools.values_mut() {
@@ -440,32 +461,33 @@ impl Backlog {
         })
     }
 
-    /// Returns the queues that have unresolved records. A queue appears once for each spool that
-    /// holds some of them.
+    /// Returns the queues that have pending records. A queue appears once for each spool that holds
+    /// some of them.
     pub(super) fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
         self.spools.values().flat_map(Spool::queues)
     }
 
-    /// Returns the bytes that a queue's unresolved frames occupy in all spools, or `None` if the
-    /// queue is empty.
+    /// Returns the size in bytes of a queue's pending batches in all spools, or `None` if the queue
+    /// is empty.
     pub(super) fn queued_bytes(&self, key: &QueueKey) -> Option<usize> {
         let queues = self.spools.values().filter_map(|spool| spool.queue(key));
         queues.map(|queue| queue.bytes as usize).reduce(usize::saturating_add)
     }
 
-    /// Returns the keys of the queues that have unresolved records in any spool.
+    /// Returns the keys of the queues that have pending records in any spool.
     pub(super) fn keys(&self) -> BTreeSet<QueueKey> {
         self.queues().map(|(key, _)| key.clone()).collect_tree()
     }
 }
 
-/// Pulling records.
+/// Methods with which a router finds records to send, claims them and gives them back.
 impl Backlog {
     /// Returns the next spool frame of a queue without advancing its cursor, or `None` if no frame
     /// can be read now.
     pub(super) fn peek(&mut self, key: &QueueKey) -> Option<Offer> {
         let oldest = self.peek_oldest(key);
-        let Some(FreshFirst { owed, marks: [stale, recent], .. }) = self.fresh_first else {
+        let Some(FreshFirst { old_credit, record_counts: [stale, recent], .. }) = self.fresh_first
+        else {
             return oldest;
         };
         let cursor = self.spools[&OWN].cursor(key);
@@ -476,8 +498,8 @@ impl Backlog {
         }
         let position = |offer: &Offer| offer.selection.position();
         match oldest.filter(|it| Some(position(it)) != fresh.as_ref().map(position)) {
-            Some(old) if owed > 0 || fresh.is_none() => {
-                Some(Offer { is_out_of_turn: owed <= 0, ..old })
+            Some(old) if old_credit > 0 || fresh.is_none() => {
+                Some(Offer { is_out_of_turn: old_credit <= 0, ..old })
             }
             Some(_) | None => fresh.map(|it| Offer { is_fresh: true, ..it }),
         }
@@ -504,7 +526,8 @@ impl Backlog {
         None
     }
 
-    /// Returns the next frame with unclaimed records after `previous`, in the same spool and queue.
+    /// Returns the next spool frame after `previous`, in the same spool and queue, that has records
+    /// left to send. Does not move the queue's read position.
     pub(super) fn peek_after(&mut self, previous: &Offer) -> Option<Offer> {
         let Selection { spool, queue, .. } = &previous.selection;
         let Offer { entry, selection, .. } =
@@ -512,9 +535,10 @@ impl Backlog {
         Some(Offer { entry, selection, ..*previous })
     }
 
-    /// Returns the first frame with unclaimed records from the given position on, among the frames
-    /// that the queue's cursor has already passed. Kafka partitions whose records were skipped use
-    /// this to catch up.
+    /// Looks for records that were skipped. Returns the first spool frame that still has records to
+    /// send between the given position and the queue's current read position.
+    ///
+    /// A Kafka partition uses this to catch up after a period in which it could not take records.
     pub(super) fn peek_passed(
         &mut self,
         key: &QueueKey,
@@ -535,15 +559,17 @@ impl Backlog {
         Ok(None)
     }
 
-    /// Returns the newest spool frame of a queue, if it has unclaimed records.
+    /// Returns the newest spool frame of a queue, or `None` if it has no records left to send or
+    /// cannot be read now.
     pub(super) fn peek_newest(&mut self, key: &QueueKey) -> Option<Offer> {
         let newest = |(id, spool): (&SpoolId, &Spool)| Some((*id, spool.queue(key)?.newest));
         let (id, entry) = self.spools.iter().rev().find_map(newest)?;
         self.offer(id, key, entry.first_record).ok()?
     }
 
-    /// Returns a queue's first frame from `record` on that has unclaimed records. If the spool is
-    /// parked (temporarily closed), asks to reopen it and returns `Unavailable`.
+    /// Returns the first frame of queue `key` in spool `id` that has records left to send, starting
+    /// at record number `record`. If the spool is temporarily closed, asks to reopen it and returns
+    /// `Unavailable`.
     pub(super) fn offer(
         &mut self,
         id: SpoolId,
@@ -585,7 +611,7 @@ impl Backlog {
         }
         if let Some(order) = self.fresh_first.as_mut().filter(|_| !offer.is_out_of_turn) {
             let change = if offer.is_fresh { order.share } else { order.share - 100 };
-            order.owed = (order.owed + change).clamp(-100, 100);
+            order.old_credit = (order.old_credit + change).clamp(-100, 100);
         }
     }
 
@@ -593,7 +619,8 @@ impl Backlog {
         Some(self.spools.get_mut(&spool)?.cursors.entry(key.clone()).or_default())
     }
 
-    /// Resets a queue's cursors, so that all its unclaimed records are offered again.
+    /// Moves a queue's read position back to the start in every spool. All its pending records are
+    /// then offered again, except those that the router is already sending.
     pub(super) fn rewind(&mut self, key: &QueueKey) {
         for spool in self.spools.values_mut() {
             spool.cursors.remove(key);
@@ -606,16 +633,17 @@ impl Backlog {
         }
     }
 
-    /// Releases the claim on `selection` without rewinding the queue's cursor. The caller must
-    /// fetch the records again with [`Backlog::peek_passed`].
+    /// Marks the records as no longer being sent, but does not move the queue's read position back.
+    /// If that position is already past them, the caller must find them again with
+    /// [`Backlog::peek_passed`].
     pub(super) fn unclaim(&mut self, selection: &Selection) {
         if let Some(spool) = self.spools.get_mut(&selection.spool) {
             selection.ranges.iter().for_each(|records| spool.unclaim(records));
         }
     }
 
-    /// Releases the claim on `selection`, and rewinds the queue's cursor so that the records are
-    /// offered again.
+    /// Gives back records that the router had taken for sending, and moves the queue's read
+    /// position back so that they are offered again.
     pub(super) fn release(&mut self, selection: &Selection) {
         self.unclaim(selection);
         if let Some(cursor) = self.cursor_mut(selection.spool, &selection.queue) {
@@ -623,8 +651,8 @@ impl Backlog {
         }
     }
 
-    /// Loads the frame that holds `records`. Returns `None` unless all of them are unresolved and
-    /// readable.
+    /// Loads the spool frame that holds `records`, from the spool and queue of `selection`. Returns
+    /// `None` if any of these records is unreadable or no longer pending.
     pub(super) fn load(
         &mut self,
         selection: &Selection,
@@ -641,10 +669,10 @@ impl Backlog {
     }
 }
 
-/// Outcomes and losses.
+/// Methods that store the final outcomes of records and collect losses.
 impl Backlog {
-    /// Stores the outcome of records and ends their claims. If `is_reported` is set, dropped
-    /// records also get a loss report.
+    /// Stores the final outcome of records in their spool, so that they are no longer pending. If
+    /// `is_reported` is set, dropped records also get a loss report.
     pub(super) fn resolve(
         &mut self,
         selection: &Selection,
@@ -676,8 +704,9 @@ impl Backlog {
         }
     }
 
-    /// Drops a queue's unclaimed records within `records` to free space. Returns the total size in
-    /// bytes of the affected spool frames.
+    /// Frees space by dropping the records of queue `key` in spool `id` whose numbers are in
+    /// `records`. Records that are being sent are skipped. Returns the total size in bytes of the
+    /// affected spool frames.
     pub(super) fn evict(&mut self, id: SpoolId, key: &QueueKey, mut records: Range<u64>) -> u64 {
         let mut bytes = 0;
         while let Ok(Some(Offer { entry, selection, .. })) = self.offer(id, key, records.start)
@@ -696,7 +725,8 @@ impl Backlog {
         bytes
     }
 
-    /// Takes the losses that were found or caused since the last call, and counts I/O errors.
+    /// Returns the ranges of records that were dropped or found damaged since the last call. Also
+    /// adds the spools' damage and I/O errors to the statistics.
     pub(super) fn take_losses(&mut self) -> Vec<Loss> {
         for spool in self.spools.values_mut() {
             let State::Open(source) = &mut spool.state else { continue };

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_starts_over() {
+    fn a_reset_restores_the_shortest_delay() {
         let mut random = Rng::with_seed(4);
         let mut backoff = Backoff { failures: 20 };
         backoff.reset();

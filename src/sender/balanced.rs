@@ -28,20 +28,24 @@ use crate::sender::router;
 use crate::spool::{DropReason, Entry, QueueKey, Resolution, SendState, SplitProgress};
 use crate::stats::blocked::BlockedQueue;
 
-/// The partition index of every batch, since a receiver has only one partition.
+/// The partition index of every batch. The destinations of this router have no partitions to choose
+/// from.
 const PARTITION: i32 = 0;
 /// The number of batches in backoff at which the router stops reading from the backlog.
 const DELAYED_MAX: usize = 1 << 14;
-/// The number of ready batches at which a paused queue stops reading newer ones for probes.
+/// Limits the memory of a queue that is paused by its circuit breaker. Once this many of its
+/// batches wait for a retry, the queue tests the server with one of them instead of reading a newer
+/// batch from the spool.
 const PROBED_MAX: usize = 1024;
-/// With `spool.order=strict`, how far in event time a request may be ahead of an unacknowledged
-/// one. Loki refuses records that are more than an hour behind the newest of their stream.
+/// With `spool.order=strict`, the most by which a batch's timestamps may be ahead of an older batch
+/// that is still unacknowledged, in milliseconds. Loki refuses records that are more than an hour
+/// older than the newest record of the same Loki stream.
 const REORDER_MS_MAX: i64 = 10 * 60 * 1000;
-/// The number of failures after which a batch no longer holds back newer ones. Failures while its
-/// queue is paused do not count.
+/// After this many failures, newer batches no longer wait for a batch to stay within
+/// `REORDER_MS_MAX` of it. Failures do not count while a circuit breaker pauses the whole queue.
 const HOLDING_FAILURES_MAX: u32 = 4;
 
-/// A batch that the router has claimed from the backlog, and the history of its attempts.
+/// A batch that the router has taken from the spool for sending, and the history of its attempts.
 struct PendingBatch {
     batch: Batch,
     /// The batch's original position in the backlog. Batches are sent in this order.
@@ -50,7 +54,8 @@ struct PendingBatch {
     history: RetryHistory,
     is_divisible: Option<bool>,
     sequence: Option<Sequence>,
-    /// The number of failures that count towards [`HOLDING_FAILURES_MAX`].
+    /// How often this batch has failed while its queue was not paused and the server was not
+    /// overloaded. At [`HOLDING_FAILURES_MAX`], newer batches stop waiting for it.
     own_failures: u32,
 }
 
@@ -84,8 +89,9 @@ struct Queue {
     ready: BTreeMap<Position, PendingBatch>,
     /// The number of this queue's batches that are in flight or backing off.
     outstanding: usize,
-    /// The first timestamp and the lane of each unacknowledged batch. Newer batches may be at most
-    /// [`REORDER_MS_MAX`] ahead of these.
+    /// The unacknowledged batches that newer ones must not get too far ahead of; see
+    /// [`REORDER_MS_MAX`]. Each value is the batch's first timestamp in milliseconds and, if the
+    /// batch is in flight, its lane.
     holding: BTreeMap<Position, (i64, Option<LaneId>)>,
     /// When the queue began to fail, and the latest error.
     failure: Option<(Moment, String)>,
@@ -97,14 +103,16 @@ struct Queue {
 /// A summary of the responses from one read of a connection.
 #[derive(Default)]
 struct ReadSummary {
-    /// The number of batches that were in flight, which share the status of their request.
+    /// The number of batches that were in flight on the connection when the read began. If they
+    /// were sent in one request, they all get that request's status.
     batches: usize,
     is_overloaded: bool,
-    /// Whether the server as a whole is failing, which has paused a queue on it.
+    /// Whether a response has paused a queue and suggests that the whole server is failing, not
+    /// just one topic. The connection is then closed or drained.
     is_failing: bool,
 }
 
-/// Which other batches must wait after no lane has accepted a batch.
+/// Why a batch could not be sent now, which determines whether other batches are worth trying.
 #[derive(PartialEq, Eq)]
 enum NoRoom {
     /// Only the batches of the same queue must wait.
@@ -119,19 +127,20 @@ pub(super) struct BalancedRouter {
     delayed: BTreeMap<(Moment, Position), PendingBatch>,
     in_flight: HashMap<u64, InFlight>,
     breakers: Breakers,
-    /// The probes of paused queues that are due in the current dispatch.
+    /// The test batches (probes) that are due but not sent yet. A queue that is paused by its
+    /// circuit breaker sends one to find out whether the server has recovered.
     probes: Vec<Probe>,
     read_summary: Option<ReadSummary>,
     pub(super) producer: ProducerIdManager,
     next_sequence: Option<Sequence>,
-    /// Whether [`REORDER_MS_MAX`] applies. It does not for daily indices, which accept records of
-    /// any age.
+    /// Whether a batch must wait if its timestamps are more than [`REORDER_MS_MAX`] ahead of an
+    /// unacknowledged batch. False for outputs with daily indices, which accept records of any age.
     limits_reordering: bool,
     /// Whether the last batch came from a queue that is catching up.
     was_catching_up: bool,
 }
 
-/// Sending.
+/// Methods that choose batches and send them.
 impl BalancedRouter {
     pub(super) fn new(settings: &Settings, seed: u64) -> Self {
         let scheme = settings.target.scheme;
@@ -213,7 +222,8 @@ impl BalancedRouter {
         }
     }
 
-    /// Returns the next batch of a queue as a `Head`, or `None` if the queue has nothing to send.
+    /// Returns the priority and location of the batch that a queue would send next, or `None` if
+    /// the queue has nothing to send. Batches that are ready for a retry come before new ones.
     fn head(&mut self, cx: &mut Context, key: &QueueKey) -> Option<Head> {
         let has_room = self.delayed.len() < DELAYED_MAX;
         let queue = self.queue(key);
@@ -237,8 +247,8 @@ impl BalancedRouter {
         })
     }
 
-    /// Claims the records of `offer` as a new batch. Without an offer, takes the queue's oldest
-    /// ready batch.
+    /// Creates a batch from the records of `offer`, and marks them as being sent. If `offer` is
+    /// `None`, removes and returns the queue's oldest batch that is ready for a retry.
     fn take(
         &mut self,
         cx: &mut Context,
@@ -250,7 +260,8 @@ impl BalancedRouter {
         Some(PendingBatch::new(Batch::new(offer.selection.clone()), offer.entry))
     }
 
-    /// Returns an unsent batch to its queue, or to the backlog if it was just claimed (`is_new`).
+    /// Puts back a batch that could not be sent. If it was just read from the spool (`is_new`), its
+    /// records return to the backlog. Otherwise it waits with its queue's other retries.
     fn put_back(&mut self, cx: &mut Context, pending: PendingBatch, is_new: bool) {
         match is_new {
             true => cx.backlog.unclaim(&pending.batch.selection),
@@ -286,7 +297,9 @@ impl BalancedRouter {
         }
     }
 
-    /// Sends one batch for each due probe whose queue is paused on all connected servers.
+    /// Sends the test batches (probes) that are due, for queues that their circuit breakers have
+    /// paused on every connected server. A queue that is paused only on some servers probes them
+    /// with its regular batches in `send`.
     fn send_probes(&mut self, cx: &mut Context) {
         for probe in std::mem::take(&mut self.probes) {
             let is_idle = |it: LaneView| {
@@ -310,8 +323,9 @@ impl BalancedRouter {
         }
     }
 
-    /// Chooses the batch with which to probe a paused queue. The flag in the result is true if the
-    /// batch was just claimed from the backlog.
+    /// Chooses the batch with which a paused queue tests whether the server has recovered. If
+    /// `pulls_newest` is set, that may be the queue's newest batch in the spool. The returned flag
+    /// is true if the batch was just read from the spool, and false if it was waiting for a retry.
     fn choose_probe(
         &mut self,
         cx: &mut Context,
@@ -401,9 +415,12 @@ impl BalancedRouter {
         Ok(())
     }
 
-    /// Enforces [`REORDER_MS_MAX`]. Returns `Ok(None)` if any lane may take the batch. A batch that
-    /// is too far ahead may only join the request that has all older batches: the result is then
-    /// that request's lane, or `Err` if there is none.
+    /// Decides where a batch may be sent, so that it does not overtake an unacknowledged batch that
+    /// is more than [`REORDER_MS_MAX`] older.
+    ///
+    /// Returns `Ok(None)` if there is no such batch, so any lane will do. Returns `Ok(Some(lane))`
+    /// if all older batches are on `lane`, so this one may be added to their request. Returns `Err`
+    /// if the batch must wait.
     fn request_to_join(
         &self,
         key: &QueueKey,
@@ -420,8 +437,8 @@ impl BalancedRouter {
         }
     }
 
-    /// Updates the batch's entry in `Queue::holding`, which limits how far newer batches may get
-    /// ahead of it.
+    /// Records whether newer batches must stay within `REORDER_MS_MAX` of this one. They no longer
+    /// must once it is finished or has failed too often. `lane` is where it is in flight, if it is.
     fn hold(&mut self, pending: &PendingBatch, lane: Option<LaneId>) {
         let holds = self.limits_reordering
             && pending.own_failures < HOLDING_FAILURES_MAX
@@ -471,9 +488,9 @@ impl BalancedRouter {
 
     /// Assigns a batch its sequence number, or reuses the one that an earlier process saved.
     ///
-    /// If the batch is a whole spool frame, the number is saved in the frame's send state, so that
-    /// a retry after a crash uses the same number (invariant I4). Duplicates of a partial frame are
-    /// recognized by their record identity instead.
+    /// If the batch is an unchanged spool frame, the number is saved with that frame, so that a
+    /// retry after a crash uses the same number and the server recognizes it. For part of a frame
+    /// nothing is saved; readers detect such duplicates by instance ID and record number.
     fn number_batch(&mut self, cx: &mut Context, pending: &mut PendingBatch, payload: &Payload) {
         let frame = if let Payload::Stored(frame) = payload { Some(frame) } else { None };
         let is_numbered = cx.settings.target.scheme.is_numbered;
@@ -510,7 +527,8 @@ impl BalancedRouter {
         Some(sequence)
     }
 
-    /// Queues the unresolved records of a finished attempt, to be sent again after `pause`.
+    /// Schedules the records of a batch that are still pending after an attempt, to be sent again
+    /// after `pause`. Does nothing more if none are left.
     fn requeue(&mut self, cx: &mut Context, pending: PendingBatch, pause: Duration) {
         self.hold(&pending, None);
         if pending.batch.selection.ranges.is_empty() {
@@ -523,11 +541,13 @@ impl BalancedRouter {
     }
 }
 
-/// The next batch of a queue: its `Offer::is_out_of_turn` flag, which lowers its priority, its
-/// position, and its spool frame if the batch is still in the backlog.
+/// Describes the batch that a queue would send next: whether it has low priority
+/// (`Offer::is_out_of_turn`), its position in the backlog, and the spool frame to read it from. The
+/// frame is `None` if the batch is a retry that the router already holds.
 type Head = (bool, Position, Option<backlog::Offer>);
 
-/// Whether a send state was saved for a whole frame and a logdrive receiver, rather than for Kafka.
+/// Whether the sequence number that is saved with a spool frame can be reused for a logdrive
+/// receiver. It cannot if it was assigned for a Kafka cluster, or if the frame was sent in parts.
 fn is_for_receivers(send_state: &SendState) -> bool {
     send_state.producer_id >= 0
         && send_state.partition == PARTITION
@@ -535,7 +555,7 @@ fn is_for_receivers(send_state: &SendState) -> bool {
         && send_state.part == SplitProgress::default()
 }
 
-/// Responses.
+/// Methods that handle responses and lost connections.
 impl BalancedRouter {
     fn finish_attempt(&mut self, token: u64) -> Option<InFlight> {
         let flight = self.in_flight.remove(&token)?;
@@ -681,8 +701,8 @@ impl BalancedRouter {
         self.requeue(cx, pending, outcome.pause);
     }
 
-    /// Applies the retry policy's verdict on a batch with sequence numbers. A retry waits for
-    /// `pause`, which comes from the circuit breakers, instead of the pause in the verdict.
+    /// Carries out the retry policy's decision for a batch with sequence numbers. If the batch is
+    /// sent again, it first waits for `pause`; the delay in `Verdict::Retry` is ignored.
     fn apply_verdict(
         &mut self,
         cx: &mut Context,

@@ -12,7 +12,8 @@ use crate::spool::QueueKey;
 pub(crate) struct Selection {
     pub(super) spool: SpoolId,
     pub(super) queue: QueueKey,
-    /// The record numbers, in ascending order. No range is empty or spans two spool frames.
+    /// The record numbers, in ascending order. Each range is non-empty and lies within one spool
+    /// frame (one stored batch).
     pub(super) ranges: Vec<Range<u64>>,
 }
 
@@ -81,8 +82,11 @@ pub(super) struct Encoding {
 }
 
 impl Encoding {
-    /// Returns the send log's `rewrite` and `time_ms` fields. Bits 0 to 3 of `rewrite` are 1 + the
-    /// codec's number (0 keeps the codec), and bits 4 and 5 are the [`Times`] variant.
+    /// Packs the encoding into the `rewrite` and `time_ms` fields of a `SavedBatch`, so that a
+    /// retry after a crash is encoded in the same way.
+    ///
+    /// Bits 0 to 3 of `rewrite` hold the codec's number plus 1, or 0 for the stored codec. Bits 4
+    /// and 5 hold the [`Times`] variant.
     pub(super) fn to_stored(self) -> (u16, i64) {
         let (kind, time_ms) = match self.times {
             Times::Kept => (0, 0),
@@ -113,8 +117,8 @@ pub(super) struct Sent {
     pub(super) max_ms: i64,
 }
 
-/// Records that are sent together. They stay claimed in the backlog until their final outcome is
-/// stored or the router releases them.
+/// Records that are sent together. The backlog does not offer them again until the router gives
+/// them back, and forgets them once their final outcome is stored.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) selection: Selection,
@@ -132,9 +136,11 @@ pub(super) struct RetryState {
     pub(super) backoff: Backoff,
     /// Whether the server has reported a checksum error.
     pub(super) was_corrupt: bool,
-    /// The number of unknown errors that occurred while the server was accepting other batches.
+    /// How often this batch has failed with an unclassified error although the server had accepted
+    /// other batches since the previous one. Enough of these mark the batch as invalid.
     pub(super) suspicions: u32,
-    /// How many batches the server had accepted at the time of the last unknown error.
+    /// The server's total of accepted batches when this batch last failed with an unclassified
+    /// error. A higher total at the next failure shows that the server works for other batches.
     pub(super) accepted: Option<u64>,
 }
 

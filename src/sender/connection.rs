@@ -51,9 +51,10 @@ pub(crate) enum ConnectionError {
     Session(#[from] Broken),
 }
 
-/// The part of a request that holds a batch's records.
+/// The records that a request carries.
 enum Body {
-    /// The request has no batch, or the session has put it into the request head.
+    /// The request has no separate body: it carries no records, or they are part of
+    /// `Transmit::head`.
     None,
     /// The records in their stored format.
     Stored(Payload),
@@ -80,9 +81,11 @@ enum WriteState {
     Closed,
 }
 
-/// Checks that a server without acknowledgements has closed the connection normally, after reading
-/// everything. A server that was killed after its last read looks the same, except that its port no
-/// longer accepts connections. The check is therefore a second connection.
+/// The state of the check that confirms delivery for a protocol without acknowledgements.
+///
+/// Batches count as delivered if the server reads everything and then closes the connection. A
+/// server that is killed after its last read looks the same, except that its port no longer accepts
+/// connections. So the sender opens a second connection to tell the two cases apart.
 enum CloseCheck {
     None,
     /// The server has closed the connection, and the pool must open a second connection to it.
@@ -92,7 +95,8 @@ enum CloseCheck {
     Finished(Box<dyn Stream>),
 }
 
-/// A request that is being written as four buffers: head, batch header, body and tail.
+/// A request that is being written to the socket. It consists of up to four buffers: the protocol's
+/// prefix, the Kafka batch header, the records and the protocol's suffix.
 struct Outgoing {
     transmit: Transmit,
     body: Body,
@@ -123,7 +127,8 @@ pub(crate) struct Connection {
     pub is_open: bool,
     stream: Box<dyn Stream>,
     session: Option<Box<dyn Session>>,
-    /// The payloads of batches that the session has accepted but not yet transmitted, by token.
+    /// The bytes of the batches that the session has accepted but not yet put into a request. The
+    /// key is the token that identifies the send attempt.
     payloads: HashMap<u64, Payload>,
     outgoing: VecDeque<Outgoing>,
     /// The job that is encoding the body of the last request in `outgoing`.
@@ -197,8 +202,9 @@ impl Connection {
         self.is_ready() && !self.is_muted()
     }
 
-    /// Returns whether the connection has room for the offered batch, given a limit on the bytes
-    /// that wait to be written.
+    /// Returns whether the connection can take the batch that `offer` describes. It is full if that
+    /// would leave more than `unwritten_bytes_max` waiting to be written, unless nothing is waiting
+    /// yet.
     pub(super) fn room(&self, offer: &Offer<'_>, unwritten_bytes_max: usize) -> Room {
         let fits =
             self.unwritten_bytes == 0 || self.unwritten_bytes + offer.bytes <= unwritten_bytes_max;
@@ -245,7 +251,8 @@ impl Connection {
         ends
     }
 
-    /// Whether the pool must call [`Connection::start_close_check`].
+    /// Whether the server has closed the connection, and the pool must now call
+    /// [`Connection::start_close_check`] to find out whether the server is still running.
     pub(crate) fn wants_close_check(&self) -> bool {
         matches!(self.close_check, CloseCheck::Wanted)
     }
@@ -255,8 +262,8 @@ impl Connection {
         self.close_check = CloseCheck::Connecting(stream);
     }
 
-    /// Whether the second connection of a `CloseCheck` is being established. Every socket event
-    /// must then go to [`Connection::read`].
+    /// Whether a second connection is being opened, to check that the server is still running after
+    /// it closed this one. Every socket event must then go to [`Connection::read`].
     pub(crate) fn is_checking_close(&self) -> bool {
         matches!(self.close_check, CloseCheck::Connecting(_))
     }
@@ -433,7 +440,8 @@ fn is_truncated(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::UnexpectedEof
 }
 
-/// Reports the end of the stream to the session, which decides whether it is an error.
+/// Tells the session that the peer has closed the connection. Returns `Ok(true)` if the session
+/// expected that, and `ConnectionError::Closed` otherwise.
 fn end(
     session: &mut dyn Session,
     now: Moment,

@@ -20,22 +20,25 @@ use crate::sender::retry::{self, RetryInputs, Verdict};
 use crate::spool::send_log::EntryId;
 use crate::spool::{DropReason, Resolution};
 
-/// The lowest link speed for which an acknowledgement deadline is extended.
+/// The slowest link speed that is allowed for. A batch that keeps timing out gets a longer
+/// acknowledgement deadline, but at most the extra time that its transfer takes at this speed.
 const BYTES_PER_SECOND_MIN: usize = 2_000;
 
-/// Which process searches a rejected batch of the local spool for its invalid records.
+/// What the sender does when the server rejects a batch from this process's own spool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RejectionMode {
-    /// This process splits the batch and delivers the valid records.
+    /// Split the batch to find the invalid records, and deliver the others.
     Divided,
-    /// This process is a relay, and returns the rejection to the producer of the batch.
+    /// Pass the rejection back to the client that sent the batch, which then splits it. Relays use
+    /// this.
     Returned,
 }
 
 /// The final outcome of records, for the event loop to store and report.
 pub(super) struct Settlement {
     pub(super) selection: Selection,
-    /// The send log entry of the records' batch, if the batch was saved there.
+    /// The entry in the spool's send log that saves the batch's sequence numbers, if there is one.
+    /// It is removed when the outcome is stored.
     pub(super) entry: Option<EntryId>,
     pub(super) resolution: Resolution,
     /// The details of the rejection, if the server has rejected the records.
@@ -66,11 +69,13 @@ pub(super) struct Context {
     pub(super) errors: BTreeMap<String, ServerError>,
     /// A description of the change, if the URL now leads to a different cluster.
     pub(super) cluster_change: Option<String>,
-    /// When the oldest of the learned batch size limits was learned.
+    /// When a server first rejected a batch as too large, which lowered a topic's size limit. All
+    /// such limits are forgotten `metadata.age_max` later. `None` if no limit is lowered.
     pub(super) limited_at: Option<Moment>,
     /// When the router must run again, even if no socket event occurs.
     pub(super) wake_at: Option<Moment>,
-    /// The token of the latest attempt. Tokens are unique, so a response matches only one attempt.
+    /// The most recently allocated token. A token is a unique ID for one attempt to send a batch,
+    /// and matches a response to its attempt.
     pub(super) last_token: u64,
     pub(super) retries: u64,
     pub(super) throttled_ms: u64,
@@ -89,15 +94,15 @@ impl Context {
         at <= self.now
     }
 
-    /// Allocates a token for the next send attempt, and returns the description with which the load
-    /// balancer reserves a lane. `bytes` is the estimated size of the batch.
+    /// Returns a request to the load balancer for room for a batch of about `bytes`. The request
+    /// carries a new token, the unique ID of this attempt to send the batch.
     pub(super) fn reservation(&mut self, bytes: usize) -> load_balancer::Batch {
         self.last_token += 1;
         load_balancer::Batch { token: self.last_token, bytes: bytes as u32, records: 0 }
     }
 
-    /// Whether a rejection of these records is passed back to their producer, as a relay does,
-    /// instead of being narrowed down to the invalid records.
+    /// Whether this process is a relay that passes a rejection of these records back to the client
+    /// that sent them, instead of searching for the invalid records itself.
     pub(super) fn is_returned(&self, selection: &Selection) -> bool {
         self.rejection_mode == RejectionMode::Returned && selection.spool == OWN
     }
@@ -180,8 +185,11 @@ impl Context {
         self.pool.send(self.now, lane, batch, payload);
     }
 
-    /// Returns the retry policy's verdict on the response to a batch with sequence numbers. Also
-    /// records any size limit, refused codec or throttling that the response reveals.
+    /// Decides what to do with a batch with sequence numbers after the server's `answer`. Also
+    /// remembers any size limit, refused codec or throttling that the answer reveals.
+    ///
+    /// `is_in_doubt` means that the server may have stored an earlier attempt without acknowledging
+    /// it.
     pub(super) fn decide_retry(
         &mut self,
         lane: LaneId,
@@ -214,7 +222,9 @@ impl Context {
         verdict
     }
 
-    /// Reports the reason of an error response. A routine error on a first attempt emits no event.
+    /// If `answer` is an error, records it in the server's statistics and emits an event. There is
+    /// no event if a first attempt fails with an error that a backoff or a metadata refresh
+    /// normally resolves.
     pub(super) fn report_answer(&mut self, lane: LaneId, batch: &Batch, answer: &Answer) {
         let Some(reason) = answer.reason() else { return };
         let is_routine = batch.attempts == 1

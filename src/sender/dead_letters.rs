@@ -15,7 +15,7 @@
 //!   the file still has its name afterwards, and is otherwise repeated in a new file.
 //!
 //! A crash after `keep` but before the spool stores the outcome can save a record twice. Readers
-//! detect the duplicate by its instance ID and record number (invariant I11).
+//! detect the duplicate by its instance ID and record number.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -36,14 +36,15 @@ use crate::sys::file;
 pub(crate) const DEAD_LETTERS_DIR: &str = "dead-letters";
 /// The record header that holds the error's name and code, and the server's message.
 pub(crate) const REJECTED_HEADER: &[u8] = b"logdrive.rejected";
-/// The base offset of the segment that a client writes. Segments with higher offsets have been
-/// claimed by a replay. Segment 0 is written by older versions, which lose records if their open
-/// file is renamed.
+/// The number in the name of the dead letter file that a client appends to. A replay takes the file
+/// over by renaming it to a higher number. Number 0 is left to older versions of logdrive, which
+/// lose records if their open file is renamed.
 pub(crate) const ACTIVE_SEGMENT: u64 = 1;
-/// The number of attempts to append dead letters. A replay can interrupt two of them: one by
-/// claiming the file, and one by removing its directory.
+/// How often appending dead letters is tried. A concurrent replay can make two attempts fail: one
+/// by renaming the file, and one by removing its directory.
 const ATTEMPTS: usize = 3;
-/// How long a scan that found the quota exhausted stays valid.
+/// After a scan of the dead letter directory has found its quota exhausted, the directory is
+/// normally not scanned again for this long.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why a dead letter could not be saved.
@@ -60,12 +61,13 @@ pub(crate) enum KeepError {
 
 /// The open dead letter file of one partition, and the offset of the next record in it.
 #[derive(Debug)]
-struct Letters {
+struct DeadLetterFile {
     segment: Segment,
     next_offset: u64,
 }
 
-/// A scan that found the quota exhausted.
+/// The result of a directory scan that found the dead letter quota exhausted. It is cached, so that
+/// not every rejected batch causes another scan.
 #[derive(Debug)]
 struct FullScan {
     at: Moment,
@@ -89,7 +91,7 @@ pub(crate) struct DeadLetters {
     /// The size of all files under `dir`; `None` until the first dead letter causes a scan.
     used: Option<u64>,
     full_scan: Option<FullScan>,
-    open: HashMap<PathBuf, Letters>,
+    open: HashMap<PathBuf, DeadLetterFile>,
 }
 
 /// The maximum number of open dead letter files. All are closed when it is reached.
@@ -155,7 +157,7 @@ impl DeadLetters {
             if self.open.len() >= OPEN_MAX {
                 self.open.clear();
             }
-            self.open.insert(dir.to_owned(), Letters::open(dir)?);
+            self.open.insert(dir.to_owned(), DeadLetterFile::open(dir)?);
         }
         let Some(letters) = self.open.get_mut(dir) else { return Ok(()) };
         let mut written = 0;
@@ -167,7 +169,7 @@ impl DeadLetters {
     }
 }
 
-impl Letters {
+impl DeadLetterFile {
     fn open(partition_dir: &Path) -> io::Result<Self> {
         let dirs: Vec<&Path> = partition_dir.ancestors().take(3).collect();
         for dir in dirs.iter().rev() {
@@ -175,7 +177,7 @@ impl Letters {
         }
         let path = partition_dir.join(layout::segment_name(ACTIVE_SEGMENT));
         let letters = match path.try_exists()? {
-            true => Self::go_on(path)?,
+            true => Self::reopen(path)?,
             false => Self {
                 segment: Segment::create(partition_dir, ACTIVE_SEGMENT)?,
                 next_offset: ACTIVE_SEGMENT,
@@ -187,7 +189,7 @@ impl Letters {
         Ok(letters)
     }
 
-    fn go_on(path: PathBuf) -> io::Result<Self> {
+    fn reopen(path: PathBuf) -> io::Result<Self> {
         let End { bytes, next_offset } = End::find(&path, ACTIVE_SEGMENT, |_batch, _offset| {})?;
         let mut segment = Segment::existing(path, ACTIVE_SEGMENT, bytes);
         segment.cut()?;

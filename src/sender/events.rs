@@ -98,7 +98,7 @@ mod tests {
     use std::sync::{Arc, mpsc};
 
     #[test]
-    fn receivers_are_told_when_they_come_and_when_the_last_lane_failed() {
+    fn events_are_emitted_when_a_receiver_connects_and_when_its_last_lane_fails() {
         let (sender, told) = mpsc::channel();
         let callback = EventCallback::new(move |event| sender.send(event.clone()).unwrap());
         let notifier = Notifier::new(Some(callback), Arc::default());

@@ -47,11 +47,13 @@ impl Hosts {
         Self { known, standby: standby.collect(), ..Self::default() }
     }
 
-    /// Updates which standby hosts are in use. While all primaries are failing, these are the
-    /// standbys up to and including the first healthy one. Returns true if the endpoints changed.
+    /// Switches to standby hosts while all primary hosts are failing, and back when one recovers.
+    /// Standbys are added in priority order until one is healthy. Returns true if the set of hosts
+    /// in use has changed.
     ///
-    /// Failing hosts stay in the load balancer, which probes each with one batch. Failback
-    /// therefore needs an acknowledgement, not just an open port.
+    /// Failing hosts stay in the load balancer, which tests each with one batch. A primary
+    /// therefore counts as recovered only when it acknowledges a batch, not when it merely accepts
+    /// a connection.
     pub(crate) fn fail_over(&mut self, balancer: &load_balancer::LoadBalancer) -> bool {
         if self.standby.is_empty() {
             return false;
@@ -116,8 +118,8 @@ impl Hosts {
         hosts.map(endpoint).chain(self.standby[..self.promoted].iter().cloned()).collect()
     }
 
-    /// Replaces the hosts in `endpoints`, whose IDs may have been reused, by the current ones.
-    /// Brokers from cluster metadata stay.
+    /// Replaces the entries of `endpoints` that came from the URL or from service discovery with
+    /// the current hosts. Brokers that are known from Kafka metadata stay.
     pub(crate) fn replace_in(&self, endpoints: &mut Vec<load_balancer::Endpoint>) {
         endpoints.retain(|known| !is_host(known.id));
         endpoints.extend(self.endpoints());
@@ -142,7 +144,8 @@ impl Hosts {
 /// The host index of the first standby, which is above the index of any primary.
 const FIRST_STANDBY: usize = 1 << 16;
 
-/// This bit distinguishes the endpoint IDs of hosts from those of brokers.
+/// The bit that is set in the endpoint ID of a host from the URL or from service discovery, and
+/// clear in that of a broker from Kafka metadata.
 const HOST: u32 = 1 << 31;
 
 /// Returns the endpoint ID of a host from the URL or from discovery.
@@ -191,7 +194,7 @@ mod tests {
 
     /// The cluster has named a broker, and neither it nor the former hosts answer: a new list.
     #[test]
-    fn hosts_that_got_the_numbers_of_former_ones_take_their_place_beside_the_brokers() {
+    fn hosts_with_reused_ids_replace_the_old_hosts_and_brokers_stay() {
         let listing = |names: &[&str]| {
             let known = names.iter().map(|name| Some(((*name).to_owned(), 9092)));
             Hosts { known: known.collect(), ..Hosts::default() }
@@ -212,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_keeps_its_number_while_others_come_and_go() {
+    fn a_host_keeps_its_id_when_others_are_added_or_removed() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("receivers");
         let mut config = Config::from_url("receivers://a:1/t?discovery=file").unwrap();

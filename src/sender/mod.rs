@@ -104,23 +104,27 @@ pub(crate) use runtime::SystemRuntime;
 
 /// The pause after a poller error, and between attempts to repair a failing disk.
 const FAILURE_PAUSE: Duration = Duration::from_millis(250);
-/// The pause before an unavailable segment is read again.
+/// The pause before the sender tries again to read a spool segment that was temporarily unreadable.
 const READ_PAUSE: Duration = Duration::from_millis(100);
-/// The maximum number of dispatch-and-write passes between two polls of the sockets.
+/// The maximum number of passes between two polls of the sockets. One pass assigns batches to
+/// connections and then writes to every connection.
 const PASSES_MAX: u32 = 16;
-/// The time after which no further dispatch-and-write pass starts, so that responses are still read
-/// while a large backlog is being encoded.
+/// How long the sender may keep assigning and writing batches before it polls the sockets again.
+/// This ensures that responses are still read while a large backlog is being encoded.
 const PASSES_TIME_MAX: Duration = Duration::from_millis(5);
-/// How often caches and learned limits are expired.
+/// How often the sender clears its cache of decompressed batches, and checks whether the size and
+/// timestamp limits that it inferred from rejections have expired.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a queue must be blocked before its records are excluded from the delivery lag.
+/// Once a topic has been undeliverable for this long, its records no longer count towards the
+/// delivery lag, unless the whole destination is down.
 const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 
 /// The arguments of [`Sender::new`].
 pub(crate) struct Parts {
     /// The spool of this process.
     pub own: SpoolHandle,
-    /// The arena of this process, and this destination's index in it. `None` for a relay.
+    /// The arena of this process, and the index at which it stores the progress of this sender's
+    /// destination. `None` for a relay, which has no arena.
     pub arena: Option<(Arc<Arena>, usize)>,
     pub topic_metadata: Arc<TopicMetadata>,
     pub settings: Arc<Settings>,
@@ -159,11 +163,12 @@ pub(crate) struct Sender {
     /// Whether sending is suspended until the spools of earlier runs are adopted. This is set only
     /// for destinations that need records in order.
     awaits_adoption: bool,
-    /// The user ID that owns the slot's files.
+    /// The effective user ID of the process when it created or last moved its slot. A different ID
+    /// means that the process has changed users, and the slot must move.
     user: u32,
     /// When to next check whether a failing spool disk works again.
     repair_at: Moment,
-    /// When to next expire caches and learned limits.
+    /// When the periodic cleanup runs next; see `EXPIRY_INTERVAL`.
     expire_at: Moment,
     seed: u64,
     is_running: bool,
@@ -289,8 +294,10 @@ impl Sender {
         Ok(())
     }
 
-    /// Dispatches batches and writes them until neither makes progress, as edge-triggered readiness
-    /// requires. Returns false if the limit on passes or time was reached first.
+    /// Assigns batches to connections and writes them, and repeats this until nothing changes.
+    /// Socket events are edge-triggered, so no event would announce work that is left over.
+    ///
+    /// Returns false if it stopped early, at `PASSES_MAX` or `PASSES_TIME_MAX`.
     fn send_all(&mut self) -> bool {
         for _ in 0..PASSES_MAX {
             if !self.awaits_adoption {
@@ -325,7 +332,8 @@ impl Sender {
         self.take_lost() || has_events
     }
 
-    /// Returns the batches of closed connections to the router. Returns false if none was closed.
+    /// Tells the router which batches were still unanswered when their connections closed, so that
+    /// it can retry them. Returns false if no connection has closed since the last call.
     fn take_lost(&mut self) -> bool {
         let Some(tokens) = self.cx.pool.take_lost() else { return false };
         self.router.handle_lost(&mut self.cx, &tokens);
@@ -344,7 +352,7 @@ impl Sender {
     }
 }
 
-/// Storing and reporting outcomes.
+/// Methods that store the final outcomes of records, and report them as statistics and events.
 impl Sender {
     fn apply_settlements(&mut self) {
         for settlement in std::mem::take(&mut self.cx.settlements) {
@@ -413,8 +421,9 @@ impl Sender {
         }
     }
 
-    /// Publishes the statistics, and then tells pending flushes which batches are resolved. This
-    /// order ensures that a completed flush sees statistics that include its records.
+    /// Publishes the statistics, and then tells waiting flush calls which batches have a final
+    /// outcome. Because of this order, the statistics already include a flush's records when it
+    /// returns.
     fn report(&mut self) {
         self.emit_events();
         if let Some((arena, destination)) = &self.arena {
@@ -443,7 +452,8 @@ impl Sender {
         self.flush_tracker.resolve(resolved, indexed, own.take_batch_changes().into_iter());
     }
 
-    /// Derives record counts from the spools, and adds the counters that no spool stores.
+    /// Builds the sender's statistics. Record counts come from the spools, and the other counters,
+    /// such as retries, from memory.
     fn stats(&self) -> SenderStats {
         let Context { backlog, settings, .. } = &self.cx;
         let oldest_ms = backlog.queues().map(|(_, queue)| queue.oldest.first_ms).min();
@@ -481,7 +491,7 @@ impl Sender {
     }
 }
 
-/// Spool maintenance.
+/// Methods that compact, repair and remove spools.
 impl Sender {
     fn maintain_spools(&mut self) {
         let now = self.cx.now;
@@ -518,8 +528,11 @@ impl Sender {
         }
     }
 
-    /// Evicts records from adopted spools to offset the bytes by which this process's spool exceeds
-    /// the shared quota. Does nothing if delivery is expected to free that space.
+    /// Makes up for the bytes that this process has written beyond the spool quota, by evicting
+    /// about as many from adopted spools, which share that quota.
+    ///
+    /// Does nothing if delivery is expected to free the space: if some adopted records have already
+    /// been delivered, or if the destination is up and no topic is blocked.
     fn repay_overdraft(&mut self) {
         let bytes = self.mailbox.take_overdraft_bytes();
         let is_stuck = |loads: &TopicLoads| !loads.is_online || loads.has_blocked();
@@ -532,8 +545,8 @@ impl Sender {
         }
     }
 
-    /// Removes adopted spools whose records are all resolved. A spool that has lost records stays
-    /// until its loss reports are delivered, because a report can itself be evicted.
+    /// Deletes the adopted spools that have no pending records left. A spool that has lost records
+    /// is not deleted until its loss reports are delivered, because a report can itself be evicted.
     fn remove_drained(&mut self) {
         let (resolved, _) = self.cx.backlog.own().reader.batch_watermarks();
         // A relay has no records of its own, and so reports nothing.

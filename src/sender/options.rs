@@ -10,7 +10,8 @@ const IN_FLIGHT_BATCHES_MAX: usize = 4096;
 
 /// The default of `lane.bytes_in_flight_max`.
 const DEFAULT_IN_FLIGHT_BYTES: u64 = 4 << 20;
-/// The factor by which the default limit on bytes in flight may grow with a long round trip.
+/// On a link with a long round trip, the limit on a lane's bytes in flight may grow by up to this
+/// factor. That applies only if `lane.bytes_in_flight_max` has its default value.
 const DEFAULT_GROWTH_MAX: u64 = 4;
 
 /// A broker detects duplicates only among this many recent batches of a partition.

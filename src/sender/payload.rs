@@ -11,9 +11,11 @@ use crate::sender::backlog::{Backlog, SpoolId};
 use crate::sender::batch::{Encoding, Selection};
 use crate::spool::{Frame, MIXED_KEYS, Unavailable};
 
-/// The size of the *window*: the memory for decompressed spool frames whose keyed records wait for
-/// their Kafka partitions. This size divided by the number of partitions is the typical batch size.
-/// Retries use a separate cache of about the same size.
+/// The size in bytes of the buffer for records with keys (the *window*).
+///
+/// The spool stores records of different Kafka partitions together, so they are decompressed into
+/// this buffer and wait there until their partition sends a batch. A typical batch is therefore
+/// this size divided by the number of partitions. Retries use a separate cache of similar size.
 pub(super) const WINDOW_BYTES_MAX: usize = 8 << 20;
 
 /// The bytes of a batch, which stay in memory until they are written to the connection.
@@ -66,8 +68,8 @@ impl Payload {
 pub(super) enum BuildError {
     /// The spool cannot be read at present, so the caller should try again later.
     Unavailable,
-    /// The selection's range with this index is unreadable, or cannot be merged with the preceding
-    /// ranges.
+    /// The records in `Selection::ranges[index]` are unreadable, or cannot be put into one batch
+    /// with the ranges before them. The value is that index.
     Range(usize),
 }
 
@@ -112,8 +114,9 @@ impl Drop for UnpackedFrame {
 pub(super) struct PayloadBuilder {
     merger: Merger,
     window_bytes: Arc<AtomicUsize>,
-    /// A cache of spool frames that were decompressed for retries and dead letters. The flag is set
-    /// if a frame has mixed keys, in which case the retries of other partitions need it too.
+    /// A cache of the spool frames that were decompressed for retries and dead letters. The flag is
+    /// true if a frame holds records with different keys. Such a frame is cached for longer,
+    /// because retries for other partitions need it too.
     recent: VecDeque<(Arc<UnpackedFrame>, bool)>,
     recent_bytes: usize,
     /// Codecs that the destination has refused.
@@ -121,16 +124,18 @@ pub(super) struct PayloadBuilder {
 }
 
 impl PayloadBuilder {
-    /// Returns the memory in bytes of the frames from [`PayloadBuilder::unpack_for_window`] that
-    /// are still in use.
+    /// Returns how many bytes of the buffer for keyed records are in use: the memory of all frames
+    /// from [`PayloadBuilder::unpack_for_window`] that have not been dropped yet.
     pub(super) fn window_bytes(&self) -> usize {
         // Relaxed: only the sender thread uses the counter.
         self.window_bytes.load(Ordering::Relaxed)
     }
 
-    /// Decompresses a spool frame and adds its memory to `window_bytes`, together with an estimate
-    /// for its partition queue entries of `piece_bytes` each. Returns `None` if the frame is
-    /// corrupt.
+    /// Decompresses a spool frame of keyed records, or returns `None` if it is corrupt.
+    ///
+    /// Until the result is dropped, its memory counts towards `window_bytes`. So does an estimate
+    /// for the entries that will refer to it from the partitions' queues, at `piece_bytes` per
+    /// entry.
     pub(super) fn unpack_for_window(
         &self,
         spool: SpoolId,
@@ -147,7 +152,7 @@ impl PayloadBuilder {
         Some(Arc::new(unpacked))
     }
 
-    /// Frees the frames that were unpacked for retries.
+    /// Clears the cache of spool frames that were decompressed for retries and dead letters.
     pub(super) fn clear_recent(&mut self) {
         (self.recent, self.recent_bytes) = (VecDeque::new(), 0);
     }
@@ -160,10 +165,12 @@ impl PayloadBuilder {
             .unwrap_or(Codec::None)
     }
 
-    /// Builds the payload for `selection`. The same arguments always give the same bytes.
-    /// `unpacked[i]` is the spool frame of range `i`, if the caller has already decompressed it.
+    /// Builds a Kafka record batch from the records in `selection`. The same arguments always give
+    /// the same bytes. `unpacked[i]` is the spool frame that holds `selection.ranges[i]`, if the
+    /// caller has already decompressed it.
     ///
-    /// A whole frame is sent as it is stored, once its checksum is verified.
+    /// If the selection is exactly one spool frame and needs no re-encoding, the stored bytes are
+    /// used without a copy, after their checksum is verified.
     pub(super) fn build(
         &mut self,
         backlog: &mut Backlog,
@@ -187,8 +194,11 @@ impl PayloadBuilder {
         self.merge(backlog, selection, encoding, None, unpacked)
     }
 
-    /// Builds a dead letter: an uncompressed batch whose records all have the additional header
-    /// `note`. If that fails, returns the batch unchanged.
+    /// Builds a dead letter from the records in `selection`: an uncompressed batch in which each
+    /// record has `note`, a name and a value, as an additional header.
+    ///
+    /// If the header cannot be added, returns the records without it. Returns `None` if they cannot
+    /// be read.
     pub(super) fn annotate(
         &mut self,
         backlog: &mut Backlog,
@@ -200,8 +210,9 @@ impl PayloadBuilder {
         annotated.or_else(|_| self.build(backlog, selection, Encoding::default(), &[])).ok()
     }
 
-    /// Whether the records may be split into other batches. That requires their spool frames to
-    /// carry a record identity, by which readers detect duplicates.
+    /// Whether the records may be split over several batches. That requires their stored batches to
+    /// carry the headers with the instance ID and record numbers, by which readers detect
+    /// duplicates.
     pub(super) fn is_divisible(&mut self, backlog: &mut Backlog, selection: &Selection) -> bool {
         (0..selection.ranges.len()).all(|index| {
             self.load(backlog, selection, index).is_ok_and(|it| it.unpacked.has_identity())

@@ -64,8 +64,8 @@ pub(crate) struct ConnectionPool {
     seed: u64,
     balancer_options: load_balancer::Options,
     connections: Vec<Option<Connection>>,
-    /// The tokens of the unanswered attempts on closed connections. `None` if no connection has
-    /// closed since the last call of [`ConnectionPool::take_lost`].
+    /// The tokens (attempt IDs) of the batches that were unanswered when their connections closed.
+    /// `None` if no connection has closed since the last call of [`ConnectionPool::take_lost`].
     lost: Option<Vec<u64>>,
     /// The lane that gets the next metadata or producer ID request. It rotates, so that one hanging
     /// server cannot block them all.
@@ -171,18 +171,20 @@ impl ConnectionPool {
         self.runtime.wait(timeout)
     }
 
-    /// Returns the tokens of the unanswered attempts on closed connections, or `None` if no
-    /// connection has closed since the last call.
+    /// Returns the tokens (attempt IDs) of the batches that were unanswered when their connections
+    /// closed, or `None` if no connection has closed since the last call.
     pub(crate) fn take_lost(&mut self) -> Option<Vec<u64>> {
         self.lost.take()
     }
 }
 
-/// Sending batches.
+/// Methods that choose a connection for a batch and send it.
 impl ConnectionPool {
-    /// Reserves a lane for a batch on a server that `allows` accepts. Prefers a lane with an
-    /// unfinished request to which the batch can be added. If `joins` is set, only that lane's
-    /// unfinished request is considered.
+    /// Chooses a connection for a batch and reserves room on it, or returns `None` if none has
+    /// room. Only servers for which `allows` returns true are considered.
+    ///
+    /// A connection that can add the batch to a request that it is about to send is preferred. If
+    /// `joins` is set, the batch may only be added to such a request on that lane.
     pub(super) fn assign(
         &mut self,
         now: Moment,
@@ -203,9 +205,10 @@ impl ConnectionPool {
         Some((lane, target(lane)?))
     }
 
-    /// Reserves a lane to one of the `leaders` that is not throttled. `partitions[i]` is the
-    /// partition that the batch would go to on `leaders[i]`. Returns the lane and the index of the
-    /// chosen leader.
+    /// Chooses a connection to one of the Kafka brokers in `leaders`, and reserves room on it for a
+    /// batch. `partitions[i]` is the partition that the batch would go to on `leaders[i]`.
+    ///
+    /// Returns the lane and the index of the chosen broker, or `None` if all are full or throttled.
     pub(super) fn assign_leader(
         &mut self,
         now: Moment,
@@ -245,8 +248,9 @@ impl ConnectionPool {
         self.drain_full(now, lane);
     }
 
-    /// Starts to drain the lane if its session takes no more batches. This applies to protocols
-    /// that confirm batches only when the connection closes.
+    /// Starts to close the connection gracefully if its session takes no more batches. This applies
+    /// to protocols without acknowledgements, where only a clean close confirms that batches have
+    /// arrived.
     fn drain_full(&mut self, now: Moment, lane: LaneId) {
         if self.session(lane).is_some_and(|session| session.is_full()) {
             self.balancer.drain(now, lane);
@@ -265,8 +269,9 @@ impl ConnectionPool {
         self.balancer.handle_returned(now, lane, token);
     }
 
-    /// Returns how many batches were acknowledged by the servers that could take this lane's
-    /// batches: its own broker for Kafka, and otherwise all servers.
+    /// Returns the total number of batches that have been acknowledged. For Kafka, only the broker
+    /// of `lane` counts, because no other could have taken its batches. Otherwise all servers
+    /// count.
     pub(crate) fn acknowledged_batches(&self, lane: LaneId) -> u64 {
         let pinned = self.settings.target.scheme.routing == Routing::Partitions;
         let target = self.connection(lane).map(|connection| connection.target);
@@ -281,14 +286,16 @@ impl ConnectionPool {
             || self.balancer.candidates().any(|it| it.target != server)
     }
 
-    /// Adds lanes for a backlog, if the protocol allows only one request at a time per connection.
+    /// Asks the load balancer for more connections, because batches are waiting. Does nothing
+    /// unless the protocol allows only one request at a time per connection.
     pub(super) fn scale_out(&mut self, now: Moment) {
         if self.settings.target.scheme.is_serial {
             self.balancer.scale_out(now);
         }
     }
 
-    /// Whether a lane that is not throttled has the `wanted` kind of room for a batch.
+    /// Whether any connection that is ready and not throttled answers `offer` with `wanted`. For
+    /// example, `Room::OtherTopic` asks whether a batch of another topic could be sent instead.
     pub(super) fn has_room(&self, offer: &Offer<'_>, wanted: Room) -> bool {
         let bytes = u32::try_from(offer.bytes).unwrap_or(u32::MAX);
         self.balancer.lanes_with_room(bytes).any(|lane| {
@@ -298,7 +305,7 @@ impl ConnectionPool {
     }
 }
 
-/// Connections.
+/// Methods that open, read, write and close connections.
 impl ConnectionPool {
     pub(crate) fn connections(&self) -> impl Iterator<Item = &Connection> {
         self.connections.iter().flatten()
@@ -377,7 +384,8 @@ impl ConnectionPool {
         self.connection(lane).is_some_and(Connection::is_checking_close)
     }
 
-    /// Reads all available bytes. The caller must handle the session's events before
+    /// Reads all available bytes from the lane's socket, and returns whether there were any. The
+    /// caller must handle the session's events, and then pass the result to
     /// [`ConnectionPool::finish_read`].
     pub(crate) fn read(&mut self, now: Moment, lane: LaneId) -> Result<bool, ConnectionError> {
         let slot = self.connections.get_mut(lane.0 as usize);
@@ -391,8 +399,9 @@ impl ConnectionPool {
         outcome
     }
 
-    /// Applies the result of a read. This is a separate step, so that responses that arrived before
-    /// an error still count.
+    /// Handles the result of `read`: reports progress to the load balancer, or closes the
+    /// connection after an error. This is a separate step, so that the caller can first handle the
+    /// responses that arrived before the error.
     pub(crate) fn finish_read(
         &mut self,
         now: Moment,
@@ -435,7 +444,8 @@ impl ConnectionPool {
         self.connections.get_mut(lane.0 as usize)?.as_mut()?.poll_event()
     }
 
-    /// Executes the load balancer's pending actions. Returns whether there were any.
+    /// Carries out what the load balancer has decided: resolves names, opens and closes
+    /// connections, and sends heartbeats. Returns whether anything happened.
     pub(crate) fn act(&mut self, now: Moment) -> bool {
         let mut happened = self.take_lookups(now);
         while let Some(action) = self.balancer.poll_action() {
@@ -478,7 +488,8 @@ impl ConnectionPool {
         self.take_lookups(now) || happened
     }
 
-    /// Closes a lane's connection. Its unanswered attempts go to [`ConnectionPool::take_lost`].
+    /// Closes a lane's connection. `is_clean` means an orderly close that does not count as a
+    /// failure of the server. Unanswered batches are reported by [`ConnectionPool::take_lost`].
     pub(crate) fn close(&mut self, now: Moment, lane: LaneId, is_clean: bool) {
         if is_clean && let Some(Some(connection)) = self.connections.get_mut(lane.0 as usize) {
             connection.close();
@@ -577,7 +588,7 @@ impl ConnectionPool {
     }
 }
 
-/// Statistics.
+/// Methods that record errors and build the statistics of each server.
 impl ConnectionPool {
     /// Returns a server's name for the statistics. Behind a proxy the name includes the host,
     /// because all servers then have the same address.
@@ -607,8 +618,9 @@ impl ConnectionPool {
         self.failures.insert(address, reason);
     }
 
-    /// Returns true if some servers are ready but none can issue a producer ID, and records their
-    /// reasons.
+    /// Checks whether the servers lack support for producer IDs. Returns true if at least one
+    /// connection is ready and none supports them, and then records the reason as each server's
+    /// last error.
     pub(crate) fn record_missing_producer_support(&mut self) -> bool {
         let mut lacking = Vec::new();
         for lane in self.ids() {
@@ -683,7 +695,7 @@ fn room(connections: &[Option<Connection>], lane: LaneId, offer: &Offer<'_>) -> 
     connection.room(offer, UNWRITTEN_BYTES_MAX.min(UNWRITTEN_BYTES_TOTAL / connections.len()))
 }
 
-/// Endpoints, name resolution and credentials.
+/// Methods that update the server list, resolve names and reload credentials.
 impl ConnectionPool {
     pub(crate) fn endpoints(&self) -> &[Endpoint] {
         &self.endpoints
@@ -695,7 +707,8 @@ impl ConnectionPool {
         self.set_endpoints(now);
     }
 
-    /// Adds the current hosts from the URL or discovery to the brokers from cluster metadata.
+    /// Updates the endpoints to include the current hosts from the URL or from service discovery.
+    /// Brokers that are known from Kafka metadata remain endpoints too.
     pub(crate) fn restore_hosts(&mut self, now: Moment) {
         self.hosts.replace_in(&mut self.endpoints);
         self.set_endpoints(now);

@@ -77,8 +77,9 @@ impl ProducerIdManager {
         Self { state, request_at: is_enabled.then_some(Moment(0)), has_written: false }
     }
 
-    /// Schedules a request for a new producer ID. Does nothing if `unusable` names an ID that has
-    /// already been replaced.
+    /// Schedules a request for a new producer ID, if one is in use. `unusable` is the ID that the
+    /// server has refused: if that is no longer the current one, nothing happens. `None` replaces
+    /// any ID.
     pub(super) fn replace(&mut self, unusable: Option<i64>) {
         if matches!(self.state, Idempotence::Enabled(it) if unusable.is_none_or(|id| id == it.id)) {
             (self.state, self.request_at) = (Idempotence::Pending, Some(Moment(0)));
@@ -95,8 +96,8 @@ impl ProducerIdManager {
         }
     }
 
-    /// Disables idempotence for a while, after the server has denied a producer ID or a numbered
-    /// batch.
+    /// Disables idempotence for `DENIED_PAUSE`, after the server has refused to issue a producer ID
+    /// or to accept a batch with sequence numbers.
     pub(super) fn handle_denied(&mut self, now: Moment) {
         (self.state, self.request_at) = (Idempotence::Disabled, Some(now.after(DENIED_PAUSE)));
     }

@@ -12,25 +12,28 @@ use crate::sender::backlog::{Backlog, OWN, SpoolId};
 use crate::sender::batch::Selection;
 use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame};
 
-/// A segment counts as idle if nothing in it was resolved for this long, or while a segment's worth
-/// of bytes was delivered.
+/// The pause after a compaction attempt that found nothing to compact. It ends early once a
+/// segment's worth of bytes has been delivered. A segment counts as idle if none of its records got
+/// a final outcome during the pause.
 const IDLE_AFTER: Duration = Duration::from_millis(250);
-/// The number of urgent compaction attempts per segment's worth of delivered bytes.
+/// While the batcher urgently needs space, compaction is attempted this many times for each
+/// segment's worth of delivered bytes, instead of once.
 const URGENT_ATTEMPTS: u64 = 16;
 
-/// Compacts idle segments while the quota is more than half used, so that delivered records never
-/// cause an eviction or a refusal.
+/// Compacts the spools while more than half of their quota is used, so that the space of delivered
+/// records does not cause other records to be evicted or refused.
 #[derive(Default)]
 pub(super) struct Compactor {
     next_at: Moment,
-    /// The total of delivered bytes at the time of the last compaction attempt.
+    /// The total number of bytes that had been delivered when compaction was last attempted.
     last_delivered_bytes: u64,
 }
 
 impl Compactor {
-    /// Compacts at most one range of segments. Returns when the next call is due, if one is needed.
+    /// Performs one compaction step if one is due. `delivered_bytes` is the total delivered so far.
+    /// Returns when to call this again, or `None` if no compaction is needed.
     ///
-    /// If `is_urgent` is set, segments are compacted even if they are not idle yet.
+    /// Segments whose records are still being delivered are skipped, unless `is_urgent` is set.
     pub(super) fn run(
         &mut self,
         now: Moment,
@@ -62,8 +65,9 @@ fn compact_any(backlog: &mut Backlog, is_urgent: bool) -> bool {
     spools.any(|id| backlog.reader(id).is_some_and(|reader| reader.compact(is_urgent, None, thin)))
 }
 
-/// Returns the spools that share the quota, oldest first. Adopted spools are excluded if this
-/// process's spool is in memory mode or on another file system.
+/// Returns the open spools that count towards this process's spool quota, oldest first. An adopted
+/// spool does not count if it is on another file system, or if this process has fallen back to
+/// keeping new segments in memory.
 fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
     let mut spools = backlog.open_spools();
     let is_memory_mode = backlog.own().reader.is_memory_mode();
@@ -71,12 +75,12 @@ fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
     spools
 }
 
-/// Frees space for a commit that was refused under `spool.full=drop_oldest`. The batcher asks again
+/// Frees space in a full spool under `spool.full=drop_oldest`. The batcher repeats its request
 /// until it has room.
 ///
-/// Each queue that is at least half as large as the largest loses its records in the oldest
-/// segment. Records that a router has claimed are not evicted, and compaction moves them out of
-/// that segment.
+/// Compaction is tried first. Next, the large queues (at least half the size of the largest) lose
+/// their records in the oldest segment, except records that are being sent. As a last resort, the
+/// whole oldest segment is dropped.
 pub(super) fn make_space(backlog: &mut Backlog) {
     if compact_any(backlog, true) {
         return;
@@ -111,9 +115,11 @@ pub(super) fn shrink_adopted(backlog: &mut Backlog, bytes: u64) {
     evict(backlog, &segments, &large, bytes);
 }
 
-/// Evicts the records of an orphaned spool that no sender has adopted, except those that may have
-/// been sent. The spool's ledger records the loss, so that the process that adopts the spool can
-/// report it.
+/// Drops the records of an orphaned spool that no sender has adopted, to free its space. The loss
+/// is saved in the spool, so that the process that adopts it later can report it.
+///
+/// Batches that may already have been sent are not dropped. If the spool's send log lists any Kafka
+/// batch, or cannot be read, nothing is dropped.
 pub(crate) fn evict_orphan(reader: &mut Reader) {
     while reader.index() {}
     if reader.take_saved_batches().is_none_or(|saved| !saved.is_empty()) {
@@ -161,8 +167,8 @@ fn large_queues(backlog: &Backlog) -> Vec<QueueKey> {
     sizes.into_iter().filter(|(_, bytes)| 2 * bytes >= largest).map(|(key, _)| key).collect()
 }
 
-/// Evicts the records of `queues` segment by segment, until at least one segment and `wanted_bytes`
-/// are freed.
+/// Drops the records of `queues` from one segment after another, and compacts each segment. Stops
+/// once at least one segment has been freed and the freed space reaches `wanted_bytes`.
 fn evict(
     backlog: &mut Backlog,
     segments: &[Segment],
@@ -208,8 +214,9 @@ fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Ra
     backlog.reader(spool).into_iter().for_each(Reader::release);
 }
 
-/// Rebuilds a spool frame of mixed keys with only its `unresolved` records. Returns `None` if that
-/// fails or does not make the frame smaller.
+/// Rebuilds a partly delivered spool frame (a stored batch with records for several partitions) so
+/// that it holds only the pending records in `unresolved`. Returns `None` if that fails or does not
+/// make the frame smaller.
 fn thin(frame: &Frame, unresolved: &[Range<u64>]) -> Option<ThinnedFrame> {
     let unpacked = frame.is_intact().then(|| Unpacked::new(&frame.header(), frame.body()))?.ok()?;
     let index = |record: u64| (record - frame.first_record()) as u32;

@@ -123,7 +123,8 @@ impl Router {
         }
     }
 
-    /// Forgets the timestamp rules that were learned from rejections before the time `oldest`.
+    /// Forgets what timestamp rejections before the time `oldest` have shown about each Kafka
+    /// topic, because the topic's limits may have changed.
     pub(super) fn forget_rules(&mut self, oldest: Moment) {
         if let Self::Partitioned(router) = self {
             router.forget_time_rules(oldest);
@@ -138,8 +139,8 @@ impl Router {
         }
     }
 
-    /// Returns records that are claimed but not yet in a batch to the backlog, where they can be
-    /// evicted.
+    /// Frees the records that are buffered for Kafka partitions but are not part of a batch yet.
+    /// They stay in the spool, where they can now be evicted to make room.
     pub(super) fn release_unsent(&mut self, cx: &mut Context) {
         if let Self::Partitioned(router) = self {
             router.release_queued(cx);

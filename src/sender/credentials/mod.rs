@@ -119,7 +119,8 @@ pub(crate) struct HttpSecrets {
     pub proxy: Option<Secret>,
 }
 
-/// The credential settings, and the contents that the last successful reload read.
+/// The settings that say where to read credentials from. `seen` holds what the last successful
+/// reload read, in order to detect changes.
 struct CredentialSource {
     has_tls: bool,
     tls: TlsSettings,
@@ -162,7 +163,7 @@ impl CredentialReloader {
         let mut source = CredentialSource::new(settings);
         let keyring = match &settings.sasl.token_command {
             Some(_) => {
-                source.connector()?;
+                source.validate_tls_files()?;
                 source.http_secrets()?;
                 None
             }
@@ -295,7 +296,7 @@ impl CredentialSource {
     }
 
     /// Checks that the TLS files are valid.
-    fn connector(&self) -> Result<(), CredentialsError> {
+    fn validate_tls_files(&self) -> Result<(), CredentialsError> {
         if self.has_tls {
             self.connector_of(&self.files().read()?)?;
         }

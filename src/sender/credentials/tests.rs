@@ -1,4 +1,5 @@
-//! Credentials from every place they may come from, and what happens when they change or vanish.
+//! Tests of loading credentials from each source, and of reloading them after they change or are
+//! removed.
 
 use std::fs;
 
@@ -54,7 +55,7 @@ fn a_password_is_the_first_line_and_is_read_again() {
 }
 
 #[test]
-fn a_token_of_a_command_comes_later_and_a_file_at_once() {
+fn a_token_command_runs_at_the_first_poll_and_a_token_file_is_read_at_startup() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("token");
     fs::write(&path, "a.b.c\n").unwrap();
@@ -70,7 +71,7 @@ fn a_token_of_a_command_comes_later_and_a_file_at_once() {
 }
 
 #[test]
-fn what_gives_no_secret_is_refused_at_the_start() {
+fn an_invalid_secret_is_an_error_at_startup() {
     let dir = tempfile::tempdir().unwrap();
     for (text, expected) in [
         (&b""[..], "invalid secret"),

@@ -61,9 +61,12 @@ impl LocalRouter {
         }
     }
 
-    /// Reports written records as delivered, or else passes the next spool frame to the writer. One
-    /// call never does both, because a write replaces the receipt of the previous one, whose
-    /// outcome must be stored by then.
+    /// Reports the records that the writer thread has written as delivered, or else gives it the
+    /// next batch.
+    ///
+    /// One call never does both. A log file's journal remembers a written batch so that a crash
+    /// does not duplicate it, but the next write may overwrite that entry. The batch's outcome must
+    /// therefore be stored in the spool before the next write starts.
     pub(super) fn dispatch(&mut self, cx: &mut Context) {
         self.collect(cx);
         if self.in_flight.is_none() && cx.settlements.is_empty() && cx.is_due(self.retry_at) {

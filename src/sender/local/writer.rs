@@ -22,10 +22,11 @@ use crate::transport::local::{LocalTarget, Sink, count_lines};
 
 /// The number of bytes of rendered lines that are collected for one write.
 const CHUNK_BYTES: usize = 512 << 10;
-/// The capacity that each buffer keeps between jobs. Fresh memory would cost page faults.
-const KEPT_BYTES_MAX: usize = 3 << 20;
+/// The capacity in bytes that each buffer retains between jobs. Reusing the memory avoids page
+/// faults.
+const RETAINED_BYTES_MAX: usize = 3 << 20;
 /// How long stopping the writer waits for a blocked write or for compression to finish.
-const STOP_PATIENCE: Duration = Duration::from_millis(1500);
+const STOP_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A request to write consecutive records of one spool frame.
 pub(super) struct Job {
@@ -35,7 +36,8 @@ pub(super) struct Job {
     pub(super) skipped: usize,
     pub(super) header: [u8; HEADER_BYTES],
     pub(super) body: Vec<u8>,
-    /// Whether this client encoded the frame, so that it is in the currently configured format.
+    /// Whether this client encoded the records, so that they are in the currently configured
+    /// format. False for records from an adopted spool, or those that a relay has received.
     pub(super) is_own: bool,
 }
 
@@ -107,14 +109,14 @@ impl Writer {
     }
 
     /// Cancels the current job and stops the thread. If the thread is still blocked after
-    /// `STOP_PATIENCE`, it is detached and starts no further write.
+    /// `STOP_TIMEOUT`, it is detached and starts no further write.
     pub(super) fn stop(&mut self) {
         let job = self.shared.job.lock();
         // Relaxed: the flag guards no data.
         self.shared.is_cancelled.store(true, Ordering::Relaxed);
         drop(job);
         self.shared.changed.notify_all();
-        self.thread.take().and_then(|thread| thread.join_within(STOP_PATIENCE));
+        self.thread.take().and_then(|thread| thread.join_within(STOP_TIMEOUT));
     }
 }
 
@@ -145,7 +147,7 @@ impl Worker {
             }
             for buffer in [&mut self.raw, &mut self.lines] {
                 buffer.clear();
-                buffer.shrink_to(KEPT_BYTES_MAX);
+                buffer.shrink_to(RETAINED_BYTES_MAX);
             }
             let mut progress = self.shared.progress.lock();
             progress.outcome = Some(outcome);

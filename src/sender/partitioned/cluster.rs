@@ -16,7 +16,8 @@ use crate::sender::context::Context;
 use crate::sender::hosts::{broker_endpoint, is_host};
 use crate::sender::load_balancer::Endpoint;
 
-/// While no broker is reachable, the hosts of the URL and one more broker are tried this often.
+/// While no broker is reachable, the client widens its search at this interval: it tries the
+/// bootstrap hosts from the URL and one additional known broker.
 const BOOTSTRAP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How the cluster ID in a metadata response relates to the known one.
@@ -127,8 +128,9 @@ impl Cluster {
         }
     }
 
-    /// Adds the URL's hosts and one more spare broker if no broker has been reachable for
-    /// `BOOTSTRAP_INTERVAL`. Returns true if the caller must then update the connections.
+    /// Widens the search for a broker if none has been reachable for `BOOTSTRAP_INTERVAL`: adds the
+    /// bootstrap hosts from the URL and one more known broker to the servers to try. Returns true
+    /// if it did, in which case the caller must call `connect`.
     pub(super) fn must_bootstrap(&mut self, cx: &mut Context) -> bool {
         if self.brokers.is_empty() || cx.pool.connections().any(|it| it.is_open) {
             self.bootstrap_at = None;

@@ -37,27 +37,36 @@ use topic::{TimeRule, Topic};
 /// How long metadata is requested for a topic after its last record (Java's
 /// `metadata.max.idle.ms`). A topic that is no longer written should stay deleted.
 const TOPIC_IDLE_MAX: Duration = Duration::from_secs(300);
-/// How long a topic that is created with its first batch may be missing without an error.
+/// How long the metadata may report a topic as missing or refused before that is reported as an
+/// error. This gives the broker time to create the topic automatically.
 const CREATION_TIME: Duration = Duration::from_secs(1);
-/// A leader that has not responded for this long may have been replaced. Its partitions then return
-/// their queued keyed records to the backlog, which frees memory for other partitions.
+/// A partition leader that leaves requests unanswered for this long is treated as unreachable,
+/// since it may have been replaced. Records that wait in memory for its partitions are released and
+/// read from the spool again later, which frees the memory for other partitions.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// A leader counts as slow if its oldest request is this old. If the memory for keyed records is
-/// full, a slow leader gives up its share to faster ones until its next response.
+/// A partition leader counts as slow once its oldest unanswered request is this old.
+///
+/// All partitions share one buffer for records with keys (`WINDOW_BYTES_MAX`). If that is full and
+/// a faster leader has records to send, the slow leader's records are removed from it, and no more
+/// are added until that leader responds.
 const SLOW_AFTER: Duration = Duration::from_millis(100);
 /// A connection is replaced after this many "not the leader" responses that contradict the
 /// metadata, because its address may have led to a different broker.
 const NOT_LEADER_MAX: u32 = 3;
 /// The maximum number of record ranges in a batch. Each is a spool frame or a part of one.
 const RANGES_MAX: usize = 1024;
-/// The round-trip time that one partition can cover at 2 Gbit/s, with five batches of the default
-/// size in flight. If a topic has too few partitions for the actual round-trip time, its batches
-/// grow, up to [`GROWTH_MAX`] times `batch.bytes`.
+/// The longest round-trip time at which one partition can sustain 2 Gbit/s, given five batches of
+/// the default size in flight.
+///
+/// If the actual round trip is a multiple of this value times the topic's partition count, batches
+/// grow by that multiple, up to [`GROWTH_MAX`] times `batch.bytes`.
 const ROUND_TRIP_PER_PARTITION: Duration = Duration::from_millis(5);
 const GROWTH_MAX: usize = 4;
-/// The batch size limit until the link's rate is known, small enough to be acknowledged in time.
+/// The batch size limit in bytes until a connection has shown that it is fast enough for more. Even
+/// a slow link delivers a batch of this size before its acknowledgement deadline.
 const UNPROVEN_BYTES_MAX: usize = 64 << 10;
-/// The size in bytes at which a batch of keyed records compresses about as well as a full one.
+/// A partition does not wait for more keyed records once this many bytes are queued. A batch of
+/// this size compresses about as well as a full one.
 const KEYED_BYTES: usize = 64 << 10;
 const NO_LEADER: &str = "the partition has no leader";
 const LEADER_UNREACHABLE: &str = "the leader of the partition is unreachable";
@@ -83,12 +92,13 @@ pub(super) struct PartitionedRouter {
     leaders: Vec<Leader>,
     /// When each lane last responded to a batch.
     responded_at: BTreeMap<LaneId, Moment>,
-    /// The lanes to slow leaders, which have given up their share of the memory for keyed records.
+    /// The connections to slow leaders (see `SLOW_AFTER`). No records are buffered for their
+    /// partitions until they respond.
     yielding: BTreeSet<LaneId>,
     /// Whether the last dispatch found records whose partition has no reachable leader.
     needs_metadata: bool,
-    /// Whether the next dispatch must look for batches whose sequence numbers were assigned for a
-    /// different cluster or topic.
+    /// Whether the next dispatch must look for batches whose sequence numbers were assigned for
+    /// another cluster, or for a deleted topic of the same name. Such batches need new numbers.
     checks_origins: bool,
     /// Counts acknowledgements at offsets that were already acknowledged, a sign of broker data
     /// loss.
@@ -98,7 +108,7 @@ pub(super) struct PartitionedRouter {
     random: fastrand::Rng,
 }
 
-/// Metadata.
+/// Methods that request and apply cluster metadata.
 impl PartitionedRouter {
     pub(super) fn new(settings: &Settings, seed: u64) -> Self {
         Self {
@@ -253,7 +263,7 @@ fn set_failure(failure: &mut Option<(Moment, String)>, now: Moment, cause: &str)
     }
 }
 
-/// Sending.
+/// Methods that form batches and send them.
 impl PartitionedRouter {
     /// Sends batches until the lanes are full or nothing is left.
     pub(super) fn dispatch(&mut self, cx: &mut Context) {
@@ -284,7 +294,8 @@ impl PartitionedRouter {
         }
     }
 
-    /// Returns keyed records that are in no batch yet to the backlog, where they can be evicted.
+    /// Frees the buffered keyed records that are not part of a batch yet. They stay in the spool,
+    /// where they can now be evicted to make room.
     pub(super) fn release_queued(&mut self, cx: &mut Context) {
         for topic in self.topics.values_mut() {
             let keyed = topic.queue(QueueClass::Keyed);
@@ -313,8 +324,9 @@ impl PartitionedRouter {
         }
     }
 
-    /// Marks the slow leaders that must give up their share of the memory for keyed records while
-    /// it is full, so that they do not delay the records of the other leaders.
+    /// Finds the slow leaders whose partitions must stop buffering keyed records. This applies
+    /// while the buffer that all partitions share is full and a faster leader has records to send,
+    /// so that one slow broker does not delay the others.
     fn find_yielding(&mut self, cx: &mut Context) {
         let ages: Vec<Duration> =
             self.leaders.iter().map(|it| cx.pool.balancer.oldest_age(cx.now, it.lane)).collect();
@@ -395,8 +407,9 @@ impl PartitionedRouter {
         if topic.is_unnumbered { Idempotence::Disabled } else { self.producer.state }
     }
 
-    /// Returns the index in `leaders` of the partition's leader, and the batch to send next.
-    /// Returns `None` if the leader is not connected or is full, or if the partition must wait.
+    /// Returns which batch `partition` can send now, together with the index of its leader in
+    /// `self.leaders`. Returns `None` if the leader is not connected or has no room, or if the
+    /// partition must wait.
     fn next_batch_of(
         &self,
         cx: &Context,
@@ -493,8 +506,12 @@ impl PartitionedRouter {
         self.send(cx, topic, (index, batch), &[], reserved)
     }
 
-    /// Reserves a lane for one of `places`, which are pairs of leader index and partition. Returns
-    /// the lane, the token and the chosen partition.
+    /// Reserves room for a batch of about `bytes` on the connection to one of several partitions.
+    /// Each element of `places` is an index into `self.leaders` and a partition that this broker
+    /// leads.
+    ///
+    /// Returns the lane, the token that identifies the attempt, and the chosen partition, or `None`
+    /// if no connection has room.
     fn reserve(
         &self,
         cx: &mut Context,
@@ -512,8 +529,10 @@ impl PartitionedRouter {
         Some(((lane, reservation.token), partitions[place]))
     }
 
-    /// Builds a partition's batch, assigns its sequence numbers and sends it on a reserved lane.
-    /// Returns whether the batch was sent.
+    /// Encodes batch number `batch` of partition `index`, assigns its sequence numbers if it has
+    /// none, and sends it on `lane`, where room was reserved under `token`.
+    ///
+    /// Returns false, and cancels the reservation, if the batch cannot be sent now.
     fn send(
         &mut self,
         cx: &mut Context,
@@ -553,12 +572,12 @@ impl PartitionedRouter {
     }
 }
 
-/// Whether a partition with `bytes` of queued keyed records should wait for more, since small
-/// batches compress poorly. It waits while the spool has unread frames or, under load, while it has
-/// a batch in flight.
+/// Whether a partition that has `bytes` of keyed records queued should wait for more before it
+/// sends them, since small batches compress poorly. It waits if the spool has more records for the
+/// topic, or if the topic is busy and the partition still has a batch in flight.
 ///
-/// No partition waits while the memory for keyed records is full. Partitions then send one after
-/// another until a frame is freed, so a batch is up to twice its partition's share of that memory.
+/// It never waits while the buffer that all partitions share (`WINDOW_BYTES_MAX`) is full, because
+/// only sending frees that buffer.
 fn may_grow(cx: &mut Context, topic: &Topic, partition: &Partition, bytes: usize) -> bool {
     if bytes >= KEYED_BYTES || cx.payloads.window_bytes() >= WINDOW_BYTES_MAX {
         return false;
@@ -569,8 +588,8 @@ fn may_grow(cx: &mut Context, topic: &Topic, partition: &Partition, bytes: usize
     topic.has_unread || topic.is_busy && partition.in_flight() > 0
 }
 
-/// Reads spool frames of keyed records into the partitions' queues, round-robin over `topics`,
-/// until the decompressed frames occupy `WINDOW_BYTES_MAX`.
+/// Reads keyed records from the spool, decompresses them and queues them at their partitions. The
+/// topics take turns until nothing is left or the decompressed data reaches `WINDOW_BYTES_MAX`.
 fn fill_window(cx: &mut Context, topics: &mut [&mut Topic]) {
     topics.iter_mut().for_each(|topic| topic.has_unread = false);
     let accepts = |topic: &Topic| topic.partitions.values().any(|it| it.is_accepting);
@@ -694,7 +713,7 @@ fn build(
     }
 }
 
-/// Responses.
+/// Methods that handle responses and lost connections.
 impl PartitionedRouter {
     /// Handles attempts whose connections closed without a response.
     pub(super) fn handle_lost(&mut self, tokens: &[u64]) {
@@ -864,7 +883,8 @@ impl PartitionedRouter {
         }
     }
 
-    /// Forgets the timestamp rules that were learned before `oldest`.
+    /// Forgets what timestamp rejections before the time `oldest` have shown about each topic,
+    /// because the topic's limits may have changed. New batches then keep their timestamps again.
     pub(super) fn forget_time_rules(&mut self, oldest: Moment) {
         for topic in self.topics.values_mut() {
             topic.time_rule.take_if(|rule| rule.learned_at < oldest);

@@ -33,11 +33,13 @@ use crate::sender::producer::{Idempotence, Sequence};
 use crate::spool::send_log::{EntryId, Evidence, SavedBatch};
 use crate::spool::{Origin, QueueClass, QueueKey, Resolution};
 
-/// For this long after an acknowledgement, the broker is assumed to still know the producer. It
-/// then enforces the order of sequence numbers, so several batches may be in flight.
-const KNOWN_FOR: Duration = Duration::from_secs(1);
-/// The maximum age of the last acknowledged record that still allows several batches in flight. A
-/// broker forgets a producer based on the timestamp of its last record.
+/// For this long after an acknowledgement, the broker is assumed to still remember this producer
+/// ID. Several batches may be in flight only during that time, because a broker that has forgotten
+/// the ID accepts batches out of order.
+const PIPELINING_TIME_MAX: Duration = Duration::from_secs(1);
+/// A broker expires a producer ID based on the timestamp of the last record written with it. So if
+/// the last acknowledged record is older than this, the broker may have forgotten the ID, and only
+/// one batch may be in flight.
 const RECORD_AGE_MS_MAX: i64 = 10 * 60 * 1000;
 
 /// Consecutive keyed records of one spool frame that belong to the same partition, and are not in a
@@ -50,7 +52,8 @@ pub(super) struct KeyedRun {
     pub(super) frame: Option<Arc<UnpackedFrame>>,
 }
 
-/// The sequence numbers of a batch and the other state in its send log entry.
+/// The sequence numbers of a batch, and the related state that is saved in the spool's send log so
+/// that the batch can be resent after a crash.
 #[derive(Clone, Copy)]
 struct SavedSequence {
     sequence: Sequence,
@@ -65,12 +68,14 @@ pub(super) struct PartitionBatch {
     numbers: Option<SavedSequence>,
     /// The lane and the token of the attempt in flight.
     flight: Option<(LaneId, u64)>,
-    /// Set if the broker may have appended an attempt without acknowledging it. The value is the
-    /// end sequence of the smallest such attempt that covers this batch, which is beyond the
-    /// batch's own end if the batch was split off a larger one.
+    /// Set if the broker may have stored an attempt of this batch without acknowledging it.
+    ///
+    /// The value is the sequence number that follows the last record of that attempt. If the batch
+    /// was split after the attempt, this can be beyond the batch's own last record.
     in_doubt_end: Option<i32>,
-    /// Whether the broker has answered OUT_OF_ORDER_SEQUENCE, so that the responses to later
-    /// batches must show whether this one is stored.
+    /// Whether a retry of this batch got OUT_OF_ORDER_SEQUENCE, which leaves open whether an
+    /// earlier attempt was stored. The batch is not sent again until the responses to later batches
+    /// have decided that.
     is_out_of_order: bool,
     /// Whether the broker's last response to this batch was that it is not the leader.
     was_not_leader: bool,
@@ -108,7 +113,8 @@ impl PartitionBatch {
         self.numbers.filter(|_| self.is_in_doubt()).map(|numbers| numbers.evidence)
     }
 
-    /// Writes the batch to the spool's send log, if it has sequence numbers.
+    /// Saves the batch's record ranges and sequence numbers in the spool's send log, so that it can
+    /// be resent unchanged after a crash. Does nothing if the batch has no sequence numbers.
     fn save(&mut self, partition: i32, backlog: &mut Backlog) {
         let Some(numbers) = &mut self.numbers else { return };
         let Sequence { producer_id, epoch, next } = numbers.sequence;
@@ -140,7 +146,8 @@ impl PartitionBatch {
 /// What a partition can send now.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum NextBatch {
-    /// The existing batch with this index.
+    /// A batch that is already formed and waits to be sent or retried, by its index in
+    /// `Partition::batches`.
     Waiting(usize),
     New,
 }
@@ -152,21 +159,24 @@ pub(super) struct Partition {
     pub(super) leader_epoch: i32,
     /// When the metadata first listed the topic without this partition.
     pub(super) absent_since: Option<Moment>,
-    /// The unresolved batches, in send order. Those with the same producer ID and epoch have
-    /// consecutive sequence numbers.
+    /// The batches that have no final outcome yet, in the order in which they are sent. Those with
+    /// the same producer ID and epoch have consecutive sequence numbers.
     batches: VecDeque<PartitionBatch>,
-    /// The keyed records that are not in a batch yet. They are sent after `batches`.
+    /// Records whose keys map to this partition, and that are not in a batch yet. They are sent
+    /// after `batches`.
     pub(super) queued: VecDeque<KeyedRun>,
     /// Whether more records may be added to `queued` at present.
     pub(super) is_accepting: bool,
-    /// The first keyed record that was skipped while the partition was not accepting records.
+    /// The position of the first record for this partition that was left in the spool because the
+    /// partition could not take it. Reading resumes there later. `None` if no record was skipped.
     pub(super) behind: Option<Position>,
     /// The sequence of the next new batch.
     next: Option<Sequence>,
     /// Whether sequence numbers were abandoned, so that the next batch must start a new epoch.
     has_gap: bool,
-    /// The lane and the time of the last acknowledgement, if it shows that the broker knows the
-    /// producer. Several batches may then be in flight on that lane for `KNOWN_FOR`.
+    /// The connection and time of the last acknowledgement. For `PIPELINING_TIME_MAX` afterwards,
+    /// several batches may be in flight on that connection. `None` if the broker may not remember
+    /// the producer ID, in which case batches are sent one at a time.
     known: Option<(LaneId, Moment)>,
     /// The offset after the highest acknowledged one.
     next_offset: i64,
@@ -180,7 +190,7 @@ pub(super) struct Partition {
     pub(super) used_at: u64,
 }
 
-/// Sending.
+/// Methods that queue batches and assign their sequence numbers.
 impl Partition {
     pub(super) fn new(index: i32, used_at: u64) -> Self {
         Self { index, leader_epoch: -1, used_at, ..Self::default() }
@@ -202,7 +212,8 @@ impl Partition {
         self.batches.iter().find_map(|it| Some(it.flight?.0))
     }
 
-    /// Whether a batch is waiting to be sent, or a batch with sequence numbers is being retried.
+    /// Whether the partition has a batch that is not in flight, or one with sequence numbers that
+    /// is in flight for at least the second time. It takes no new keyed records meanwhile.
     pub(super) fn is_retrying(&self) -> bool {
         self.batches
             .iter()
@@ -221,8 +232,9 @@ impl Partition {
         &mut self.batches[index]
     }
 
-    /// Returns the batch that may be sent on `lane` now, or `None` if the partition must wait.
-    /// `window` is the maximum number of batches in flight.
+    /// Returns which batch the partition may send on `lane` now, or `None` if it must wait. `state`
+    /// says whether new batches get sequence numbers, and `window` is the maximum number of batches
+    /// in flight.
     pub(super) fn next_to_send(
         &self,
         now: Moment,
@@ -231,7 +243,7 @@ impl Partition {
         window: usize,
     ) -> Option<NextBatch> {
         let index = self.batches.iter().position(|it| it.flight.is_none() && !it.is_out_of_order);
-        let turn = index.map_or(NextBatch::New, NextBatch::Waiting);
+        let next_batch = index.map_or(NextBatch::New, NextBatch::Waiting);
         let has_numbers = index.is_some_and(|index| self.batches[index].numbers.is_some());
         let earlier = index.unwrap_or(self.batches.len());
         let may_send = match (self.lane(), state) {
@@ -244,8 +256,9 @@ impl Partition {
             }
             (Some(used), Idempotence::Enabled(producer)) => {
                 let next = self.next.filter(|it| it.producer_id == producer.id && !self.has_gap);
-                let is_known =
-                    |(known, at): (LaneId, Moment)| known == lane && now.since(at) < KNOWN_FOR;
+                let is_known = |(known, at): (LaneId, Moment)| {
+                    known == lane && now.since(at) < PIPELINING_TIME_MAX
+                };
                 // Nothing is pipelined after a batch in doubt, because the broker remembers only
                 // the last five batches.
                 let is_first_try = |it: &PartitionBatch| {
@@ -257,7 +270,7 @@ impl Partition {
             }
             (Some(_), Idempotence::Pending) => false,
         };
-        (may_send && now >= self.retry_at).then_some(turn)
+        (may_send && now >= self.retry_at).then_some(next_batch)
     }
 
     /// Whether the batch at `index` must wait because a batch from another spool is in flight.
@@ -272,9 +285,12 @@ impl Partition {
         self.batches.len() - 1
     }
 
-    /// Assigns the next sequence numbers to the batch at `index`, and saves it in the send log.
-    /// Returns false if the batch must wait for the batches in flight or, if there are none, for a
-    /// new producer ID.
+    /// Gives the batch at `index` the partition's next sequence numbers, and saves them in the
+    /// spool for crash recovery. `origin` identifies the cluster and topic for which they are
+    /// valid.
+    ///
+    /// Returns false if a new epoch is needed and cannot start: either batches are still in flight,
+    /// or the epochs are exhausted and a new producer ID is needed.
     pub(super) fn assign(
         &mut self,
         index: usize,
@@ -307,7 +323,8 @@ impl Partition {
             (Some((lane, token)), false);
     }
 
-    /// Adds a batch that an earlier process may have sent, in the order of its sequence.
+    /// Adds a batch that an earlier process saved in the spool and may have sent. It keeps its
+    /// sequence numbers, which determine its place among the other batches.
     pub(super) fn restore(&mut self, selection: Selection, entry: EntryId, saved: &SavedBatch) {
         let SavedBatch { producer_id, epoch, base_sequence, origin, offset_min, evidence, .. } =
             *saved;
@@ -329,8 +346,8 @@ impl Partition {
         self.batches.insert(index.unwrap_or(self.batches.len()), batch);
     }
 
-    /// Whether any batch got its sequence numbers for another cluster, or for a deleted topic of
-    /// the same name.
+    /// Whether any batch has sequence numbers that are invalid for the current cluster and topic,
+    /// which `origin` identifies. That happens if the cluster was replaced or the topic recreated.
     pub(super) fn has_foreign_numbers(&self, origin: Origin) -> bool {
         self.batches.iter().filter_map(|it| it.numbers).any(|it| it.origin.differs_from(origin))
     }
@@ -342,7 +359,7 @@ impl Partition {
     }
 }
 
-/// Responses.
+/// Methods that handle the broker's responses.
 impl Partition {
     /// Marks the attempt with `token` as no longer in flight, and returns the index of its batch.
     pub(super) fn finish_attempt(&mut self, token: u64) -> Option<usize> {
@@ -351,14 +368,16 @@ impl Partition {
         Some(index)
     }
 
-    /// Whether the batch at `index`, whose attempt has just finished, was next in sequence and the
-    /// only batch in flight.
+    /// Whether the response that has just arrived for the batch at `index` cannot have been caused
+    /// by another batch. That holds if no other batch is in flight and no earlier one waits for a
+    /// retry.
     pub(super) fn was_alone(&self, index: usize) -> bool {
         self.lane().is_none() && self.batches.range(..index).all(|it| it.is_out_of_order)
     }
 
-    /// Prepares a batch for a retry. `may_be_stored` means that the broker may have appended the
-    /// failed attempt, which puts the batch in doubt.
+    /// Records that an attempt of the batch at `index` has failed. `may_be_stored` means that the
+    /// broker may have stored the batch anyway, as after a timeout. `is_not_leader` means that the
+    /// broker has answered that it does not lead the partition.
     pub(super) fn handle_failure(
         &mut self,
         index: usize,
@@ -401,11 +420,13 @@ impl Partition {
         is_regression
     }
 
-    /// Updates the first `count` batches after a later batch was stored with the sequence `stored`.
+    /// Works out whether the first `count` batches are stored, given that the broker has
+    /// acknowledged a later batch with the sequence `stored`.
     ///
-    /// A broker that knows the producer appends without gaps, so the earlier batches of that
-    /// producer are stored too. That does not hold if the offsets leave no room for them, or if the
-    /// broker has just refused them because it was not the leader.
+    /// A broker that remembers a producer ID accepts no gaps in its sequence numbers, so the
+    /// earlier batches with that ID and epoch are normally stored too. This is not assumed if the
+    /// later batch's offset is too low for them to fit before it (`is_contiguous` is false), or if
+    /// the broker has just refused one of them because it was not the leader.
     fn infer_earlier_stored(
         &mut self,
         cx: &mut Context,
@@ -438,9 +459,11 @@ impl Partition {
 
     /// Handles OUT_OF_ORDER_SEQUENCE for a batch that was the only one in flight.
     ///
-    /// A broker recognizes only exact repeats of a producer's last five batches, and after a
-    /// restart only of the last one. So a batch in doubt gets this error if a later or a larger one
-    /// is stored, and the following batches in doubt are sent to find out which.
+    /// If no earlier attempt of the batch can have been stored, it simply gets new sequence
+    /// numbers. Otherwise the error may mean that the broker has the batch but does not recognize
+    /// the retry: it only recognizes exact repeats of a producer's last five batches, or of the
+    /// last one after a restart. To find out, the following batches with unknown outcomes are sent
+    /// first.
     pub(super) fn handle_out_of_order(&mut self, cx: &mut Context, index: usize) {
         let batch = &self.batches[index];
         let Some((sequence, in_doubt_end)) = batch.sequence().zip(batch.in_doubt_end) else {
@@ -460,11 +483,13 @@ impl Partition {
         }
     }
 
-    /// Marks the batches that got OUT_OF_ORDER_SEQUENCE as delivered, if the last of them is part
-    /// of a batch that was split. Returns whether it did.
+    /// Marks the leading batches that got OUT_OF_ORDER_SEQUENCE as delivered, if the last of them
+    /// was split off a larger batch. Returns whether it did.
     ///
-    /// The broker would have appended the first batch that it lacks. So its log extends into the
-    /// last batch, and any attempt that covered the start of that batch covered all of it.
+    /// These batches were retried in order, and the broker would have accepted the first one that
+    /// it lacks. It accepted none, so it has at least the start of the last one. That start can
+    /// only have arrived in an attempt that contained the whole of the last batch, so all of them
+    /// are stored.
     fn mark_delivered_if_split(&mut self, cx: &mut Context) -> bool {
         let count = self.batches.iter().take_while(|it| it.is_out_of_order).count();
         let mut evidence = self.batches.range(..count).map(PartitionBatch::evidence);
@@ -474,9 +499,9 @@ impl Partition {
         is_proven
     }
 
-    /// Marks the batch at `index` and those before it as delivered, if the acknowledgement of a
-    /// later batch has proven that it is stored. Returns whether it did. Called when the broker
-    /// refuses the batch.
+    /// Called when the broker refuses a retry of the batch at `index`. If the acknowledgement of a
+    /// later batch has already proven that an earlier attempt was stored, marks this batch and all
+    /// before it as delivered, and returns true.
     pub(super) fn mark_delivered_if_passed(&mut self, cx: &mut Context, index: usize) -> bool {
         let is_passed = self.batches[index].evidence() == Some(Evidence::Passed);
         self.mark_first_delivered(cx, if is_passed { index + 1 } else { 0 });
@@ -497,9 +522,11 @@ impl Partition {
         }
     }
 
-    /// Removes the sequence numbers of a batch that failed as the only one in flight, so that its
-    /// records can change. Returns the batch's new index, which is lower if earlier batches prove
-    /// to be stored.
+    /// Removes the sequence numbers from the batch at `index`, and from the other batches of its
+    /// producer epoch, so that it can be split or have records removed. No batch may be in flight.
+    ///
+    /// Returns the batch's new index, which is lower if earlier batches turned out to be delivered
+    /// and were removed.
     pub(super) fn clear_sequence(&mut self, cx: &mut Context, index: usize) -> usize {
         let count = self.batches.len();
         if self.batches[index].numbers.is_some() {
@@ -509,9 +536,11 @@ impl Partition {
         index - (count - self.batches.len())
     }
 
-    /// Splits the batch at `index` after `count` records. If the broker may already have stored the
-    /// batch, the parts keep its sequence numbers, so that the response to the first part shows
-    /// whether it has.
+    /// Splits the batch at `index` in two after `count` records.
+    ///
+    /// If the broker may have stored the batch without acknowledging it, each record keeps its
+    /// sequence number, so that the broker does not store it twice. Otherwise both parts get new
+    /// numbers when they are sent.
     pub(super) fn split(&mut self, cx: &mut Context, mut index: usize, count: u32) {
         if !self.batches[index].is_in_doubt() {
             index = self.clear_sequence(cx, index);
@@ -539,7 +568,8 @@ impl Partition {
         self.batches.insert(index + 1, tail);
     }
 
-    /// Changes the encoding of a batch. The broker still recognizes it by its sequence range.
+    /// Changes the codec or timestamps with which the batch at `index` is sent. This cannot cause a
+    /// duplicate, because the broker detects those by sequence numbers, which stay the same.
     pub(super) fn rewrite(&mut self, cx: &mut Context, index: usize, encoding: Encoding) {
         self.batches[index].batch.encoding = encoding;
         self.batches[index].save(self.index, &mut cx.backlog);
@@ -572,8 +602,8 @@ impl Partition {
         self.release_queued(&mut cx.backlog, keyed);
     }
 
-    /// Returns the keyed records that are not in a batch yet to the backlog. This frees their share
-    /// of the memory for decompressed frames (`WINDOW_BYTES_MAX`).
+    /// Discards the buffered keyed records that are not in a batch yet, to free their memory. They
+    /// stay in the spool, and are read again when the partition can take them.
     pub(super) fn release_queued(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
         for KeyedRun { spool, records, .. } in std::mem::take(&mut self.queued) {
             self.leave_behind(
@@ -609,8 +639,8 @@ mod tests {
                 partition.push(Batch::new(selection));
             }
             partition.set_in_flight(0, lane, 1);
-            let turn = partition.next_to_send(Moment(0), lane, Idempotence::Disabled, 5);
-            assert_eq!(turn == Some(NextBatch::Waiting(1)), expected);
+            let next_batch = partition.next_to_send(Moment(0), lane, Idempotence::Disabled, 5);
+            assert_eq!(next_batch == Some(NextBatch::Waiting(1)), expected);
         }
     }
 }

@@ -26,16 +26,18 @@ use crate::spool::{DropReason, MIXED_KEYS, Origin, QueueClass, QueueKey, Resolut
 /// How long a partition must be missing from the metadata before it counts as deleted. Until then,
 /// the broker that answered may just have stale metadata.
 const GONE_AFTER: Duration = Duration::from_secs(10);
-/// The limit on a partition's queue of spool frames that belong to it as a whole. Earlier releases
-/// and relays store such frames.
+/// The maximum length of a partition's queue when adding spool frames whose records all belong to
+/// that partition. Relays and earlier releases write such frames. They are queued without being
+/// decompressed, so `WINDOW_BYTES_MAX` does not limit them.
 const WHOLE_FRAMES_MAX: usize = 1024;
 
-/// What a timestamp rejection has shown about the topic, so that later batches are rewritten before
-/// their first attempt.
+/// Remembers that the broker has rejected this topic's timestamps, so that the timestamps of later
+/// batches can be replaced before they are first sent.
 #[derive(Clone, Copy)]
 pub(super) struct TimeRule {
     pub(super) learned_at: Moment,
-    /// The age of the youngest batch that was refused for its age.
+    /// The age in milliseconds of the batch whose timestamps were last rejected. Batches that are
+    /// at least this old are sent with the current time instead.
     pub(super) age_ms: i64,
     /// Whether even the current time was refused, so that timestamps must be omitted.
     pub(super) omits: bool,
@@ -68,18 +70,21 @@ pub(super) struct Topic {
     pub(super) time_rule: Option<TimeRule>,
     /// The partition at which the next round of sending starts.
     pub(super) next_partition: i32,
-    /// Whether the last spool frame of keyed records was large, which suggests that more records
-    /// will follow at once.
+    /// Whether the last batch of keyed records read from the spool was at least half of
+    /// `batch.bytes`. That suggests a high log rate, so partitions may wait for more records.
     pub(super) is_busy: bool,
-    /// Whether the memory for keyed records filled up before all of this topic's frames were read.
+    /// Whether the spool has more keyed records for this topic, which did not fit in the buffer
+    /// that all partitions share (`WINDOW_BYTES_MAX`).
     pub(super) has_unread: bool,
-    /// Whether the last spool frame was reread for partitions that had been skipped.
+    /// Whether the last read from the spool fetched records that had been skipped earlier, rather
+    /// than new ones. The two kinds of read alternate.
     was_catching_up: bool,
-    /// Spreads the first batches of many processes over the partitions.
+    /// Randomizes the order in which partitions are first used, so that many processes do not all
+    /// start with the same one.
     random: fastrand::Rng,
 }
 
-/// Metadata.
+/// Methods that apply the topic's metadata.
 impl Topic {
     pub(super) fn new(name: Arc<str>, seed: u64) -> Self {
         Self {
@@ -193,7 +198,8 @@ impl Topic {
         }
     }
 
-    /// Rereads the keyed records that are not in a batch, since their partitions may have changed.
+    /// Discards the buffered keyed records that are not in a batch yet, and restarts reading from
+    /// the oldest pending record. Called when keys may map to different partitions than before.
     fn redistribute(&mut self, cx: &mut Context) {
         let keyed = self.queue(QueueClass::Keyed);
         for partition in self.partitions.values_mut() {
@@ -203,8 +209,9 @@ impl Topic {
         cx.backlog.rewind(&keyed);
     }
 
-    /// Returns to the backlog the batches whose sequence numbers were assigned for another cluster,
-    /// or for an earlier topic of this name.
+    /// Dissolves the batches of each partition that has sequence numbers from another cluster, or
+    /// from a deleted topic of the same name. Their records are read from the spool again and get
+    /// new numbers. Partitions with batches in flight are left for a later call.
     pub(super) fn release_foreign(&mut self, cx: &mut Context) {
         let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
         for partition in self.partitions.values_mut() {
@@ -218,7 +225,8 @@ impl Topic {
         }
     }
 
-    /// Returns how to rewrite the timestamps of a batch whose first timestamp is `first_ms`.
+    /// Returns whether and how to replace the timestamps of a new batch, based on the timestamps
+    /// that the broker has rejected before. `first_ms` is the batch's first timestamp.
     pub(super) fn times_for(&self, first_ms: i64, now_ms: i64) -> Times {
         match self.time_rule {
             Some(rule) if rule.omits => Times::All(NO_TIME),
@@ -228,10 +236,13 @@ impl Topic {
     }
 }
 
-/// Keyed records.
+/// Methods that distribute records with keys to their partitions.
 impl Topic {
-    /// Reads one spool frame of keyed records, and queues them at the partitions that accept
-    /// records. Returns the frame's size in bytes, or `None` if there is nothing to read.
+    /// Reads one spool frame of keyed records, and queues each record at its partition. Records for
+    /// a partition that cannot take them now are skipped. If `may_be_behind` is set, every second
+    /// call rereads a frame with skipped records.
+    ///
+    /// Returns the frame's size in bytes, or `None` if nothing can be read now.
     pub(super) fn read_keyed(&mut self, cx: &mut Context, may_be_behind: bool) -> Option<usize> {
         let (keyed, count) = (self.queue(QueueClass::Keyed), self.count?);
         let first_catches_up = !self.was_catching_up;
@@ -248,7 +259,8 @@ impl Topic {
         None
     }
 
-    /// Returns the oldest frame that was skipped for a partition that now accepts records.
+    /// Returns the oldest spool frame with records that were skipped because their partition could
+    /// not take them. Only partitions that can take records now are considered.
     fn peek_behind(&mut self, cx: &mut Context, keyed: &QueueKey) -> Option<Offer> {
         let accepting = self.partitions.values().filter(|it| it.is_accepting);
         let offer =
@@ -320,9 +332,12 @@ impl Topic {
         Some(entry.bytes as usize)
     }
 
-    /// Returns the partition for a spool frame whose `mark` is a partition index or the hash of its
-    /// only key. If the partition no longer exists, its index is reduced modulo `count`. That is
-    /// the keys' correct partition if the new count divides the old one.
+    /// Returns the partition for a spool frame whose records all go to one partition. `mark` is
+    /// stored with the frame, and is either a partition index or the encoded hash of the records'
+    /// key.
+    ///
+    /// If that partition has been deleted, the result is its index modulo `count`. The keys then
+    /// still reach their correct partition if the old partition count is a multiple of the new one.
     fn place_whole(&mut self, mark: i32, count: NonZeroU32, now: Moment) -> i32 {
         let index = place(mark, count);
         let is_gone =
@@ -332,7 +347,8 @@ impl Topic {
     }
 }
 
-/// Divides `ranges` of a frame into runs of records that have the same partition.
+/// Hashes the key of each record in `ranges` to one of `count` partitions. Returns the ranges of
+/// consecutive records that have the same partition, each with its partition index.
 fn runs_by_key(
     frame: &UnpackedFrame,
     ranges: &[Range<u64>],

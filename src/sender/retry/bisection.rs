@@ -9,16 +9,17 @@ use crate::primitives::sort::Sort;
 /// The factor by which the number of records per attempt grows after a success.
 const GROWTH: usize = 4;
 
-/// The evidence that one record is invalid.
+/// The failure history of one record, which is used to decide whether the record is invalid.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Suspicion {
     /// How often the record has failed when it was sent alone.
     pub(super) failures: u16,
-    /// How many of the record's failures came after the server had accepted other records. Enough
-    /// of these prove the record invalid.
+    /// How often the record has failed alone while the server was known to accept other records.
+    /// After enough of these failures, the record is dropped as invalid.
     pub(super) strikes: u8,
-    /// An attempt number. If a later attempt succeeds, the server is known to be working, so the
-    /// record's next failure can count as a strike.
+    /// A value of the counter that numbers all send attempts, normally from when this record first
+    /// failed alone. Further failures count in `strikes` only once the server has accepted an
+    /// attempt with a higher number, which shows that the server itself works.
     pub(super) since: u64,
 }
 
@@ -32,17 +33,20 @@ struct Record {
 
 pub(super) struct Bisection {
     records: Vec<Record>,
-    /// Whether the batch may be split. If not, all records are sent, and dropped, together.
+    /// Whether the batch's records may be sent separately. If not, they are always sent together,
+    /// and are all dropped if the batch is found to be invalid.
     pub(super) is_divisible: bool,
-    /// The indices of the current attempt's records, in ascending order.
+    /// The records that the current attempt sends, as ascending indices into `records`.
     pub(super) selected: Vec<u32>,
-    /// The index in `records` at which the next selection starts.
+    /// The index in `records` from which the records of the next attempt are chosen.
     cursor: usize,
-    /// The maximum number of records in the next selection.
+    /// The maximum number of records in the next attempt.
     width: usize,
-    /// The number of records from the cursor on that have failed together.
+    /// How many records of the last failed attempt have not been accepted since. If all of them are
+    /// accepted in smaller attempts, the failure was transient.
     failed_span: usize,
-    /// The number of the newest attempt at the time of the last failure.
+    /// The total number of send attempts, of all batches, that had started when this batch last
+    /// failed. `None` until it fails.
     failed_after: Option<u64>,
 }
 
@@ -67,8 +71,9 @@ impl Bisection {
         self.selected.iter().map(|index| self.records[*index as usize].number).collect()
     }
 
-    /// Selects the records of the next attempt. If `is_sample` is set and the batch may be split,
-    /// only the newest of them is selected.
+    /// Chooses the records that the next attempt sends, preferring those that have failed least
+    /// often. If `is_sample` is set and the batch may be split, only the newest chosen record is
+    /// sent.
     pub(super) fn select(&mut self, is_sample: bool) {
         let rank = |record: &Record| (record.suspicion.failures, !record.flattens);
         let order = (self.cursor..self.records.len()).chain(0..self.cursor);
@@ -87,7 +92,8 @@ impl Bisection {
         }
     }
 
-    /// Whether the selected records are sent with their attributes in one string field.
+    /// Whether the records of the current attempt are sent with all their attributes in one string
+    /// field. This is the fallback after an index has rejected the attributes' names or types.
     pub(super) fn flattens(&self) -> bool {
         self.records[self.selected[0] as usize].flattens
     }
@@ -96,21 +102,23 @@ impl Bisection {
         self.records[index as usize].flattens = true;
     }
 
-    /// Takes a record out of the search, and returns its number.
+    /// Marks the record at `index` as delivered or dropped, so that it is not sent again. Returns
+    /// its record number.
     pub(super) fn resolve(&mut self, index: u32) -> u64 {
         self.records[index as usize].is_resolved = true;
         self.records[index as usize].number
     }
 
-    /// Limits later attempts to 1/`parts` of the currently selected records. Returns false if the
-    /// current selection cannot be divided.
+    /// Limits later attempts to 1/`parts` as many records as the current attempt has. Returns false
+    /// if no smaller attempt is possible, because it has one record or the batch may not be split.
     pub(super) fn narrow(&mut self, parts: usize) -> bool {
         (self.width, self.failed_span) = (self.selected.len().div_ceil(parts), 0);
         self.is_divisible && self.selected.len() > 1
     }
 
-    /// Records that the server has processed the selection. Returns true if that shows an earlier
-    /// failure to have been transient.
+    /// Records that the server has processed the current attempt, and allows larger attempts again.
+    /// Returns true if records that failed earlier have now all been accepted, which shows that the
+    /// failure was transient.
     pub(super) fn record_success(&mut self) -> bool {
         let was_suspect = self.suspicion().failures > 0;
         if was_suspect {
@@ -125,9 +133,11 @@ impl Bisection {
         was_suspect || clears_span
     }
 
-    /// Records that the selected records have failed. If there are several, they are divided into
-    /// `parts`; a single one becomes a suspect. Returns true if that record was a suspect already.
-    /// `attempts` is the number of the newest attempt of any batch.
+    /// Records that the current attempt has failed. If it had several records, later attempts are
+    /// 1/`parts` of its size. If it had one, the failure is counted against that record.
+    ///
+    /// Returns true if that record has failed alone before. `attempts` is the total number of send
+    /// attempts so far, of all batches.
     pub(super) fn record_failure(&mut self, parts: usize, attempts: u64) -> bool {
         let previous = self.failed_after.replace(attempts);
         let is_repeated = self.width == 1 && self.failed_span == 0;
@@ -152,13 +162,14 @@ impl Bisection {
         failures > 0
     }
 
-    /// Returns the evidence against the first selected record.
+    /// Returns the failure history of the first record of the current attempt.
     pub(super) fn suspicion(&mut self) -> &mut Suspicion {
         &mut self.records[self.selected[0] as usize].suspicion
     }
 
-    /// Whether every unresolved record has failed alone at least as often as the selected one,
-    /// which completes a round of retries.
+    /// Whether every remaining record has now failed alone at least as often as the record of the
+    /// current attempt. Records that fail alone are retried in turn, so this marks the end of a
+    /// round.
     pub(super) fn ends_round(&mut self) -> bool {
         let failures = self.suspicion().failures;
         !self.is_divisible || self.open().all(|record| record.suspicion.failures >= failures)

@@ -15,8 +15,8 @@ use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::Target;
 use crate::spool::QueueKey;
 
-/// The number of consecutive failures, possibly caused by a record, that a queue tolerates before
-/// it pauses. Finding an invalid record takes several failures.
+/// How many consecutive failures a queue may have before its circuit breaker pauses it, if an
+/// invalid record may be their cause. Finding such a record takes several failed attempts.
 const SUSPECT_FAILURES_FREE: u32 = 2;
 /// The upper bound of a queue's first pause after failures that a record may have caused.
 const SUSPECT_BACKOFF_MIN: Duration = Duration::from_millis(10);
@@ -24,44 +24,50 @@ const SUSPECT_BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// The longest `Retry-After` that is honoured.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 
-/// Unused breakers are forgotten after this time, which bounds their number.
+/// A circuit breaker that has not been used for this long is removed, so that breakers for old
+/// topics and servers do not accumulate.
 const IDLE_MAX: Duration = Duration::from_secs(600);
-/// The number of failures after which a single-record probe may be much newer than the queue's
-/// oldest records.
+/// After a rejection that may not be retried, a paused queue tests the server with single records.
+/// Until this many consecutive failures, it avoids records that are much newer than its oldest; see
+/// `Probe::stays_near`.
 const NEAR_SAMPLES_MAX: u32 = 4;
 
-/// A server is in use if it has accepted a batch within this time.
+/// A server counts as working if it has accepted a batch within this time.
 const IN_USE_FOR: Duration = Duration::from_secs(30);
 
-/// The number of successes that are needed to offset one transient failure.
+/// When records fail and are then accepted unchanged, the servers count as unreliable for this many
+/// further successful attempts; see `Breakers::is_erratic`.
 const TRANSIENT_PENALTY: u32 = 8;
 /// The upper limit of `Breakers::transient_penalty`.
 const TRANSIENT_PENALTY_MAX: u32 = 64;
 
-/// After an unretriable rejection, requests carry one batch, plus one for each time that this many
-/// batches have been accepted since. That bounds the share of valid records that the next rejection
-/// drops.
+/// After a rejection that may not be retried, requests are limited to one batch. The limit grows by
+/// one each time this many batches are accepted. A rejection drops the whole request, so this
+/// bounds the share of valid records that the next one can cost.
 const ACCEPTED_PER_EXTRA_BATCH: usize = 16;
 
-/// One transmission of a batch.
+/// One attempt to send a batch to a server. `number` comes from a counter that all queues share,
+/// and shows the order in which attempts started.
 #[derive(Clone, Copy)]
 pub(crate) struct Attempt {
     pub(crate) server: Target,
     number: u64,
 }
 
-/// How a failure affects its queue.
+/// The kind of a failure, which determines when the circuit breaker pauses the queue on that
+/// server.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum FailureKind {
     /// The server has refused the request regardless of its records. The queue pauses at once.
     Unavailable,
-    /// The server has refused individual records, possibly for their index. The queue pauses at
-    /// once.
+    /// The server has refused individual records for a reason that is not their fault, such as a
+    /// closed index. The queue pauses at once.
     ItemsUnavailable,
     /// A record may be the cause. The queue pauses after a few consecutive failures.
     Suspect,
-    /// The server has forbidden a retry. The queue pauses at once, and its probes carry one record,
-    /// because a rejected probe is lost.
+    /// The server has rejected the request, and the protocol forbids a retry. The queue pauses at
+    /// once. It then tests the server with one record at a time, because each rejected record is
+    /// dropped.
     Unretriable,
 }
 
@@ -69,17 +75,20 @@ pub(super) enum FailureKind {
 struct Breaker {
     /// Consecutive failures. Requests that were in flight together count once.
     failures: u32,
-    /// The number of the newest attempt at the time of the last counted failure.
+    /// The value of `Breakers::attempts` when `failures` was last incremented. Attempts up to this
+    /// number were already in flight then, so their failures are not counted again.
     failed_after: u64,
-    /// The number of the newest attempt that succeeded.
+    /// The highest `Attempt::number` that has succeeded, or 0 if none has.
     accepted: u64,
     accepted_at: Option<Moment>,
-    /// When the next probe is due, if the queue is paused.
+    /// When the queue may send its next test batch (probe) to this server. `None` if the queue is
+    /// not paused.
     probe_at: Option<Moment>,
-    /// The token of the probe in flight.
+    /// The token (attempt ID) of the test batch that is in flight, if there is one.
     probe: Option<u64>,
     is_unretriable: bool,
-    /// Whether the last failure was independent of its batch.
+    /// Whether the last failure was of the kind `FailureKind::Unavailable`, which does not depend
+    /// on the records that were sent.
     is_unavailable: bool,
     /// The number of records that the server has rejected individually since it last stored a
     /// record.
@@ -87,9 +96,11 @@ struct Breaker {
     used_at: Moment,
 }
 
-/// The progress of a queue since it last lost a request to an unretriable rejection.
+/// Counts the batches of a queue that were accepted since a rejection that may not be retried. The
+/// queue's requests start at one batch after such a rejection, and grow with this count.
 struct SlowStart {
-    /// The number of the newest attempt at the time of the rejection.
+    /// The value of `Breakers::attempts` at the time of the rejection. Only attempts that started
+    /// later count in `accepted_batches`.
     rejected_after: u64,
     accepted_batches: usize,
 }
@@ -103,29 +114,31 @@ pub(crate) struct Probe {
     pub(crate) takes_newest: bool,
     /// Whether the probe carries only one record, because a rejection would drop its records.
     pub(crate) is_sample: bool,
-    /// Whether the probe should stay close to the queue's oldest records. A single invalid record
-    /// is the likeliest cause, and a much newer record could make the destination refuse the older
-    /// ones as too old.
+    /// Whether to avoid sending a record that is much newer than the queue's oldest ones. A
+    /// destination that needs records in order could afterwards refuse the older ones as too old.
+    /// This is set for the first few failures, whose likeliest cause is a single invalid record.
     pub(crate) stays_near: bool,
 }
 
 pub(crate) struct Breakers {
     breakers: BTreeMap<QueueKey, BTreeMap<Target, Breaker>>,
-    /// The queues whose requests are limited in size after an unretriable rejection. An entry is
-    /// removed together with its queue's last breaker.
+    /// The queues whose requests are limited to a few batches, after a rejection that may not be
+    /// retried. An entry is removed when its queue has no circuit breaker left.
     slow_starts: BTreeMap<QueueKey, SlowStart>,
     /// When each server's `Retry-After` ends.
     throttled: BTreeMap<Target, Moment>,
     /// Whether any breaker may be paused. If this is false, the breakers need not be searched.
     may_be_paused: bool,
     attempts: u64,
-    /// The number of successes that are still needed until `is_erratic` returns false.
+    /// How many more attempts must succeed before the servers count as reliable again. It is raised
+    /// whenever records fail and are then accepted unchanged.
     transient_penalty: u32,
     /// Whether the latest outcome was a failure.
     pub(crate) is_failing: bool,
     swept_at: Moment,
     backoff: Limits,
-    /// Whether probes should avoid overtaking the backlog.
+    /// Whether records should arrive in order (`spool.order=strict`). If so, a paused queue tests
+    /// an unavailable server with its oldest batch only, so that no newer batch arrives first.
     is_ordered: bool,
     random: Rng,
 }
@@ -155,13 +168,14 @@ impl Breakers {
         Attempt { server, number: self.attempts }
     }
 
-    /// Returns the number of the newest attempt, over all queues and servers.
+    /// Returns the number of send attempts that have started so far, for all queues and servers.
+    /// This is also the `Attempt::number` of the latest one.
     pub(super) fn attempts(&self) -> u64 {
         self.attempts
     }
 
-    /// Returns the number of the queue's newest attempt that `server` has accepted, or 0 if there
-    /// is none.
+    /// Returns the highest `Attempt::number` that `server` has accepted for `queue`, or 0 if it has
+    /// accepted none.
     pub(super) fn accepted(&self, queue: &QueueKey, server: Target) -> u64 {
         self.get(queue, server).map_or(0, |breaker| breaker.accepted)
     }
@@ -174,7 +188,9 @@ impl Breakers {
         self.may_be_paused && self.get(queue, server).is_some_and(|it| it.probe_at.is_some())
     }
 
-    /// Whether the queue is paused on at least one server, and on every server in `connected`.
+    /// Whether the queue has no server to send to, because its circuit breakers have paused it on
+    /// every server in `connected`. If `connected` is empty, it must be paused on at least one
+    /// other server.
     pub(crate) fn is_blocked(
         &self,
         queue: &QueueKey,
@@ -190,7 +206,8 @@ impl Breakers {
         self.throttled.contains_key(&server)
     }
 
-    /// Whether a queue that is not paused has delivered to the server recently.
+    /// Whether `server` is working for some queue: it has accepted a batch of that queue within
+    /// `IN_USE_FOR`, and the queue is not paused on it.
     pub(crate) fn is_in_use(&self, now: Moment, server: Target) -> bool {
         self.breakers.values().filter_map(|all| all.get(&server)).any(|breaker| {
             breaker.probe_at.is_none()
@@ -198,7 +215,8 @@ impl Breakers {
         })
     }
 
-    /// Whether the queue has delivered to a server on which it is not paused.
+    /// Whether the queue is working on some server: that server has accepted one of its batches,
+    /// and the queue is not paused on it.
     pub(super) fn is_flowing(&self, queue: &QueueKey) -> bool {
         let mut all = self.breakers.get(queue).into_iter().flat_map(BTreeMap::values);
         all.any(|breaker| breaker.probe_at.is_none() && breaker.accepted > 0)
@@ -210,13 +228,14 @@ impl Breakers {
         self.slow_starts.insert(queue.clone(), start);
     }
 
-    /// Returns the limit on batches in a request that includes this queue, during a slow start.
+    /// Returns the maximum number of batches in a request that includes a batch of `queue`. There
+    /// is a limit only after a rejection that may not be retried; otherwise this returns `None`.
     pub(crate) fn batches_max(&self, queue: &QueueKey) -> Option<usize> {
         self.slow_starts.get(queue).map(|it| 1 + it.accepted_batches / ACCEPTED_PER_EXTRA_BATCH)
     }
 
-    /// Adds to the count of records that `server` has rejected individually. Returns the total
-    /// since the server last stored a record of the queue.
+    /// Records that `server` has rejected another `records` individual records of `queue`. Returns
+    /// how many it has rejected since it last stored a record of that queue.
     pub(super) fn record_rejected(
         &mut self,
         now: Moment,
@@ -235,7 +254,8 @@ impl Breakers {
         self.transient_penalty > 0
     }
 
-    /// Records that suspect records were accepted unchanged, so their failure was transient.
+    /// Records that records which had failed were then accepted unchanged. The fault was therefore
+    /// the server's, and `is_erratic` returns true for a while.
     pub(super) fn record_transient(&mut self) {
         self.transient_penalty =
             TRANSIENT_PENALTY_MAX.min(self.transient_penalty + TRANSIENT_PENALTY);
@@ -330,7 +350,11 @@ impl Breakers {
         self.backoff.half_jitter(failures.saturating_sub(1), &mut self.random)
     }
 
-    /// Expires old state, and returns the probes that are due.
+    /// Returns the test batches (probes) that paused queues may send now, and removes expired
+    /// `Retry-After` delays and unused breakers.
+    ///
+    /// A queue has at most one probe in flight per server. `is_in_flight` tells whether the attempt
+    /// with a given token is still unanswered.
     pub(crate) fn poll_probes(
         &mut self,
         now: Moment,

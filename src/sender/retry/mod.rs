@@ -21,25 +21,28 @@ use crate::sender::backoff::{Limits, RETRY};
 use crate::sender::batch::{Batch, Encoding};
 use crate::spool::DropReason;
 
-/// The pause before a retry after a denial, which only a change of the server's configuration can
-/// resolve.
+/// The pause before a retry after the server has denied access. It is long, because only a change
+/// of the server's configuration can help.
 pub(super) const DENIED_PAUSE: Duration = Duration::from_secs(5);
 const THROTTLED: Limits = Limits { shortest: Duration::from_secs(1), longest: PAUSE_MAX };
 const UNKNOWN_ERROR: Limits = Limits { shortest: RETRY.shortest, longest: PAUSE_MAX };
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// A batch counts as invalid after this many unknown errors while other batches were accepted.
-/// These attempts take over two minutes, after which Kafka's Java producer gives up too
-/// (`delivery.timeout.ms`).
+/// A batch is treated as invalid after failing this often with an unclassified error while the
+/// server accepted other batches. That takes over two minutes, after which Kafka's Java producer
+/// gives up too (`delivery.timeout.ms`).
 const SUSPICIONS_MAX: u32 = 20;
 /// Kafka's timestamp of a record that has none.
 pub(super) const NO_TIME: i64 = -1;
-/// A rewritten timestamp that is older than this may have been refused for its age.
+/// If the server rejects a batch's timestamps, they are replaced with the current time. If it
+/// rejects those too, and they are more than this many milliseconds old by then, they may just have
+/// aged, so they are replaced again.
 const REWRITTEN_AGE_MAX_MS: i64 = 1_000;
-/// The number of attempts after which a rewritten timestamp is omitted instead of refreshed. On a
-/// slow link, every attempt may take longer than [`REWRITTEN_AGE_MAX_MS`].
+/// After this many attempts, a batch whose timestamps are still rejected is sent without
+/// timestamps. Otherwise it could be retried forever on a slow link, where each attempt takes
+/// longer than [`REWRITTEN_AGE_MAX_MS`].
 const REWRITES_MAX: u32 = 8;
 
-/// The inputs of the policy apart from the batch and the response.
+/// What `decide` needs to know in addition to the batch and the server's response.
 pub(super) struct RetryInputs {
     /// Whether the batch may be split between any two records, rather than only between spool
     /// frames.
@@ -58,7 +61,7 @@ pub(super) enum Verdict {
     Delivered(Option<i64>),
     /// The batch was written, and the server sends no acknowledgements.
     Unconfirmed,
-    /// Send the same bytes again after a pause.
+    /// Send the same bytes again after this delay. The second field describes the error.
     Retry(Duration, Retriable),
     /// Send the same records in another encoding.
     Rewrite(Encoding),
@@ -67,7 +70,8 @@ pub(super) enum Verdict {
     /// Drop the records in the map, which gives the server's reason for each record number, and
     /// send the others.
     Reject(DropReason, BTreeMap<u64, String>),
-    /// The server does not accept the batch's producer ID or sequence numbers.
+    /// The server has refused the batch's producer ID or sequence numbers, so the batch may need
+    /// new ones.
     Renumber(SequenceError),
 }
 
@@ -152,7 +156,8 @@ fn after_rejection(batch: &mut Batch, rejected: Rejected, inputs: &RetryInputs) 
     }
 }
 
-/// Returns the verdict that halves a batch, or that drops it if it cannot be split.
+/// Returns the decision to split a rejected batch in half, in order to isolate the invalid records.
+/// If it cannot be split, returns the decision to drop its records with `reason` and `message`.
 fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, message: &str) -> Verdict {
     halve(batch, is_divisible).map_or_else(
         || {
@@ -165,8 +170,10 @@ fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, message: &str) 
     )
 }
 
-/// Returns the record count of a batch's first half, or `None` if the batch cannot be split. A
-/// single range of records is split only if `is_divisible` is set.
+/// Returns after how many records to split a batch in half, or `None` if it cannot be split.
+///
+/// A batch of several record ranges is split between two ranges. A batch of one range is split only
+/// if `is_divisible` is set.
 pub(super) fn halve(batch: &Batch, is_divisible: bool) -> Option<u32> {
     match (batch.selection.ranges.len(), batch.selection.record_count()) {
         (ranges @ 2.., _) => Some(batch.selection.count_in(ranges / 2)),
@@ -185,9 +192,11 @@ fn next_codec(batch: &Batch) -> Option<Codec> {
     }
 }
 
-/// Returns the timestamp rewrite to try after the server has refused a batch's timestamps. The
-/// steps are to clamp future timestamps, to set all to the current time, and finally to omit them
-/// in case the local clock is wrong.
+/// Returns how to change a batch's timestamps after the server has rejected them, or `None` if
+/// there is nothing left to try.
+///
+/// First, timestamps in the future are lowered to the current time. Next, all are set to the
+/// current time. Finally they are omitted, in case the local clock is wrong.
 fn next_times(batch: &Batch, now_ms: i64) -> Option<Times> {
     match batch.encoding.times {
         Times::Kept if batch.sent.max_ms > now_ms => Some(Times::AtMost(now_ms)),

@@ -16,14 +16,16 @@ use crate::sender::retry::bisection::Bisection;
 use crate::sender::retry::breakers::{Attempt, Breakers, FailureKind};
 use crate::spool::{DropReason, QueueKey};
 
-/// The number of consecutive rejected requests that a relay passes back to its producers, which
-/// search them for invalid records. Beyond that, the configuration is the likely cause, and the
-/// relay retries the batch itself.
+/// A relay passes at most this many consecutive rejections back to the clients that sent the
+/// batches. After that, a wrong configuration is more likely than invalid records, so the relay
+/// keeps the batches and retries them itself.
 const RETURNED_FAILURES_MAX: u32 = 16;
-/// If an index rejects this many consecutive documents even with flattened attributes, its mapping
-/// is assumed to be at fault, and further documents are retried instead of dropped.
+/// If an Elasticsearch index rejects more than this many documents in a row, even with their
+/// attributes in one string field, its mapping is assumed to be at fault. Further rejected
+/// documents are then retried instead of dropped.
 const REJECTED_IN_A_ROW_MAX: usize = 1_000;
-/// A record counts as invalid after this many unknown errors while its index accepts other records.
+/// A record is dropped as invalid after this many bulk responses have failed it with an
+/// unclassified error while the index accepted other records.
 const ITEM_STRIKES_MAX: u32 = 10;
 
 /// The parameters of the search for a record that may have caused a failure.
@@ -37,9 +39,10 @@ struct Search {
     strikes: u8,
 }
 
-/// The search parameters after the server has rejected a request as invalid. Some servers store the
-/// request's valid records anyway. Dividing it into many parts ensures that few of those are sent
-/// more than twice.
+/// How to search for the invalid record after the server has rejected a request as invalid.
+///
+/// Some servers store the valid records of a rejected request anyway, so each retry duplicates
+/// them. Splitting into many parts at once keeps most of them from being sent more than twice.
 const INVALID: Search = Search { plain_retries: 0, parts: 8, strikes: 2 };
 /// The search parameters after a server error or a lost connection. Such errors are usually
 /// unrelated to the records, so the request is first retried unchanged, and more failures are
@@ -49,7 +52,8 @@ const ERROR: Search = Search { plain_retries: 1, parts: 4, strikes: 8 };
 /// The retry policy's state for one batch.
 #[derive(Default)]
 pub(crate) struct RetryHistory {
-    /// Whether the latest attempt probes a paused queue.
+    /// Whether the latest attempt was a probe: a test of whether the server has recovered, sent
+    /// while a circuit breaker pauses the queue.
     pub(crate) is_probe: bool,
     /// Whether the server has accepted the latest attempt, which may have carried only some of the
     /// batch's records.
@@ -59,11 +63,15 @@ pub(crate) struct RetryHistory {
     pub(crate) batches_max: Option<usize>,
     bisection: Option<Bisection>,
     failures: u32,
-    /// The number of failures that a record may have caused, in requests that held only this batch.
+    /// How often this batch has failed as the only batch in its request, with an error that one of
+    /// its records may have caused.
     lone_failures: u32,
-    /// The number of unknown per-record errors that count towards [`ITEM_STRIKES_MAX`].
+    /// How many responses have failed records of this batch with an unclassified error while other
+    /// records were accepted. At [`ITEM_STRIKES_MAX`], those records are dropped.
     item_strikes: u32,
-    /// The number of the newest attempt of any batch at the time of this batch's first failure.
+    /// The total number of send attempts, of all batches, that had started when this batch first
+    /// failed. If a later attempt succeeds, the server works and the problem is specific to this
+    /// batch.
     first_failed_after: Option<u64>,
 }
 
@@ -72,7 +80,8 @@ impl RetryHistory {
         self.bisection.is_some()
     }
 
-    /// Starts to track the batch's records individually. The first attempt sends 1/`parts` of them.
+    /// Starts to send the batch in parts and to track the outcome of each record. The next attempt
+    /// sends 1/`parts` of the records, or all of them if `is_divisible` is false.
     pub(crate) fn start_bisection(
         &mut self,
         records: &Selection,
@@ -86,8 +95,11 @@ impl RetryHistory {
         self.bisection = Some(bisection);
     }
 
-    /// Returns the record numbers for the next attempt, and whether to flatten their attributes
-    /// into one string field. Returns `None` if the whole batch is to be sent.
+    /// Chooses the records that the next attempt sends, or returns `None` if the batch is sent as a
+    /// whole. If `is_sample` is set, only one record is chosen where possible.
+    ///
+    /// Returns the record numbers, and whether the records' attributes must be sent in one string
+    /// field.
     pub(crate) fn select(&mut self, is_sample: bool) -> Option<(Vec<u64>, bool)> {
         let bisection = self.bisection.as_mut()?;
         bisection.select(is_sample);
@@ -107,14 +119,15 @@ pub(crate) struct AttemptOutcome {
     pub(crate) delivered: Vec<u64>,
     /// The server's reason for each rejected record, by record number.
     pub(crate) rejected: BTreeMap<u64, String>,
-    /// If the server reports only how many records it has rejected, that many records from the end
-    /// of the request.
+    /// The records to count as rejected if the server reports only how many it has rejected, not
+    /// which. The last records of the request stand in for them.
     pub(crate) unnamed: Vec<u64>,
     /// Why the rejected records are dropped, and whether they are proven to be invalid.
     pub(crate) rejection: Option<(DropReason, bool)>,
     /// The delay before this batch is retried. It does not affect the other batches of the queue.
     pub(crate) pause: Duration,
-    /// The time that the server's `Retry-After` adds to the pause.
+    /// The additional waiting time that the server has requested with `Retry-After`, for the
+    /// statistics.
     pub(crate) throttled: Duration,
     pub(crate) is_overloaded: bool,
     /// Whether the batch must be sent again in a request with fewer batches.
@@ -170,8 +183,8 @@ impl<'a> Evaluation<'a> {
         self.outcome
     }
 
-    /// Evaluates the response to a batch with sequence numbers. This updates only the circuit
-    /// breakers; [`decide`](super::decide) determines what happens to the records.
+    /// Updates the circuit breakers after the response to a batch with sequence numbers. What
+    /// happens to the batch's records is decided separately, by [`decide`](super::decide).
     pub(crate) fn of_numbered(mut self, answer: &Answer) -> AttemptOutcome {
         match answer {
             Answer::Retriable(retriable) => self.back_off_after(retriable),
@@ -309,7 +322,9 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    /// Narrows the search for the record that makes the request fail, if there is one.
+    /// Handles a failure that an invalid record may have caused, by making later attempts smaller:
+    /// first fewer batches per request, then fewer records of this batch, until one record fails
+    /// alone. `reason` is the server's error message.
     fn search(&mut self, search: Search, reason: &str) {
         if self.history.failures >= search.plain_retries {
             self.limit_requests(self.batches.div_ceil(search.parts));
