@@ -46,12 +46,13 @@ impl Body for Borrowed<'_> {
 }
 
 impl Logger {
-    /// For bindings: like [`Logger::log_fields`], but allocates only to truncate a record. The
-    /// caller must check the level, and must take arrays and maps from a `FieldsBuf`, which limits
-    /// their depth.
+    /// For language bindings: like [`Logger::log_fields`], but copies `attributes` straight to the
+    /// ring, and allocates only to truncate a record. The caller must check the level. Array and
+    /// map values must come from a `FieldsBuf`, which limits their depth.
     ///
-    /// A record with its own `time` comes from another framework, whose caller cannot see a
-    /// refusal. It is therefore truncated regardless of `record.truncate`.
+    /// `time` is the record's own timestamp in Unix nanoseconds. A record that has one is forwarded
+    /// from another logging framework, whose caller would not see a refusal. If oversized, it is
+    /// therefore truncated regardless of `record.truncate`.
     #[doc(hidden)]
     pub fn log_borrowed(
         &self,

@@ -47,7 +47,8 @@ pub(super) fn dropped(stats: &Snapshot) -> u64 {
 /// The flush state of one process.
 #[derive(Default)]
 pub(super) struct Flushes {
-    /// The totals that earlier flushes have reported.
+    /// The running totals of dropped and refused records as of the last flush that returned a
+    /// report. The next report contains only the increase.
     reported: Mutex<FlushReport>,
     /// One entry per pending flush future. The `logdrive-flush` thread runs while this is not
     /// empty.
@@ -70,7 +71,8 @@ impl Pending {
     }
 }
 
-/// A future that resolves to whether a flush finished before its timeout.
+/// A future that waits for a flush. It resolves to `true` if the flush finished, and to `false` if
+/// it timed out or can no longer finish.
 struct Completion(Arc<Pending>);
 
 impl Future for Completion {
@@ -139,28 +141,31 @@ impl Client {
             let (start, waker) = (clock.moment(), Mutex::default());
             let flush = Pending { request, clock, start, timeout: deadline, waker };
             if !process.flushes.watch(flush)?.await {
-                return Err(self.overdue());
+                return Err(self.timeout_error());
             }
         }
         Ok(self.report_losses_since(before))
     }
 
-    /// After a flush, counts how many of the records with these `numbers` were rejected. Returns
-    /// `None` unless all the others are known to be delivered.
+    /// After a flush, returns how many of the records with the sequence numbers `numbers` the
+    /// destination has rejected. Returns `None` unless the rest of them are known to be delivered.
     #[cfg(feature = "cli")]
     pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
         let telemetry = self.process()?.pipeline()?.telemetry();
         telemetry.count_rejected(numbers)
     }
 
-    /// For bindings: returns the total numbers of dropped and refused records that earlier flushes
-    /// have reported.
+    /// For language bindings: returns the running totals of dropped and refused records as of the
+    /// last checked flush. Read this before a flush, and pass it to `report_losses_since`
+    /// afterwards.
     #[doc(hidden)]
     pub fn reported_losses(&self) -> FlushReport {
         self.process().map(|process| *process.flushes.reported.lock()).unwrap_or_default()
     }
 
-    /// For bindings: returns the losses beyond the totals `before`, and marks them as reported.
+    /// For language bindings: returns how many records were dropped or refused since `before`, an
+    /// earlier result of `reported_losses`. The current totals become the baseline of the next
+    /// report.
     #[doc(hidden)]
     pub fn report_losses_since(&self, before: FlushReport) -> FlushReport {
         let stats = self.stats();

@@ -35,8 +35,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const START_TIMEOUT: Duration = Duration::from_millis(500);
 const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// The fork generation of a `ProcessState` that [`ForkChain::renew`] has replaced. No process has
-/// this generation.
+/// Stored as the fork generation of a `ProcessState` that [`ForkChain::renew`] has replaced. No
+/// process has this generation, so lookups skip that state.
 const RETIRED: u64 = 0;
 
 /// A client's state in one process. The fields that every log call reads come first.
@@ -50,20 +50,23 @@ pub(crate) struct ProcessState {
     pub(super) flushes: Flushes,
 }
 
-/// The link to the next `ProcessState` in the chain, which a forked child creates when it logs its
-/// first record.
+/// The link from one process's `ProcessState` to that of its forked child. The child creates its
+/// state when it logs its first record, and the other fields coordinate its threads meanwhile.
 #[derive(Default)]
 struct Child {
     process: SetOnce<ProcessState>,
-    /// The fork generation of the process that is creating `process`, or 0. A value inherited from
-    /// another process is ignored.
+    /// The fork generation of the process in which a thread is creating `process`, or 0 if none is.
+    /// It acts as a lock. Each fork changes the generation, so a value inherited from the parent
+    /// does not block the child.
     started_by: AtomicU64,
-    /// The time until which other threads wait for `process` to be created.
+    /// While one thread creates `process`, the time at which other threads stop waiting for it, in
+    /// nanoseconds of the monotonic clock.
     awaited_until: AtomicU64,
-    /// After a failed start, the earliest time for another attempt.
+    /// After starting the child's pipeline has failed, the earliest time for another attempt, in
+    /// nanoseconds of the monotonic clock.
     retry_at: AtomicU64,
-    /// The number of calls refused before `process` existed. The count moves to its arena once it
-    /// does.
+    /// The number of calls that the forked child refused because `process` did not exist yet. Once
+    /// it does, they are added to the refusal counters in its arena.
     refused: AtomicU64,
 }
 
@@ -112,7 +115,8 @@ impl ProcessState {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// Stops the pipeline. Returns whether everything that it accepted was acknowledged.
+    /// Refuses further records, waits up to `deadline` for delivery, and stops the background
+    /// threads. Returns whether all accepted records were acknowledged.
     fn stop(&self, deadline: Duration) -> bool {
         self.registry.close();
         self.skip_exit_flush();
@@ -144,8 +148,8 @@ impl ProcessState {
         self.pipeline.iter().for_each(exit::unregister);
     }
 
-    /// Notes that a binding has completed the exit flush, so that the exit handler only closes the
-    /// pipeline.
+    /// Notes that a language binding has already flushed the client at exit, so that the library's
+    /// own exit handler closes the pipeline without flushing again.
     pub(super) fn mark_exit_flushed(&self) {
         self.registry.arena().recorder().mark_ended();
         self.pipeline.iter().for_each(exit::mark_flushed);
@@ -158,14 +162,15 @@ impl ProcessState {
 }
 
 impl ForkChain {
-    /// Fails if a configured directory can never be used. A forked child skips this check, since
-    /// delivering from memory is better than not at all.
+    /// Fails if a configured ring or spool directory is permanently unusable, for example for lack
+    /// of permission. A forked child skips this check, because buffering in memory is better than
+    /// not logging at all.
     pub(crate) fn check_dirs(settings: &Settings) -> Result<(), StartError> {
         pipeline::check_dirs(settings)
     }
 
-    /// Starts this process's pipeline. The URL's topic is the first stream, and `others` are
-    /// sources besides the rings.
+    /// Starts this process's pipeline, with the URL's topic as the first stream. `others` are
+    /// record sources to read in addition to the rings, such as the sidecar's files.
     pub(crate) fn start(
         settings: Arc<Settings>,
         others: Vec<Box<dyn RecordSource>>,
@@ -189,15 +194,15 @@ impl ForkChain {
         Ok((Self { first, clock: Clock::start(), settings, is_closed, controlled: None }, arena))
     }
 
-    /// Makes every pipeline of this chain apply the control file, which `logdrive level` writes, to
-    /// `client`.
+    /// Registers `client` to receive the overrides that the `logdrive level` command writes to the
+    /// control file. This also applies to the pipelines that forked children start later.
     pub(crate) fn controlling(mut self, client: Weak<dyn Controlled>) -> Self {
         self.controlled = Some(client);
-        self.hand_control_to(&self.first);
+        self.register_for_overrides(&self.first);
         self
     }
 
-    fn hand_control_to(&self, process: &ProcessState) {
+    fn register_for_overrides(&self, process: &ProcessState) {
         if let (Some(client), Some(pipeline)) = (&self.controlled, process.pipeline()) {
             pipeline.control(client.clone());
         }
@@ -219,8 +224,8 @@ impl ForkChain {
         &self.clock
     }
 
-    /// Returns the state of the process that opened the client. Returns `None` in a forked child
-    /// and after `renew`.
+    /// Returns the state that was created when the client was opened, if it is still the current
+    /// one. Returns `None` in a forked child, and after `renew` has replaced that state.
     #[inline(always)]
     pub(crate) fn first_process(&self) -> Option<&ProcessState> {
         (self.first.generation() == fork::generation()).then_some(&self.first)
@@ -238,7 +243,7 @@ impl ForkChain {
 
     /// Returns this process's state, or `None` in a forked child that has not logged.
     pub(crate) fn process(&self) -> Option<&ProcessState> {
-        self.last_of(fork::generation()).ok()
+        self.find_process(fork::generation()).ok()
     }
 
     /// Stops this process's pipeline. Returns whether all accepted records were acknowledged.
@@ -276,14 +281,15 @@ impl ForkChain {
 
     /// Returns the number of records refused in a forked child whose pipeline has not started.
     pub(crate) fn refused_without_process(&self) -> u64 {
-        let parent = self.last_of(fork::generation()).err();
+        let parent = self.find_process(fork::generation()).err();
         // Relaxed: a statistic.
         parent.map_or(0, |parent| parent.child.refused.load(Ordering::Relaxed))
     }
 
-    /// Returns the state of the process with the fork generation `generation`. If there is none,
-    /// the error is the last state in the chain.
-    fn last_of(&self, generation: u64) -> Result<&ProcessState, &ProcessState> {
+    /// Searches the chain for the state of the process with this fork generation, a number that
+    /// changes with each fork. If there is none, returns the chain's last state as `Err`, so that
+    /// the caller can append to it.
+    fn find_process(&self, generation: u64) -> Result<&ProcessState, &ProcessState> {
         let mut process = &self.first;
         while process.generation() != generation {
             process = process.child.process.get().ok_or(process)?;
@@ -293,7 +299,7 @@ impl ForkChain {
 
     #[cold]
     fn child_process(&self, generation: u64) -> Option<&ProcessState> {
-        let parent = match self.last_of(generation) {
+        let parent = match self.find_process(generation) {
             Ok(process) => return Some(process),
             Err(parent) => parent,
         };
@@ -360,7 +366,7 @@ impl ForkChain {
             Vec::new(),
         ) {
             Ok(process) => {
-                self.hand_control_to(&process);
+                self.register_for_overrides(&process);
                 child.process.set(Box::new(process)).ok()
             }
             Err(_refused) => {

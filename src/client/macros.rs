@@ -49,8 +49,9 @@ macro_rules! log {
     };
 }
 
-/// Parses the attributes of a `log!` call. Each step moves one attribute into the first token
-/// group, as `(variable (name) function expression)`.
+/// Parses the attributes of a `log!` call recursively. Each step moves one attribute to the
+/// bracketed list at the front, as `(variable (name) method expression)`, where `method` is the
+/// `Buffer` method that converts the value.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log_attributes {
@@ -221,8 +222,8 @@ mod tests {
 
     use crate::{Client, Severity, TestClient};
 
-    /// Logs a statement whose text is made in the call, and one whose text is made later; both are
-    /// what `format!` makes of it.
+    /// Asserts that a statement yields the same text as `format!`, both when it is formatted in the
+    /// call and when formatting is deferred.
     macro_rules! assert_same {
         ($logs:ident, $($statement:tt)+) => {
             for log in &$logs {
@@ -279,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_captured_and_places_have_any_order() {
+    fn names_are_captured_and_placeholders_may_be_in_any_order() {
         let logs = logs();
         let (id, ms, r#type, größe) = (4711_u32, 2.345, "gift", 3_u8);
         assert_same!(logs, "order {id} took {ms:.2} ms, {id}");

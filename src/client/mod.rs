@@ -60,7 +60,8 @@ struct ClientInner {
     core: Arc<LoggerCore>,
     /// The consumer from which tests read the records of a `memory://` client.
     capture: Option<Mutex<Consumer>>,
-    /// Whether changes of the level invalidate the caches of `tracing`.
+    /// Whether a callback is registered that makes `tracing` re-evaluate its cached callsite
+    /// filters when the client's level changes. It is registered only once.
     #[cfg(feature = "tracing")]
     is_watched: std::sync::atomic::AtomicBool,
 }
@@ -119,7 +120,8 @@ impl Client {
     }
 
     /// Like [`Client::start`], for a configuration that has passed [`Client::probe`]. It does not
-    /// fail if the process has since changed its user and lost access to a directory.
+    /// check the directories again, so it succeeds even if the process has since dropped its
+    /// privileges and lost access to one.
     ///
     /// # Errors
     ///
@@ -135,10 +137,10 @@ impl Client {
         Ok(Self::over(fork_chain, None))
     }
 
-    /// Like [`Client::start`], with a sidecar's sources in addition to log calls.
+    /// Like [`Client::start`], but also delivers the records of `others`, the sidecar's inputs.
     ///
-    /// The spool never falls back to memory, because a source forgets its input once that is
-    /// committed. Starting therefore fails if the disk is not writable.
+    /// The spool never falls back to memory here, because an input does not read its data again
+    /// once that is committed to the spool. Starting therefore fails if the disk is not writable.
     pub(crate) fn start_with(
         config: &Config,
         others: Vec<Box<dyn RecordSource>>,
@@ -245,7 +247,7 @@ impl Client {
             }
             rest -= patience;
             if rest.is_zero() || request.is_final() || !go_on() {
-                return Err(self.overdue());
+                return Err(self.timeout_error());
             }
         }
     }
@@ -291,7 +293,7 @@ impl Client {
     /// the returned statistics show the losses.
     pub fn close(self, deadline: Duration) -> Result<Snapshot, Error> {
         if !self.shared.core.fork_chain().stop(deadline) {
-            return Err(self.overdue());
+            return Err(self.timeout_error());
         }
         let destinations = self.all_telemetry();
         for telemetry in destinations.iter().filter(|_| destinations.len() > 1) {
@@ -322,7 +324,7 @@ impl Client {
     }
 
     /// Returns a `DeadlineExceeded` error with the known causes.
-    fn overdue(&self) -> Error {
+    fn timeout_error(&self) -> Error {
         let code = Code::DeadlineExceeded;
         match self.obstacles() {
             None => code.into(),
@@ -370,8 +372,9 @@ impl Client {
         telemetry.warnings.take()
     }
 
-    /// For bindings that flush when their runtime shuts down: issues the final warnings, and
-    /// prevents a second wait at process exit.
+    /// For language bindings that flush the client when their runtime shuts down. Issues the final
+    /// warnings, and keeps the library's exit handler from waiting a second time. `is_flushed` says
+    /// whether the binding's flush succeeded.
     #[doc(hidden)]
     pub fn finish_exit_flush(&self, is_flushed: bool) {
         if let Some(process) = self.process() {
@@ -395,8 +398,8 @@ impl Client {
         }
     }
 
-    /// For bindings, after their exit flush has succeeded: delivers the records of dead processes,
-    /// and warns of those that remain after `deadline`.
+    /// For language bindings to call at exit, after they have flushed the client successfully.
+    /// Waits up to `deadline` for orphaned spools to be delivered, and warns if records remain.
     #[doc(hidden)]
     pub fn recover_at_exit(&self, deadline: Duration) {
         let recovery =

@@ -21,19 +21,22 @@ use crate::record::{Record, Severity, Structured};
 use crate::ring::{Refusal, registry};
 
 const KINDS_PER_WORD: usize = 16;
-/// The maximum length of a value that a log call copies while formatting; at least the largest
-/// `record.bytes_max`. A longer value is refused, unless `record.truncate` is set.
+/// The maximum length in bytes of a string or binary argument that a log call formats on the
+/// calling thread. It is at least the largest allowed `record.bytes_max`. A call with a longer
+/// argument is refused, unless `record.truncate` is set.
 const COPIED_BYTES_MAX: usize = 1 << 20;
 
-/// The static state of a Rust call site: its descriptor, and the descriptor ID that was registered
-/// for the value types of its first call.
+/// The static state of one logging macro call: its descriptor (format string, argument names and
+/// source location), and the cached ID under which that is registered.
 ///
-/// Types can differ between calls, because all instances of a generic function share its statics.
+/// An ID also fixes the argument types, so the cache serves only calls with the same types as the
+/// first. Types can differ, because all instances of a generic function share its statics.
 #[derive(Debug)]
 #[repr(C)]
 pub struct Site {
     id: AtomicU64,
-    /// The value types that `id` was registered for, at four bits per value. Each word is set once.
+    /// The types of the argument values that `id` was registered for, packed at four bits per
+    /// value. Each word is written only once.
     kinds: [AtomicU64; VALUES_MAX.div_ceil(KINDS_PER_WORD)],
     pub(super) descriptor: Descriptor<'static>,
     pub(super) module: &'static str,
@@ -59,8 +62,11 @@ impl Site {
         words.all(|(word, kinds)| word.load(Ordering::Relaxed) == pack(kinds)).then_some(id)
     }
 
-    /// Registers `descriptor` and returns its ID, which is cached if `kinds` are the types of this
-    /// site's first call. `descriptor` must depend only on this site and `kinds`.
+    /// Registers `descriptor` for arguments of the types `kinds`, and returns its ID, or `None` if
+    /// it cannot be registered.
+    ///
+    /// The ID is cached if these are the first types that this call site has seen. The same `kinds`
+    /// must therefore always come with the same `descriptor`.
     pub(super) fn register(&self, descriptor: &Descriptor<'_>, kinds: &[Kind]) -> Option<SiteId> {
         let id = descriptor.register_in_module(kinds, self.module.as_bytes())?;
         let is_first = self.kinds.iter().zip(kinds.chunks(KINDS_PER_WORD)).all(|(word, kinds)| {
@@ -81,23 +87,25 @@ fn pack(kinds: &[Kind]) -> u64 {
     kinds.iter().fold(0, |word, kind| word << 4 | *kind as u64)
 }
 
-/// The fast path of a log call, which reaches the calling thread's ring with one thread-local
-/// lookup and without a [`Logger`].
+/// A handle for the fast path of a log call. It reaches the calling thread's ring with one
+/// thread-local lookup and needs no [`Logger`].
 ///
-/// The caller checks that the severity is at least `Thresholds::direct`. The methods return `None`
-/// without logging unless the thread has logged to the stream before, has no context scope, and has
-/// room in its ring.
+/// The caller must check the severity with `Thresholds::is_direct`, or with `is_recorded` for the
+/// flight recorder. The methods return `None` without logging if the call needs the slow path of a
+/// `Logger`: for example if the thread has not logged to the stream before, has an open context
+/// scope, or has no room in its ring.
 #[derive(Clone, Copy, Debug)]
 pub struct Shortcut {
-    /// The key that identifies the client; it is never reused. The library assigns keys below 2^48,
-    /// and bindings may set higher ones.
+    /// The key by which the client's ring is found among the thread's rings. Keys are never reused.
+    /// The library assigns keys below 2^48, and a language binding may choose a higher one with
+    /// `Logger::set_shortcut_key`.
     pub client: u64,
     /// The number of the stream.
     pub stream: u16,
 }
 
 impl Shortcut {
-    /// Logs a message.
+    /// Logs a plain message. Returns `None` without logging if the call needs the slow path.
     #[inline(always)]
     pub fn log(self, severity: Severity, text: &[u8]) -> Option<Result<(), Code>> {
         let (stream, attributes) = (StreamId(self.stream), &[]);
@@ -105,7 +113,8 @@ impl Shortcut {
         registry::push_record(self.client, record).map(outcome_of)
     }
 
-    /// Logs the values of a registered descriptor.
+    /// Logs a statement as the ID of its registered call site and its unformatted argument
+    /// `values`. Returns `None` without logging if the call needs the slow path.
     #[inline(always)]
     pub fn log_registered(
         self,
@@ -117,7 +126,8 @@ impl Shortcut {
             .map(outcome_of)
     }
 
-    /// Like [`Shortcut::log_registered`], which declines while the thread has a context scope.
+    /// Like [`Shortcut::log_registered`], but also works while the thread has an open context
+    /// scope, and adds the scope's attributes to the record.
     #[inline(always)]
     pub fn log_registered_in_scope(
         self,
@@ -136,8 +146,8 @@ impl Shortcut {
     }
 }
 
-/// Returns the result of a call that has published its record: `Closed` if the client was closed
-/// during the call.
+/// Converts the result of the fast path, which has published a record, to that of the log call.
+/// `is_open` is `false` if the client was closed during the call, which yields `Closed`.
 #[inline(always)]
 pub(super) fn outcome_of(is_open: bool) -> Result<(), Code> {
     if is_open { Ok(()) } else { Err(Code::Closed) }
@@ -208,7 +218,8 @@ impl Logger {
         self.route(severity, &|| Label::of_descriptor(&site.descriptor, site.module.as_bytes()))
     }
 
-    /// Logs the values of a registered descriptor.
+    /// Logs a statement as the ID of its registered call site and its unformatted argument
+    /// `values`. Tries the fast path first.
     #[inline(always)]
     pub fn log_registered(
         &self,
@@ -225,7 +236,10 @@ impl Logger {
         }
     }
 
-    /// Handles every case that [`Shortcut::log_registered`] declines.
+    /// The slow path for a statement with a registered call site, for when
+    /// [`Shortcut::log_registered`] has returned `None`. Applies the level directives and the rate
+    /// limit, and adds the context attributes. `decimal_point` is the decimal separator for
+    /// `printf` formats.
     #[inline(never)]
     pub fn log_registered_slowly(
         &self,
@@ -261,8 +275,8 @@ impl Logger {
         self.copy_and_push(route, id, values, decimal_point)
     }
 
-    /// Copies `values` to an array of `Raw` and takes the slow path, which is then compiled only
-    /// once instead of per `Values` type.
+    /// Copies `values` to an array and logs them on the slow path. The copy lets that path be
+    /// compiled once, instead of once per `Values` type.
     #[cold]
     fn copy_and_push(
         &self,
@@ -334,7 +348,8 @@ impl Logger {
         self.expand(route, descriptor, arguments, decimal_point)
     }
 
-    /// Logs without registering the descriptor, and formats in the call.
+    /// Formats the message of `descriptor` with `values` on the calling thread, and logs it. The
+    /// descriptor is not registered as a call site.
     pub fn log_described(
         &self,
         severity: Severity,
@@ -344,7 +359,8 @@ impl Logger {
         self.log_localized(severity, descriptor, values, POINT)
     }
 
-    /// Like [`Logger::log_described`], with the decimal point for `printf` formats.
+    /// Like [`Logger::log_described`], but `printf` formats write floating-point numbers with
+    /// `decimal_point`, the decimal separator of the caller's locale.
     pub fn log_localized(
         &self,
         severity: Severity,
@@ -423,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn a_site_logs_what_an_unregistered_call_logs_for_any_client_and_type() {
+    fn registered_and_unregistered_calls_log_the_same_for_any_client_and_type() {
         static SITE: Site = Site::new(LOGIN);
         let options = [
             "format=text",

@@ -13,7 +13,7 @@ use crate::record::{Reader, RecordView, Severity};
 use crate::ring::consumer::Limits;
 use crate::ring::slice::{Slice, ticks_of};
 
-/// The amount drained from the rings in one step.
+/// The maximum amount that `take_records` drains from the rings at a time.
 const LIMITS: Limits = Limits { bytes: 1 << 20, records: u32::MAX };
 
 /// A client that captures records for a test. See [`Client::for_tests`].
@@ -104,8 +104,8 @@ impl TestClient {
 
 #[cfg(test)]
 impl TestClient {
-    /// Opens a test client that never defers formatting, because its record size limit is too small
-    /// for the worst-case expansion.
+    /// Opens a test client that formats every message in the log call. Its record size limit is so
+    /// small that no statement is certain to fit once formatted, so none is deferred.
     pub(crate) fn without_statements() -> Result<Self, Error> {
         Ok(Self { client: Client::start(&Config::from_url("memory://?record.bytes_max=16KiB")?)? })
     }
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_logged_comes_back_once_from_all_threads_and_streams() {
+    fn records_of_all_threads_and_streams_are_returned_once() {
         let log = Client::for_tests().unwrap();
         let dated =
             crate::record::Structured { text: b"first", time: Some(1), ..Default::default() };
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn more_is_logged_than_fits_at_a_time() {
+    fn reading_records_frees_space_for_more() {
         let log = Client::for_tests().unwrap();
         let text = "x".repeat(1000);
         let mut logged = 0;

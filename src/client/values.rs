@@ -68,11 +68,11 @@ fn typed<'a>(value: &dyn Display, scratch: &'a mut Text) -> Value<'a> {
     scalar.unwrap_or(Value::String(&scratch.as_bytes()[..length]))
 }
 
-/// Returns `value` as a number if its type is numeric. `scratch` must hold its plain text, and is
-/// appended to.
+/// Returns `value` as a number if its type is numeric. `scratch` must hold the result of formatting
+/// it with `{}`, and more text is appended to it.
 ///
-/// `dyn Display` has no type ID, so this observes its behavior: only numbers are padded with zeros,
-/// and only floats apply a precision.
+/// A `dyn Display` cannot be downcast, so the value is formatted again with zero padding and a
+/// precision. Only numbers pad with zeros, and only floats then print a decimal point.
 fn number(value: &dyn Display, scratch: &mut Text) -> Option<Value<'static>> {
     let text = str::from_utf8(scratch.as_bytes()).ok()?;
     let (length, double) = (text.len(), text.parse::<f64>().ok()?);

@@ -50,8 +50,8 @@ impl<'a> Site<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Admission {
     Routed(Route),
-    /// The level directives and the rate limit are applied later, to the origin that the record's
-    /// attributes name, if any.
+    /// The call site is unknown, so the level directives and the rate limit are applied later. They
+    /// then use the logger name and source location in the record's attributes, if any.
     Pending(Severity),
 }
 
@@ -113,7 +113,8 @@ impl Adapter {
     }
 
     /// Applies the level directives and the rate limit, and returns `None` if they discard the
-    /// record. Without a `site`, the decision is postponed until the record's attributes are known.
+    /// record. Without a call `site`, it returns `Admission::Pending`, and they are applied once
+    /// the record's attributes are known.
     #[inline]
     pub(super) fn admit(&self, severity: Severity, site: Option<Site<'_>>) -> Option<Admission> {
         if !self.logger.is_enabled(severity) {

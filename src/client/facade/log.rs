@@ -24,12 +24,12 @@ use crate::record::directives::Threshold;
 /// How long [`Log::flush`] waits, since it takes no deadline.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
 const FLUSH_STEP: Duration = Duration::from_millis(20);
-/// A flush gives up after this long without an acknowledgement.
+/// [`Log::flush`] gives up early if no record is acknowledged for this long.
 const STALL: Duration = Duration::from_millis(500);
 const NEVER_STALLED: u64 = u64::MAX;
 
-/// While `logdrive level` has raised the `log` crate's maximum level, this is the application's own
-/// maximum plus 1. Otherwise it is 0.
+/// The `log` crate's maximum level as the application set it, saved while a `logdrive level`
+/// override has raised that maximum. It holds the `LevelFilter` plus 1, or 0 if nothing is saved.
 static OWN_MAX_LEVEL: AtomicUsize = AtomicUsize::new(0);
 
 /// Installs `client` as the global logger, for records that pass both `level` and the client's own
@@ -137,15 +137,17 @@ impl Bridge {
         Ok(Guard::new(&client))
     }
 
-    /// Returns whether a record passes the levels given to this bridge and to `log`. A
-    /// `logdrive level` override can enable a record that those levels reject.
+    /// Returns whether a record passes this bridge's per-target levels and the maximum level that
+    /// the application gave the `log` crate. A record that a `logdrive level` override enables
+    /// passes regardless.
     fn passes_own_levels(&self, level: Level, site: Site<'_>) -> bool {
         let rule = self.targets.iter().find(|(it, _)| site.target.starts_with(it.as_str()));
         let passes = rule.is_none_or(|(_, allowed)| level <= *allowed);
         let Some((rules, default)) = self.adapter.client.override_parts() else { return passes };
         let has_own_rule = rule.is_some_and(|(prefix, _)| !prefix.is_empty());
         match rules.threshold(site.origin()).or(default.filter(|_| !has_own_rule).map(Into::into)) {
-            // The client rejects what the override disables.
+            // A record that the override disables needs no check here, because the client rejects
+            // it.
             Some(threshold) if threshold.allows(severity(level)) => true,
             Some(_) | None => passes && own_max_level().is_none_or(|own| level <= own),
         }

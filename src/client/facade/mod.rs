@@ -2,9 +2,9 @@
 //! for applications that keep their own format.
 //!
 //! Scalar values keep their types. The target (or slog's module) becomes the attribute `target`,
-//! unless the record has its own. An attribute with the reserved prefix `logdrive.` is omitted.
-//! The frameworks cannot report errors to their callers, so refused records are counted in
-//! [`Client::stats`](crate::Client::stats).
+//! unless the record has its own. An attribute name with the reserved prefix `logdrive.` gets a
+//! leading underscore. The frameworks cannot report errors to their callers, so refused records are
+//! counted in [`Client::stats`](crate::Client::stats).
 //!
 //! With the feature `opentelemetry`, records get the `trace_id` and `span_id` of the current
 //! OpenTelemetry context.

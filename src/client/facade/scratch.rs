@@ -35,9 +35,11 @@ pub(super) fn with_scratch<T>(mut assemble: impl FnMut(&mut Scratch) -> T) -> Op
 pub(super) struct Scratch {
     pub(super) text: String,
     pub(super) attributes: FieldsBuf,
-    /// Whether values keep their types. Otherwise they get the text that the framework would print.
+    /// Whether the output supports typed attributes. If not, values such as floats, bytes and null
+    /// are stored as the text that the logging framework would print.
     pub(super) sends_types: bool,
-    /// Whether the record belongs to a trace context other than the thread's current one.
+    /// Whether the `tracing` event has an explicit parent other than the current span, or is a
+    /// root. It then does not get the IDs of the thread's current OpenTelemetry context.
     #[cfg_attr(not(feature = "opentelemetry"), allow(dead_code))]
     pub(super) is_detached: bool,
 }

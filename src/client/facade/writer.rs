@@ -40,7 +40,8 @@ impl Writer {
         Ok(self)
     }
 
-    /// Sets the severity of records whose level is unknown.
+    /// Sets the severity of the records, which is INFO by default. Events written through
+    /// `MakeWriter` use their own level instead.
     #[must_use]
     pub fn with_severity(mut self, severity: Severity) -> Self {
         self.line.severity = severity;
@@ -66,11 +67,13 @@ impl Drop for Writer {
     }
 }
 
-/// The record that is being written.
+/// Collects the bytes that are written to a `Writer` until a newline completes the record.
 #[derive(Debug)]
 pub(super) struct Line {
     pub(super) severity: Severity,
-    /// If the line comes from a known call site, the result of applying the level and rate limit.
+    /// The result of `Adapter::admit`, if the call site was known and it has already run.
+    /// `Some(None)` discards the record. With `None`, the level and rate limit are applied when the
+    /// line is complete.
     pub(super) decision: Option<Option<Admission>>,
     pending: Vec<u8>,
 }

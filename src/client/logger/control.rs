@@ -61,8 +61,9 @@ impl Logger {
 /// For bindings.
 #[doc(hidden)]
 impl Logger {
-    /// Returns the directives of the `logdrive level` override, which are empty if there is none. A
-    /// process without background threads reads the control file first.
+    /// Returns the level directives that the `logdrive level` command has set, which are empty if
+    /// there are none. Background threads normally track the command's control file; if they are
+    /// not running, this reads the file itself.
     pub fn level_override(&self) -> Directives {
         if !self.has_threads() {
             self.core.apply(&Overrides::current(self.core.fork_chain.settings()));
@@ -75,7 +76,8 @@ impl Logger {
         config.settings().ok().and_then(|it| Overrides::current(&it).level).unwrap_or_default()
     }
 
-    /// Starts the background threads as a first record would, so that they follow the control file.
+    /// Starts the background threads, which otherwise start with the first record. They are needed
+    /// to notice changes that the `logdrive level` command makes.
     pub fn start_threads(&self) {
         let arena = self.core.fork_chain.process().map(|process| process.registry().arena());
         if arena.is_none_or(|arena| !arena.has_rings() && !arena.is_closed()) {

@@ -16,13 +16,15 @@ use crate::sys::set_once::SetOnce;
 /// lock, so none is freed before the client.
 const RULE_SETS_MAX: usize = 1024;
 const CACHE_ENTRIES: usize = 4096;
-/// The bits of a cache entry that hold the level. The other bits hold a hash of the record's origin
-/// (logger name, module and source file) and of `Levels::state`.
+/// The mask of the bits in a `Levels::cache` entry that hold the minimum severity. The other bits
+/// hold a hash of the call's logger name, module and source file, and of `Levels::state`, so that a
+/// change of the levels invalidates the entry.
 const LEVEL_BITS: u64 = 7;
 
 /// Set in the upper 32 bits of `Levels::state` while a `logdrive level` override is in effect.
 const HAS_OVERRIDE: u32 = 1 << 31;
-/// The level byte of an override without a default level.
+/// Stored in place of the default level in `Levels::state` if a `logdrive level` override does not
+/// set one.
 const NO_LEVEL: u32 = 0xff;
 
 static CLIENTS: AtomicU64 = AtomicU64::new(0);
@@ -33,28 +35,34 @@ static CLIENTS: AtomicU64 = AtomicU64::new(0);
 pub struct Thresholds {
     /// The lowest severity that any directive, destination or the flight recorder enables.
     pub lowest: Threshold,
-    /// The lowest severity at which calls can take the fast path. [`Thresholds::is_direct`] also
-    /// applies the exception for errors.
+    /// The lowest severity that is enabled for every logger, so that calls can take the fast path.
+    /// It is `OFF` if none can. Prefer [`Thresholds::is_direct`], which also excludes errors while
+    /// the flight recorder is on.
     pub direct: Threshold,
-    /// The most verbose level that `logdrive level` asks for, or `OFF`.
+    /// The lowest severity that an override by the `logdrive level` command enables, or `OFF` if
+    /// there is no override.
     pub overridden: Threshold,
-    /// The lowest severity that is delivered directly. Records below it reach a destination only
-    /// through the flight recorder.
+    /// The lowest severity that is written to the rings for delivery. Calls below it go at most to
+    /// the flight recorder.
     shipped: Threshold,
     has_recorder: bool,
-    /// Whether calls for the flight recorder must skip the fast path, as when a rule says `off`.
+    /// Whether calls that go only to the flight recorder must take the slow path. They must if
+    /// `record.thread` is set, or if a rule turns some logger `off`, since its calls must not be
+    /// recorded.
     is_indirect: bool,
 }
 
 impl Thresholds {
-    /// Returns whether calls of this severity can take the fast path. Errors cannot while the
-    /// flight recorder is on, because they trigger the delivery of its records.
+    /// Returns whether calls of this severity can take the fast path to the thread's ring. ERROR
+    /// and above cannot while the flight recorder is on, because such a call must also trigger the
+    /// delivery of the recorder's buffered records.
     pub fn is_direct(&self, severity: Severity) -> bool {
         self.direct.allows(severity) && !(self.has_recorder && severity >= Severity::Error)
     }
 
-    /// Returns whether calls of this severity go to the flight recorder and can take the fast path
-    /// there. They select it with the bitwise complement of the client's key.
+    /// Returns whether calls of this severity go only to the flight recorder and can take the fast
+    /// path. To do so, a caller sets `Shortcut::client` to the bitwise complement of the client's
+    /// key.
     pub fn is_recorded(&self, severity: Severity) -> bool {
         self.lowest.allows(severity) && !self.shipped.allows(severity) && !self.is_indirect
     }
@@ -66,29 +74,35 @@ impl Thresholds {
 pub(crate) struct Levels {
     lowest: AtomicU8,
     highest: AtomicU8,
-    /// Whether the fast path is disabled because `record.thread` adds the thread's attributes to
-    /// every record.
+    /// The option `record.thread`. It disables the fast path that writes no context, because every
+    /// record then needs the thread's ID and name.
     is_indirect: bool,
-    /// The level of the most verbose destination that has a level of its own, or `OFF`.
+    /// The lowest severity that any destination with its own level accepts, or `OFF` if all
+    /// destinations use the client's level.
     pub(super) floor: Threshold,
-    /// The level of the flight recorder, or `OFF`.
+    /// The minimum severity that the flight recorder captures, or `OFF` if it is disabled.
     pub(super) recorder: Threshold,
-    /// While a `logdrive level` override is in effect, the lowest level that the application's own
-    /// directives enable. Otherwise `OFF`.
+    /// While a `logdrive level` override is in effect, the lowest severity that the application's
+    /// own directives enable, and otherwise `OFF`. A disabled call at or above it may be disabled
+    /// only because of the override.
     overridden_from: AtomicU8,
-    /// The fast-path key for each severity: `key` if calls go straight to the thread's ring, and
-    /// its complement if they go straight to the flight recorder. Otherwise it is 0, which matches
-    /// no thread's ring, so calls take the slow path.
+    /// For each severity, the key with which the fast path looks up the thread's producer. It is
+    /// `key` to write to the thread's ring, and `!key` to write to its flight recorder buffer. It
+    /// is 0, which matches nothing, if calls must take the slow path.
     direct_keys: [AtomicU64; Severity::ALL.len()],
-    /// Identifies the client in each thread's fast-path cache. It is never 0 and never reused.
+    /// The key by which the fast path finds this client's ring in a thread's table of rings. It is
+    /// never 0 and never reused.
     key: AtomicU64,
-    /// The current directives. The lower 32 bits hold the index in `rule_sets`, shifted left by 8,
-    /// and the default level. The upper 32 bits hold the same for the `logdrive level` override,
-    /// and are zero without one.
+    /// The current level directives, packed so that they change atomically.
+    ///
+    /// The lower half holds the application's: the default level in the low byte, and above it the
+    /// index of the rules in `rule_sets`. The upper half holds the `logdrive level` override in the
+    /// same form, or zero if there is none.
     state: AtomicU64,
     /// The maximum number of records per second for each call site, or 0 for no limit.
     rate_max: AtomicU32,
-    /// Every distinct set of rules that has been used, as directives without a default level.
+    /// Every distinct set of per-logger level rules that this client has used, without the default
+    /// level. `state` refers to them by index.
     rule_sets: Box<[SetOnce<Directives>]>,
     /// The cached level for each recently seen origin (logger name, module and source file). The
     /// cache is allocated before the first rule takes effect.
@@ -128,7 +142,8 @@ impl Levels {
         levels
     }
 
-    /// Whether any directive or destination enables this severity.
+    /// Returns whether a call of this severity may be logged: whether any level directive, any
+    /// destination or the flight recorder enables it.
     #[inline(always)]
     pub(super) fn may_enable(&self, severity: Severity) -> bool {
         // Relaxed: a filter; threads may see a change a moment later.
@@ -140,7 +155,8 @@ impl Levels {
         self.recorder != Threshold::OFF
     }
 
-    /// Whether every directive enables this severity.
+    /// Returns whether this severity passes the default level and every per-logger rule, so that a
+    /// call is enabled wherever it comes from.
     #[inline(always)]
     pub(super) fn always_enables(&self, severity: Severity) -> bool {
         // Relaxed: see `may_enable`.
@@ -177,8 +193,9 @@ impl Levels {
         threshold.unwrap_or(effective_default(state).into()).number()
     }
 
-    /// Returns whether a `logdrive level` override may be the reason why a call of this severity is
-    /// disabled.
+    /// Returns whether a `logdrive level` override is in effect and the application's own
+    /// directives enable this severity for some logger. If so, a disabled call may be disabled only
+    /// by the override.
     #[inline]
     pub(super) fn may_be_overridden(&self, severity: Severity) -> bool {
         // Relaxed: see `may_enable`.
@@ -222,7 +239,8 @@ impl Levels {
         self.decode(self.state.load(Ordering::Acquire) as u32)
     }
 
-    /// The rules and the default level of the override, if there is one.
+    /// Returns the per-logger rules and the default level that the `logdrive level` command has
+    /// set, or `None` if no such override is in effect.
     #[cfg(feature = "log")]
     pub(super) fn override_parts(&self) -> Option<(&Directives, Option<Severity>)> {
         // Acquire: see `enables`.
@@ -245,8 +263,9 @@ impl Levels {
         directives
     }
 
-    /// Replaces the rules, and the default level if `directives` has one. Returns `false` without
-    /// any change if that would exceed [`RULE_SETS_MAX`] distinct rule sets.
+    /// Replaces the application's per-logger level rules, and its default level if `directives` has
+    /// one. Returns `false` without any change if the client would then have used more than
+    /// [`RULE_SETS_MAX`] distinct sets of rules.
     pub(super) fn set_directives(&self, directives: &Directives) -> bool {
         let Some(index) = self.intern(directives) else { return false };
         let level = |state| directives.default_level().unwrap_or(default_level(state)) as u64;
@@ -254,8 +273,9 @@ impl Levels {
         true
     }
 
-    /// Applies `directives` on top of the application's, in place of any previous override. Fails
-    /// like [`Levels::set_directives`].
+    /// Sets the `logdrive level` override, which takes precedence over the application's
+    /// directives. `None` removes it. Returns `false` without any change if the limit on distinct
+    /// rule sets is reached.
     pub(super) fn set_override(&self, directives: Option<&Directives>) -> bool {
         let encode = |directives: &Directives| {
             let level = directives.default_level().map_or(NO_LEVEL, |level| level as u32);
@@ -303,7 +323,8 @@ impl Levels {
         self.rule_sets.get((half & !HAS_OVERRIDE) as usize >> 8)?.get()
     }
 
-    /// The application's rules, and then those of the override.
+    /// Iterates over the per-logger level rules that `state` refers to: first the application's,
+    /// then those of the `logdrive level` override.
     fn all_rules(&self, state: u64) -> impl Iterator<Item = (&str, Threshold)> {
         let halves = [Some(state as u32), override_half(state)].into_iter().flatten();
         halves.filter_map(|half| self.rules(half)).flat_map(Directives::rules)
@@ -322,9 +343,11 @@ impl Levels {
         }
     }
 
-    /// Recomputes the thresholds and fast-path keys from `state`, `key` and `rate_max`, and
-    /// notifies the watchers. This repeats if those inputs change meanwhile, so that the last of
-    /// several concurrent calls leaves current values.
+    /// Recomputes the fields that log calls read (the level thresholds and `direct_keys`) from
+    /// `state`, `key` and `rate_max`, and notifies the watchers.
+    ///
+    /// There is no lock. If another thread changes the inputs meanwhile, the computation repeats,
+    /// so that stale values never remain.
     fn publish(&self) {
         let read = || {
             // SeqCst: the stores must precede the next load, which notices a concurrent change.
@@ -340,7 +363,8 @@ impl Levels {
             let overridden = override_half(state).map(|half| self.lowest_of(half));
             let overridden_from = overridden.map_or(Threshold::OFF, |_| own);
             let overridden = overridden.unwrap_or(Threshold::OFF);
-            // An override never hides a call from the library; see `Logger::enables`.
+            // Calls that only the override disables must still reach `Logger::enables`, which
+            // starts the threads that expire the override.
             let shipped = own.min(overridden).min(self.floor);
             let (lowest, has_recorder) = (shipped.min(self.recorder), self.has_recorder());
             let direct = if self.is_indirect || is_limited { Threshold::OFF } else { highest };

@@ -1,8 +1,9 @@
 //! The log call: from a text to a record in the calling thread's ring.
 //!
-//! A call first tries the fast path ([`Shortcut`]), which writes a record without context to a
-//! ring with room. Every other call takes the second path: `route` applies the level directives
-//! and the rate limit, and the record gets the context of its logger and thread.
+//! A call first tries the fast path ([`Shortcut`]), which writes a record without context
+//! attributes to a ring that has room. Every other call takes the slow path: `route` applies the
+//! level directives and the rate limit, and the record gets the attributes of its logger and
+//! thread.
 //!
 //! Invariant (I5): after a thread's first record, a call makes no system call, takes no lock and
 //! allocates nothing, unless it waits under `ring.full=block`, a formatted text exceeds its buffer,
@@ -41,7 +42,9 @@ use crate::sys::cancel;
 
 /// The longest formatted message that is written directly into the ring.
 const FORMAT_BYTES_MAX: usize = 1024;
-/// The largest oversized record that a call redacts before truncating it.
+/// If `redact` is set, an oversized record of up to this many bytes is redacted in the log call
+/// before it is truncated. Truncation could otherwise separate a secret from the name that
+/// identifies it. A larger record is instead truncated without keeping the ends of its values.
 const REDACT_BYTES_MAX: usize = 4 << 20;
 /// The polling interval of a call that waits under `ring.full=block`.
 const BLOCK_POLL: Duration = Duration::from_micros(200);
@@ -60,14 +63,14 @@ struct Bound {
     name_hash: u64,
 }
 
-/// The part of a client's state that log calls read without a lock.
+/// The state that all loggers of a client share. Log calls read it without a lock.
 ///
-/// The levels come first, because every call site has their offset compiled into its code, and the
-/// fast path reads only their first cache line.
+/// `levels` is the first field, because the level check is inlined into every call site with its
+/// offset, and the fast path reads only its first cache line.
 #[repr(C, align(64))]
 pub(crate) struct LoggerCore {
     levels: Levels,
-    /// The option `record.thread`.
+    /// Whether every record gets the thread's ID and name (the option `record.thread`).
     sends_thread: bool,
     /// Whether records have the attribute `template`.
     sends_templates: bool,
@@ -269,8 +272,8 @@ impl Logger {
         self.core.sends_types
     }
 
-    /// For bindings that format in place: claims up to `bytes_max` bytes of message space in the
-    /// ring. Rust code should use [`Logger::write`].
+    /// For language bindings that format in place: reserves up to `bytes_max` bytes in the ring for
+    /// a message, and returns their address. Rust code should use [`Logger::write`].
     ///
     /// The caller checks [`Logger::is_enabled`], writes through the pointer, and then calls
     /// [`Logger::commit`] or [`Logger::discard`] on the same thread. Until then, the thread's other
@@ -280,9 +283,9 @@ impl Logger {
     ///
     /// # Errors
     ///
-    /// As for [`Logger::log`]. `RecordTooLarge` is not counted here, and is also returned if the
-    /// record does not fit one chunk or the thread has no private ring. [`Logger::log_with`] may
-    /// still accept it.
+    /// As for [`Logger::log`]. `RecordTooLarge` is also returned if the record does not fit one 16
+    /// KiB chunk of the ring, or if the thread shares its ring with others. That error is not
+    /// counted as a refusal, because [`Logger::log_with`] may still accept the record.
     #[doc(hidden)]
     pub fn claim(
         &self,
@@ -352,8 +355,9 @@ impl Logger {
                 .is_some_and(|it| it.registry().finish_recorded(room, bytes))
     }
 
-    /// Discards the claim at `room` if the call was refused because the client is closed, since
-    /// such a call does not end the claim itself.
+    /// If `code` is `Closed`, discards the ring space that [`Logger::claim`] reserved at `room`. A
+    /// closed client refuses `commit` and `discard` before they reach the ring, so the reservation
+    /// would otherwise keep the arena mapped.
     fn forget_if_closed(&self, code: Code, room: *const u8) {
         if code == Code::Closed
             && let Some(process) = self.core.fork_chain.process_for_record()
@@ -370,16 +374,17 @@ impl Logger {
         let _counted = self.refuse(Refusal::Reentrant);
     }
 
-    /// Returns the handle for the fast path, or `None` if this logger has bound fields, which the
-    /// fast path cannot write.
+    /// Returns the handle for the fast path. Returns `None` if this logger adds its own attributes
+    /// or name to each record, because that path cannot write them.
     #[inline(always)]
     pub(super) fn shortcut(&self, severity: Severity) -> Option<Shortcut> {
         let client = self.core.levels.direct_key(severity);
         self.bound.is_none().then_some(Shortcut { client, stream: self.stream.0 })
     }
 
-    /// For bindings: sets the value of [`Shortcut::client`] that selects this logger's client. It
-    /// must be unique in the process and at least 2^48.
+    /// For language bindings: replaces the key that identifies this logger's client in
+    /// [`Shortcut::client`]. `key` must be unique in the process and at least 2^48, because the
+    /// library assigns the lower keys.
     #[doc(hidden)]
     pub fn set_shortcut_key(&self, key: u64) {
         self.core.levels.set_key(key);
@@ -398,8 +403,8 @@ impl Logger {
         }
     }
 
-    /// Enables the fast path for this thread, unless calls of this logger and severity cannot take
-    /// it anyway.
+    /// Lets this thread's later calls to the stream take the fast path. Does nothing if this
+    /// logger's calls at this severity could not take it anyway.
     fn bind_for_fast_path(&self, Route { severity, stream }: Route) {
         if self.shortcut(severity).is_some_and(|shortcut| shortcut.client != 0) {
             self.bind(stream);
@@ -420,7 +425,8 @@ impl Logger {
         }
     }
 
-    /// Returns the logger's stream, for sources that bypass log calls.
+    /// Returns the ID of the logger's stream, for code such as the sidecar that builds records
+    /// itself instead of calling the logger.
     #[doc(hidden)]
     pub fn stream_id(&self) -> StreamId {
         self.stream
@@ -432,7 +438,8 @@ impl Logger {
         let _counted = self.log(severity, text);
     }
 
-    /// Logs a record without key or attributes. This common case has its own function.
+    /// Logs a message without key or attributes. It is a separate function so that the compiler can
+    /// specialize `push` for this common case.
     fn log_text(&self, severity: Severity, text: &[u8]) -> Result<(), Code> {
         self.push(severity, None, &[], text)
     }
@@ -494,7 +501,9 @@ impl Logger {
         self.push_routed(route, key, attributes, Structured { text, ..Default::default() }, false)
     }
 
-    /// Calls `then` with the context of this logger's records on this thread.
+    /// Calls `then` with the context attributes to add to a record: this logger's own, those of the
+    /// thread's open scopes, and the thread's ID and name if `record.thread` is set. Returns `None`
+    /// if the call has interrupted an update of the thread's scopes.
     #[inline(always)]
     pub(super) fn with_context<T>(&self, then: impl FnOnce(Section<'_>) -> Option<T>) -> Option<T> {
         scope::with_context(self.bound_fields(), self.core.sends_thread, then)
@@ -517,8 +526,9 @@ impl Logger {
         self.offer(|_| Err(reason))
     }
 
-    /// Writes a record of any size to the thread's ring. The caller must have checked that it has
-    /// no reserved attribute names.
+    /// Writes a record to the thread's ring on the slow path, which also handles records that span
+    /// chunks. The caller must have checked that no attribute name starts with the reserved
+    /// `logdrive.`.
     #[inline(always)]
     pub(super) fn push_checked<B: Body>(
         &self,
@@ -626,8 +636,11 @@ impl Logger {
         }
     }
 
-    /// Like [`Logger::offer`], but writes to the flight recorder if `stream` is marked for it. A
-    /// record that the recorder cannot take is counted as skipped if `is_last_try` is set.
+    /// Like [`Logger::offer`], but calls `write` with the thread's flight recorder buffer if
+    /// `stream` has the flag `StreamId::RECORDED`.
+    ///
+    /// A record that the recorder cannot take is not an error. It is counted as skipped if
+    /// `is_last_try` is set, which means that the caller will not try to write it another way.
     #[inline(always)]
     pub(super) fn offer_to(
         &self,
@@ -638,7 +651,8 @@ impl Logger {
         if !stream.is_recorded() {
             return self.offer(write);
         }
-        // The call is below the level, so it is neither accepted nor refused.
+        // The call is below the client's level and goes only to the flight recorder, so it counts
+        // as neither accepted nor refused.
         if let Some(registry) =
             self.core.fork_chain.process_for_record().map(|process| process.registry())
             && !registry.record(&mut write)
@@ -650,8 +664,8 @@ impl Logger {
         Ok(())
     }
 
-    /// Calls `write` with this thread's producer, and retries while `ring.full=block` allows
-    /// waiting.
+    /// Calls `write` with the producer of this thread's ring, and counts the refusal if it fails.
+    /// With `ring.full=block`, a write that finds no space is retried until `ring.full_deadline`.
     #[inline(always)]
     pub(super) fn offer(
         &self,
@@ -733,12 +747,13 @@ impl LoggerCore {
         self.levels.set_default(level);
     }
 
-    /// See [`Logger::set_directives`].
+    /// Replaces the client's level directives. See [`Logger::set_directives`].
     pub(crate) fn set_directives(&self, directives: &Directives) -> bool {
         self.levels.set_directives(directives)
     }
 
-    /// Retries `write` until the ring has room or the deadline for `ring.full=block` has passed.
+    /// Retries `write` until it no longer fails for lack of space, or until `ring.full_deadline`
+    /// has passed. This implements `ring.full=block`.
     #[cold]
     fn write_when_there_is_room(
         &self,
@@ -770,8 +785,9 @@ impl LoggerCore {
     }
 }
 
-/// Formats `text` directly into the ring. Returns false without logging if it does not fit the
-/// space that is reserved for it.
+/// Writes `record` to the ring, and formats `text` directly behind it as its message. Returns
+/// `Ok(false)` without logging if that fails, as when the text exceeds `FORMAT_BYTES_MAX`. The
+/// caller then formats into a separate buffer.
 fn format_in_place(
     producer: &mut Producer,
     record: &Record<'_, InContext<'_, &[u8]>>,
@@ -828,7 +844,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_waited_for_room_in_vain_is_counted_by_what_its_caller_is_told() {
+    fn a_blocked_call_counts_only_the_refusal_that_it_returns() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().display();
         let options =

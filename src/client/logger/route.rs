@@ -1,8 +1,8 @@
 //! Decides whether a call that is not on the fast path is logged, and to which stream.
 //!
-//! Each call is routed once, before it is formatted: first by the level of its origin, and then by
-//! the rate limit of its call site. A flag in the stream ID marks a call that only a more verbose
-//! destination or the flight recorder wants.
+//! Each call is routed once, before it is formatted: first by the level for its *origin* (logger
+//! name, module and source file), and then by the rate limit of its call site. A flag in the stream
+//! ID marks a call that only a more verbose destination or the flight recorder wants.
 
 use crate::client::logger::Logger;
 use crate::client::logger::levels::Thresholds;
@@ -27,7 +27,8 @@ impl Route {
         Self { severity, stream: StreamId(stream) }
     }
 
-    /// Returns the stream ID with its routing flags, as [`Route::from_parts`] expects it.
+    /// Returns the stream ID for [`Route::from_parts`]. Its high bits are flags that mark a record
+    /// meant only for a more verbose destination or for the flight recorder.
     pub fn stream_bits(self) -> u16 {
         self.stream.0
     }
@@ -48,9 +49,9 @@ impl Logger {
             .inspect(|route| self.dump_if_error(*route))
     }
 
-    /// Applies the level directives and the rate limit to a call without a registered descriptor.
-    /// Returns `None` if the call is discarded. `label` runs only if the call site affects the
-    /// result.
+    /// Applies the level directives and the rate limit to a call without a registered call site.
+    /// Returns `None` if the call is discarded. `label` describes where the call comes from, and is
+    /// called only if that affects the decision.
     #[inline]
     pub(in crate::client) fn route<'a>(
         &self,
@@ -75,8 +76,12 @@ impl Logger {
         )
     }
 
-    /// Chooses the route of a call, or returns `None` to discard it. `enables` says whether the
-    /// level directives enable a severity for the call's origin.
+    /// Decides by severity where a call goes: to all destinations that use the client's level, only
+    /// to those with a more verbose level of their own, or only to the flight recorder. Returns
+    /// `None` to discard it.
+    ///
+    /// `enables` says whether the level directives enable a given severity for this call's logger
+    /// name, module and source file.
     #[inline(always)]
     fn route_by_level(
         &self,
@@ -85,7 +90,8 @@ impl Logger {
     ) -> Option<Route> {
         let stream = match enables(severity) {
             true => self.stream,
-            // An origin that is off reaches neither another destination nor the recorder.
+            // A logger that a directive turns `off` reaches neither a more verbose destination nor
+            // the flight recorder.
             false if !enables(Severity::Fatal) => return None,
             false if self.core.levels.floor.allows(severity) => {
                 StreamId(self.stream.0 | StreamId::BELOW_LEVEL)
@@ -117,8 +123,9 @@ impl Logger {
             || self.is_enabled(severity) && self.enables(severity, hash(), &|| origin)
     }
 
-    /// Whether the level directives enable `severity` for `origin`. `hash` identifies `origin`,
-    /// whose logger name defaults to that of this logger.
+    /// Returns whether the level directives enable `severity` for a call from `origin`: its logger
+    /// name, module and source file. If the name is empty, this logger's is used. `hash` must
+    /// identify `origin`, and is the key for caching the result.
     #[inline(never)]
     fn enables<'a>(&self, severity: Severity, hash: u64, origin: &dyn Fn() -> Origin<'a>) -> bool {
         let hash = label::mix(hash, self.bound.as_ref().map_or(0, |bound| bound.name_hash));
@@ -149,23 +156,29 @@ impl Logger {
 /// For bindings and framework adapters.
 #[doc(hidden)]
 impl Logger {
-    /// Returns whether the directives for `origin`, a destination or the flight recorder enable
-    /// this severity.
+    /// Returns whether a call of this severity from `origin` (logger name, module and source file)
+    /// is enabled by the level directives, by a destination with its own level, or by the flight
+    /// recorder.
     pub fn is_enabled_for(&self, severity: Severity, origin: Origin<'_>) -> bool {
         let levels = &self.core.levels;
         levels.floor.min(levels.recorder).allows(severity)
             || self.directives_enable(severity, origin)
     }
 
-    /// Returns whether level directives or the rate limit need a call's origin to decide if it is
-    /// logged.
+    /// Returns whether the decision to log a call of this severity depends on where it comes from
+    /// (its logger name, module, file or line). That is so if some level directive disables the
+    /// severity, or if call sites are rate limited.
     #[inline(always)]
     pub fn needs_origin(&self, severity: Severity) -> bool {
         !self.core.levels.always_enables(severity) || self.core.levels.rate_max() > 0
     }
 
-    /// Applies the directives and the rate limit to a call whose attributes do not name its origin.
-    /// Unknown parts are empty or 0. Pass the result to [`Logger::log_routed`].
+    /// Applies the level directives and the rate limit to a call from `origin` (logger name, module
+    /// and source file), with the given source line and message template. Pass an empty string or 0
+    /// for anything unknown.
+    ///
+    /// Returns `None` if the call is discarded. Otherwise, pass the result to
+    /// [`Logger::log_routed`].
     pub fn route_from(
         &self,
         severity: Severity,
@@ -175,8 +188,8 @@ impl Logger {
         self.route(severity, &|| Label { origin, line, template })
     }
 
-    /// Like [`Logger::log_fields`], for a call that this logger's `route_from` has already
-    /// admitted.
+    /// Like [`Logger::log_fields`], but does not apply the level directives and the rate limit
+    /// again. `route` must come from this logger's `route_from`, which has applied them.
     pub fn log_routed(
         &self,
         route: Route,
@@ -195,8 +208,9 @@ impl Logger {
         self.core.levels.directives()
     }
 
-    /// Replaces the client's rules, and its default level if `directives` has one. Returns `false`,
-    /// having changed nothing, if the client has already used 1,024 different sets of rules.
+    /// Replaces the client's per-logger level rules, and its default level if `directives` has one.
+    /// Returns `false` without any change if the rules are new and the client has already used
+    /// 1,024 different sets of rules.
     #[must_use]
     pub fn set_directives(&self, directives: &Directives) -> bool {
         self.core.set_directives(directives)

@@ -21,19 +21,21 @@ use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 use crate::sys::downcast::Erased;
 
-/// The maximum number of arguments for which `log_format` defers formatting. A call with more is
-/// formatted immediately.
+/// The maximum number of arguments for which `Logger::log_format` leaves formatting to the batcher.
+/// A call with more is formatted on the calling thread.
 const ARGUMENTS_MAX: usize = 16;
 
-/// Builds the call-site descriptor of a macro call. `names` has the names of the format
-/// `arguments`, followed by those of the attributes.
+/// Builds the call-site descriptor of a logging macro call. `arguments` has one entry per format
+/// argument, and only its length is used. `names` holds the names of those arguments, followed by
+/// the names of the call's attributes.
 pub const fn descriptor(
     format: &'static str,
     arguments: &[&str],
     names: &'static [&'static str],
     (file, line): (&'static str, u32),
 ) -> Descriptor<'static> {
-    // A message without attributes stays a format, which the `template` option sends.
+    // A message without attributes is treated as a format string even if it has no placeholders, so
+    // that the `template` option sends it.
     let mut dialect = if names.is_empty() { Dialect::Rust } else { Dialect::Literal };
     let (format, mut at) = (format.as_bytes(), 0);
     while at < format.len() {
@@ -63,8 +65,8 @@ pub fn displayed<'a, T: Display + ?Sized>(value: &'a &T) -> Argument<'a> {
     scalar(Erased::new(value)).unwrap_or(Argument::Other(value))
 }
 
-/// Converts a named argument that may not implement `Display`. Anything but a number, boolean or
-/// string becomes null.
+/// Converts a named format argument so that it can also be logged as an attribute. Its type need
+/// not implement `Display`: anything but a number, boolean or string becomes null.
 #[inline]
 pub fn scalar_or_null<'a, T: ?Sized>(value: &&'a T) -> Argument<'a> {
     scalar(Erased::new(value)).unwrap_or(Argument::Null)
@@ -131,8 +133,9 @@ impl Buffer {
     }
 }
 
-/// Calls `then` with the descriptor of a message that the caller formats. A named argument that is
-/// null does not become an attribute.
+/// Calls `then` with a copy of the descriptor `site` for a message that is already formatted. The
+/// names of format arguments whose value is null are blanked, so that these do not become
+/// attributes.
 fn with_message_descriptor<const N: usize, T>(
     site: &Descriptor<'_>,
     values: &[Argument<'_>; N],
@@ -146,8 +149,9 @@ fn with_message_descriptor<const N: usize, T>(
 }
 
 impl Logger {
-    /// Logs a message whose format only the standard library supports. `message` is formatted in
-    /// the call and replaces the first of `values`.
+    /// Logs a macro call whose formatting cannot be deferred, such as one with a `{:?}`
+    /// placeholder. `message` is formatted on the calling thread. `values[0]` is a placeholder for
+    /// the resulting text, and the other values are the call's named arguments and attributes.
     #[doc(hidden)]
     pub fn log_site_formatted<const N: usize>(
         &self,
@@ -204,7 +208,9 @@ impl Logger {
         with_message_descriptor(site, &values, |it| self.expand(route, it, &values, POINT))
     }
 
-    /// Logs a format that has no call site to cache its descriptor, for bindings.
+    /// For language bindings: logs a format string that is known only at run time, with its
+    /// arguments `values`. `dialect` is the syntax of the format, and `decimal_point` the decimal
+    /// separator for `printf` formats. Formatting is left to the batcher if possible.
     #[doc(hidden)]
     pub fn log_format(
         &self,

@@ -62,13 +62,15 @@ macro_rules! throttle_state {
     }};
 }
 
-/// The state of one throttled statement: a count of passes, or the next time that it may run.
+/// The state of one `once!`, `every_n!` or `every!` invocation. For the first two it counts how
+/// often the invocation was reached. For `every!` it holds the earliest time of the next run, in
+/// nanoseconds of the monotonic clock.
 #[derive(Debug, Default)]
 #[repr(transparent)]
 pub struct Throttle(AtomicU64);
 
 impl Throttle {
-    /// Creates the state of a statement that has not run.
+    /// Creates the state of a throttled log statement that has not run yet.
     pub const fn new() -> Self {
         Self(AtomicU64::new(0))
     }

@@ -39,7 +39,7 @@ pub(super) struct Fields<'a> {
     pub(super) origin: Origin,
 }
 
-/// Where a field's value goes.
+/// What a `tracing` field becomes in the record: part of the message, an attribute, or nothing.
 enum Place {
     Text,
     Attribute(&'static str),
@@ -60,8 +60,9 @@ impl Fields<'_> {
         }
     }
 
-    /// Returns whether to log `field` as the record's exception. Outputs with typed attributes have
-    /// fields for only one exception.
+    /// Returns whether to also log `field` as the event's `exception.*` attributes. Only outputs
+    /// with typed attributes get them. They can describe only one exception, so this is `false` if
+    /// the event already has one or has its own `exception.*` or `error.*` fields.
     fn wants_exception(&self, field: &Field) -> bool {
         self.scratch.sends_types
             && self.origin == Origin::Event
@@ -71,7 +72,8 @@ impl Fields<'_> {
             })
     }
 
-    /// Separates an event's messages with a space, as `tracing_subscriber::fmt` does.
+    /// Returns the buffer to append a message to. If it already has text, a space is added first,
+    /// as `tracing_subscriber::fmt` does for an event with several messages.
     fn start_message(&mut self) -> &mut Scratch {
         if !self.scratch.text.is_empty() {
             self.scratch.text.push(' ');

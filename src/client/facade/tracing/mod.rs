@@ -40,7 +40,8 @@ pub use make_writer::EventWriter;
 
 /// The name of all events that `tracing-log` makes.
 const BRIDGED: &str = "log event";
-/// The macros name an event `event FILE:LINE` unless it has a name of its own.
+/// The prefix of the default name, `event FILE:LINE`, that the `tracing` macros give to an event
+/// without an explicit name.
 const UNNAMED_PREFIX: &str = "event ";
 
 /// Returns a layer with the default options: `Layer::new(client).filtered()`.
@@ -83,7 +84,8 @@ impl Layer {
         self
     }
 
-    /// Renames the attribute `span`, which `format=ecs` reserves and therefore writes as `_span`.
+    /// Sets the name of the attribute that lists the event's enclosing spans. The default is
+    /// `span`, which `format=ecs` reserves and therefore writes as `_span`.
     #[must_use]
     pub fn with_span_attribute(mut self, name: &'static str) -> Self {
         self.span_attribute = name;
