@@ -1,4 +1,4 @@
-//! Keeps `docs/configuration.md` equal to the option table, and the examples of deployments right.
+//! Checks `docs/configuration.md` against the option table, and validates the deployment examples.
 //!
 //! `make docs-generate` (or `LOGDRIVE_DOCS_WRITE=1`) rewrites the file; otherwise a difference
 //! fails.
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use logdrive::Config;
 use logdrive::config::{Accepts, Kind, OPTIONS, OptionSpec};
 
-/// Of a line of the documentation.
+/// The maximum line length of the generated page.
 const COLUMNS_MAX: usize = 100;
 
 const HEAD: &str = r#"# Configuration
@@ -97,7 +97,7 @@ fn the_examples_of_deployments_are_configurations_that_keep_records_on_a_volume(
     }
 }
 
-/// The variables that a manifest or a unit gives, in either's spelling.
+/// Parses the environment variables of a Kubernetes manifest or a systemd unit.
 fn variables(text: &str) -> Vec<(OsString, OsString)> {
     let mut variables = Vec::new();
     let mut lines = text.lines().map(str::trim);
@@ -158,7 +158,7 @@ fn values(spec: &OptionSpec) -> String {
     format!(" Values: {values}.")
 }
 
-/// Appends a paragraph in lines of at most [`COLUMNS_MAX`], but for a longer word.
+/// Appends a paragraph wrapped at [`COLUMNS_MAX`]. Longer words are not broken.
 fn push_wrapped(text: &mut String, paragraph: &str) {
     let mut column = 0;
     for word in paragraph.split(' ') {

@@ -1,5 +1,4 @@
-//! Fork while logging: parent, children and grandchildren log on, each under an instance of its
-//! own, and every record is there once. Real forks, real processes, a real receiver.
+//! Fork while logging: each process logs under its own instance, and every record arrives once.
 #![allow(unsafe_code, reason = "a fork is unsafe by nature; the children here are ours")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
@@ -27,13 +26,13 @@ fn client(receiver: &ReceiverProcess, dir: &Path) -> Client {
     Client::start(&config).unwrap()
 }
 
-/// Logs `RECORDS` lines that say who logged them.
+/// Logs `RECORDS` lines that start with `who`.
 fn log(client: &Client, who: &str) {
     for sequence in 0..RECORDS {
         loop {
             match client.log(Severity::Info, format!("{who} {sequence}")) {
                 Ok(()) => break,
-                // The rings of the child are being made by another thread of it.
+                // Another thread of the child is still creating its rings.
                 Err(logdrive::Code::Starting) => std::thread::yield_now(),
                 Err(refused) => panic!("{who} {sequence}: {refused}"),
             }
@@ -41,7 +40,7 @@ fn log(client: &Client, who: &str) {
     }
 }
 
-/// Lines per writer, each of which must be there exactly once and in order.
+/// Checks that each writer's lines arrived exactly once and in order.
 fn check(dir: &Path, expected: &[&str]) {
     let lines = support::cat(&[dir.to_str().unwrap()]);
     let mut sequences: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
@@ -108,7 +107,7 @@ fn parent_child_and_grandchild_log_on_and_every_record_is_there_once() {
     assert_eq!(found.len(), 9 * RECORDS as usize);
 }
 
-/// A thread that begins or ends holds a lock of the standard library, for ever in a child.
+/// A starting or exiting thread holds a standard library lock, which a child can never acquire.
 #[test]
 fn children_of_a_parent_whose_threads_come_and_go_deliver_and_end() {
     const FORKS: u32 = 300;
@@ -181,7 +180,7 @@ fn prefork_workers_share_a_client_opened_before_the_fork() {
             let client = client.clone();
             fork(move || {
                 log(&client, &format!("worker-{number}"));
-                // As a server does that is told to stop: no flush, only an orderly end.
+                // Close without a flush, as a server does at shutdown.
                 client.close(DEADLINE).is_ok()
             })
         })
@@ -191,7 +190,7 @@ fn prefork_workers_share_a_client_opened_before_the_fork() {
     check(&store, &["worker-0", "worker-1", "worker-2"]);
 }
 
-/// Threads of a forked child: it starts with one.
+/// Returns the number of threads. A forked child starts with one.
 fn thread_count() -> usize {
     std::fs::read_dir("/proc/self/task").unwrap().count()
 }
@@ -226,7 +225,7 @@ fn slots_in(dir: &Path) -> Vec<std::path::PathBuf> {
 
 fn set_limit(resource: libc::__rlimit_resource_t, soft: u64) {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` has room for the answer.
+    // SAFETY: `limit` is valid for writing.
     assert_eq!(unsafe { libc::getrlimit(resource, &raw mut limit) }, 0);
     limit.rlim_cur = soft.min(limit.rlim_max);
     // SAFETY: `limit` is a valid structure that is only read.
@@ -245,7 +244,7 @@ fn a_start_that_fails_leaves_nothing_behind() {
         config.set("ring.dir", path.join("ring").to_str().unwrap()).unwrap();
         let mut failed = 0;
         for more in 0..64 {
-            // Descriptors get the lowest free number, which must lie below.
+            // The limit applies to descriptor numbers, which are assigned lowest first.
             set_limit(libc::RLIMIT_NOFILE, 3 + more);
             let Ok(client) = Client::start(&config) else {
                 failed += 1;
@@ -261,7 +260,7 @@ fn a_start_that_fails_leaves_nothing_behind() {
     }));
 }
 
-/// As in a container whose shared memory is full.
+/// This happens in a container whose shared memory is full.
 #[test]
 fn a_process_without_room_for_its_rings_is_told_so() {
     let dir = tempfile::tempdir().unwrap();
@@ -319,7 +318,7 @@ fn refusals_just_before_a_crash_are_reported_once_by_the_next_process() {
     assert!(String::from_utf8(verified).unwrap().contains("5 records were REFUSED"));
 }
 
-/// Where the system refuses threads a record is refused and counted; later ones are delivered.
+/// If threads cannot be started, the record is refused and counted. Later ones are delivered.
 #[test]
 fn threads_that_are_refused_are_tried_again() {
     use std::os::unix::fs::PermissionsExt;
@@ -345,7 +344,6 @@ fn threads_that_are_refused_are_tried_again() {
     assert_eq!(support::cat(&[store.to_str().unwrap()]), ["in time"]);
 }
 
-/// Where the system refuses the thread that reads credentials, they are read by a later one.
 #[test]
 fn credentials_are_read_again_after_a_thread_was_refused() {
     use std::os::unix::fs::PermissionsExt;
@@ -381,7 +379,7 @@ fn credentials_are_read_again_after_a_thread_was_refused() {
     }));
 }
 
-/// The parent is gone, its child has copies of all its descriptors: the slot is dead all the same.
+/// The child holds copies of all the dead parent's descriptors.
 #[test]
 fn a_forked_child_does_not_keep_a_dead_parents_slot_alive() {
     let dir = tempfile::tempdir().unwrap();
@@ -395,8 +393,8 @@ fn a_forked_child_does_not_keep_a_dead_parents_slot_alive() {
         let client = Client::start(&config).unwrap();
         log(&client, "dead");
         let grandchild = fork(|| {
-            // Until the test lets go of the pipe, which is after the adoption.
-            // SAFETY: this process's copy, which nobody uses after this.
+            // Block until the test closes the pipe after the adoption.
+            // SAFETY: this process does not use its copy of the descriptor again.
             unsafe { libc::close(std::os::fd::AsRawFd::as_raw_fd(&writer)) };
             let mut reader = reader.try_clone().unwrap();
             std::io::Read::read(&mut reader, &mut [0]).unwrap() == 0
@@ -526,7 +524,7 @@ fn a_child_that_redirects_its_stream_does_not_keep_the_pipe_open() {
             redirect(1, &appending(Path::new("/dev/null")));
             let open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
             let ends = open.filter(|it| it.path().read_link().is_ok_and(|it| it == pipe));
-            // Only the read end.
+            // Only the read end remains open.
             ends.count() == 1
         }));
         drop(reader);

@@ -19,8 +19,8 @@ fn lines(writer: &str) -> impl Iterator<Item = String> {
     (0..RECORDS).map(move |sequence| format!("{writer} {sequence}"))
 }
 
-/// A server that starts as root, logs, and becomes another user, as for a port below 1024: what it
-/// logs survives its `kill -9`, and that user's next process delivers it.
+/// A server starts as root, logs, and drops its privileges. After `kill -9`, the new user's next
+/// process delivers all of its records.
 #[test]
 fn what_a_process_logs_before_and_after_it_became_another_user_survives_it() {
     const USER: u32 = 65_534;

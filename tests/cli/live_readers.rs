@@ -101,7 +101,7 @@ fn readers_skip_nothing_and_find_no_damage() {
     });
     let end = acknowledged.into_inner();
     let owed = || (if read(&err).contains(SKIPPED) { deleted_end(&dirs) } else { start })..end;
-    // On an overloaded machine, retention can overtake it.
+    // On an overloaded machine, retention can overtake the reader.
     wait::until("it has caught up", || {
         let printed = numbers(&read(&out));
         owed().all(|number| printed.contains(&number))

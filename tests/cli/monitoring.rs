@@ -1,4 +1,4 @@
-//! What people and Prometheus see of programs that log, and of receivers that keep house.
+//! Monitoring of applications through `top`, `metrics` and `doctor`, and receiver retention.
 
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
@@ -12,7 +12,7 @@ use crate::support::process::logdrive_on_terminal;
 use crate::support::site::Site;
 use crate::support::{ReceiverProcess, http_get, lasting_address, logdrive, wait};
 
-/// A program that logs what it is told; killed when dropped.
+/// A process that logs its standard input; killed when dropped.
 struct Program(Child);
 
 impl Program {
@@ -35,14 +35,13 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // Both fail if it has ended already.
+        // Both calls fail if the process has already exited.
         let _killed = self.0.kill();
         let _reaped = self.0.wait();
     }
 }
 
-/// Waits until `logdrive top` says of all programs of a site what is expected, as `name state
-/// waiting`.
+/// Waits until `logdrive top` lists the expected processes, each as `name state waiting`.
 fn expect_on_top(site: &Site, expected: &[&str]) -> Value {
     let rings = site.ring_dir();
     let mut seen = Value::Null;
@@ -58,7 +57,7 @@ fn expect_on_top(site: &Site, expected: &[&str]) -> Value {
     seen
 }
 
-/// A running `logdrive metrics`, and where it answers.
+/// Starts `logdrive metrics`, and returns its address and process.
 fn exporter(site: &Site) -> (SocketAddr, Program) {
     let (listen, rings) = (lasting_address(), site.ring_dir());
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
@@ -165,7 +164,7 @@ fn counters_include_short_jobs_and_survive_an_exporter_restart() {
         client.info("one");
         client.close(wait::PATIENCE).unwrap();
     };
-    // Before the first exporter: creates the ring directory and leaves no counts.
+    // A job that runs before the first exporter creates the ring directory and leaves no counts.
     job();
     for expected in [1, 3] {
         let (listen, exporter) = exporter(&site);
@@ -205,7 +204,7 @@ fn a_disk_that_refuses_files_shows() {
     let (site, address) = (Site::new(), lasting_address());
     let spool = site.spool_dir();
     let options = format!("name=shop&codec=none&spool.dir={}", spool.display());
-    // Only the first, small segments can be made.
+    // The limit allows only the first, small segments.
     let mut shell = Command::new("sh");
     shell.args(["-c", "ulimit -f 512; exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_logdrive")]);
     let mut program = Program::run(shell, &site, address, &options);
@@ -245,7 +244,7 @@ fn a_receiver_deletes_what_is_too_old_and_verify_knows() {
     let (code, last) = receiver.terminate();
     assert_eq!(code, Some(0), "{last}");
 
-    // Without retention, so that the new record cannot expire before it is verified.
+    // Restart without retention, so that the new record cannot expire before it is verified.
     let _receiver = ReceiverProcess::start_at(address, &dir, &[]);
     client.info("new");
     client.close(wait::PATIENCE).unwrap();

@@ -1,4 +1,4 @@
-//! The receiver over real sockets: hostile clients, good clients beside them, and SIGKILL.
+//! The receiver over real sockets: invalid clients alongside valid ones, and SIGKILL.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -108,7 +108,7 @@ fn announced_lengths_cost_no_memory_and_slow_bytes_no_place() {
         grown < 200 * (64 << 10) + (64 << 20),
         "200 announced 4 MiB each: grew by {grown} bytes"
     );
-    // One that was served and then sends a frame byte by byte.
+    // This client completes one request and then sends a frame byte by byte.
     let mut slow = Client::connect(receiver.local_addr());
     slow.produce("t", &Spec::of(1, 1).batch()).unwrap();
     slow.stream.write_all(&1000u32.to_be_bytes()).unwrap();
@@ -226,7 +226,7 @@ fn answers_that_back_up_are_all_sent() {
     let writing = std::thread::Builder::new()
         .spawn(move || {
             writer.write_all(&long_answer_request().repeat(requests)).unwrap();
-            // The receiver must not take the end of the questions for the end of the answers.
+            // The receiver must still send all responses after the client's half-close.
             writer.shutdown(std::net::Shutdown::Write).unwrap();
         })
         .unwrap();
@@ -237,7 +237,7 @@ fn answers_that_back_up_are_all_sent() {
     client.wait_for_close();
 }
 
-/// A small question with a long answer: Metadata v1 for 4000 topics.
+/// Returns a small request with a large response: Metadata v1 for 4000 topics.
 fn long_answer_request() -> Vec<u8> {
     let mut body = b"\x00\x03\x00\x01\x00\x00\x00\x00\xff\xff\x00\x00\x0f\xa0".to_vec();
     body.extend(b"\x00\x01t".repeat(4000));
@@ -335,7 +335,7 @@ fn sigterm_stops_cleanly_with_a_summary() {
     let dir = tempfile::tempdir().unwrap();
     let process = ReceiverProcess::start(dir.path(), &["--sync", "5", "--validate", "header"]);
     let mut client = Client::connect(process.address);
-    // As of `systemctl reload`, or of a terminal that is closed.
+    // `systemctl reload` and closing a terminal both send SIGHUP.
     crate::support::process::signal(process.id(), "HUP");
     assert_eq!(client.produce("t", &Spec::of(0, 3).batch()).unwrap(), (0, 0));
     let (code, summary) = process.terminate();
@@ -362,7 +362,7 @@ fn what_was_acknowledged_survives_sigkill_under_load() {
                 let (mut sent, mut answered) = (first, first);
                 let mut acks = Vec::new();
                 loop {
-                    // At most 5 in flight, as any idempotent producer.
+                    // An idempotent producer has at most 5 batches in flight.
                     let send = client.send("t", &Spec::of(sent * 10, 10).batch(), -1);
                     sent += 1;
                     if send.is_err() {
@@ -405,7 +405,7 @@ fn what_was_acknowledged_survives_sigkill_under_load() {
     assert!(text.contains("\"damaged\":[]") && text.contains("\"torn\":[]"), "{text}");
 }
 
-/// About how many batches the last segment holds, by its size.
+/// Estimates the number of batches in the segment from its size.
 fn stored_batches(dir: &str) -> usize {
     let segment = Path::new(dir).join("t-0/00000000000000000000.log");
     let bytes = std::fs::metadata(segment).map_or(0, |metadata| metadata.len());

@@ -1,4 +1,4 @@
-//! `logdrive cat` and `logdrive verify` over what receivers stored.
+//! `logdrive cat` and `logdrive verify` on receiver directories.
 
 use std::fs;
 use std::fs::File;
@@ -14,12 +14,12 @@ use logdrive::receiver::{Options, Receiver};
 use crate::support::process::logdrive_on_terminal;
 use crate::support::{Client, DEADLINE, Spec, cat, logdrive};
 
-/// A process that ends with its test, however that ends.
+/// A child process that is killed when dropped.
 struct Killed(Child);
 
 impl Drop for Killed {
     fn drop(&mut self) {
-        // Both fail if it has ended already.
+        // Both calls fail if the process has already exited.
         let _killed = self.0.kill();
         let _reaped = self.0.wait();
     }
@@ -28,7 +28,7 @@ impl Drop for Killed {
 /// 2023-11-14T22:13:20.000Z
 const START_MS: i64 = 1_700_000_000_000;
 
-/// A batch of one process with these texts, so many milliseconds behind the start.
+/// Builds a batch from pairs of milliseconds after `START_MS` and text.
 fn timed(instance: u8, first_record: u64, records: &[(i64, &str)]) -> Vec<u8> {
     let mut builder = Builder::with_capacity(0);
     for (time, text) in records {
@@ -40,7 +40,7 @@ fn timed(instance: u8, first_record: u64, records: &[(i64, &str)]) -> Vec<u8> {
     Spec { instance, codec: Codec::Zstd, ..Spec::of(first_record, record_count) }.seal(builder)
 }
 
-/// Stores batches of one record number after the other as a receiver does: at a file's end.
+/// Appends batches to a segment file, as a receiver does.
 fn store(partition: &Path, file: u64, batches: &[Vec<u8>]) {
     fs::create_dir_all(partition).unwrap();
     let path = partition.join(format!("{file:020}.log"));
@@ -69,7 +69,7 @@ fn cat_joins_directories_in_order_and_without_duplicates() {
         codec: Codec::Lz4,
         ..Spec::of(first_record, record_count)
     };
-    // Records 10..20 reach both; 25..30 are reported lost; 32..34 just vanish.
+    // Records 10..20 reach both receivers, 25..30 are reported lost, and 32..34 are missing.
     let lost = Spec::of(30, 1).loss_report(25, 5);
     send(&left, &[spec(20, 5).batch(), spec(0, 10).batch(), spec(10, 10).batch(), lost]);
     send(&right, &[spec(31, 1).batch(), spec(15, 5).batch(), spec(10, 5).batch()]);
@@ -150,7 +150,7 @@ fn cat_prints_what_a_night_shift_asks_for() {
     expect(&["--level", "info", "--grep", "after"], &["after", "long after"]);
     expect(&["--level", "warn"], &[]);
     expect(&["--since", "1m"], &[]);
-    // A file that was left long ago is not even read.
+    // A file last modified before `--since` is not read.
     let old = dir.path().join("b-0/00000000000000000000.log");
     store(old.parent().unwrap(), 0, &batches);
     let mut bytes = fs::read(&old).unwrap();
@@ -165,7 +165,7 @@ fn cat_prints_what_a_night_shift_asks_for() {
     assert!(String::from_utf8(wrong.stderr).unwrap().contains("02:00"));
 }
 
-/// As those of an async request, whose task moves between threads.
+/// An async task logs like this when it moves between threads.
 #[test]
 fn lines_of_threads_that_take_turns_keep_their_order() {
     const LINES: u32 = 20;
@@ -173,7 +173,7 @@ fn lines_of_threads_that_take_turns_keep_their_order() {
     let options = Options::new("127.0.0.1:0".parse().unwrap(), dir.path().join("r"));
     let receiver = Receiver::start(options).unwrap();
     let (address, rings) = (receiver.local_addr(), dir.path().join("rings").display().to_string());
-    // So long a linger that all of it is one batch.
+    // The long linger puts all records into one batch.
     let url = format!("receivers://{address}/t?linger=10s&timestamps=ns&ring.dir={rings}");
     let client = logdrive::Client::open(&url).unwrap();
     let log = |number: u32| client.info(format!("line {number}"));
@@ -239,7 +239,7 @@ fn cat_follows_files_that_grow_and_are_made_anew() {
     });
 }
 
-/// A terminal gets a log, and nothing that somebody logged to command it.
+/// Control characters in records are escaped on a terminal.
 #[test]
 fn cat_prints_log_lines_on_a_terminal() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! A receiver that forwards: chains, a next hop that is away or refuses, `kill -9` of the relay.
+//! Relays: chains, a next hop that is down or rejects batches, and `kill -9` of the relay.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -15,7 +15,7 @@ use crate::support::scripted::{INVALID_RECORD, LATER, MISSING_TOPIC, ScriptedRec
 use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
 use crate::support::{Client, ReceiverProcess, Spec, lasting_address, wait};
 
-/// Nothing is dropped: producers wait, and so does the relay.
+/// Options that make producers block instead of dropping records.
 const WAITING: &str = "batch.bytes=8KiB&linger=2ms&ring.full=block&ring.full_deadline=1m\
                        &spool.full=block&acknowledgement.deadline=3s";
 const SHORT: Duration = Duration::from_millis(300);
@@ -80,7 +80,7 @@ fn a_record_is_acknowledged_when_the_next_hop_has_it() {
     assert_eq!((stats.sender.delivered, stats.dropped_total()), (1000, 0));
     verify(&[chain.dir()]);
     assert_same_lines(&cat_lines(&[chain.dir()]), &expected(1000));
-    // Nothing is waited for: the stop ends long before its deadline, and leaves nothing.
+    // With nothing pending, the relay stops before its deadline and removes its slot.
     let (code, summary) = relay.terminate();
     assert_eq!(code, Some(0), "{summary}");
     assert!(summary.contains("forwarded 1000, waiting 0, given up 0"), "{summary}");
@@ -88,7 +88,7 @@ fn a_record_is_acknowledged_when_the_next_hop_has_it() {
     assert!(left.is_empty(), "{left:?}");
 }
 
-/// The next hop may be away for days, and each producer comes again and again.
+/// Otherwise connections would accumulate as producers retry during a long outage.
 #[test]
 fn a_client_that_leaves_before_its_answer_takes_its_connection_with_it() {
     let chain = Chain::new();
@@ -132,7 +132,7 @@ fn with_stored_acknowledgements_the_next_hop_may_be_away() {
     }
     client.flush(wait::PATIENCE).unwrap();
     client.close(wait::PATIENCE).unwrap();
-    // What it holds survives its death, and the next relay there goes on with it.
+    // The next relay in the same directory delivers the stored records.
     relay.kill();
     let _last = chain.start_last();
     let _relay = chain.start_relay(&["--forward-ack", "stored"]);
@@ -141,7 +141,7 @@ fn with_stored_acknowledgements_the_next_hop_may_be_away() {
     assert_same_lines(&cat_lines(&[chain.dir()]), &expected(1000));
 }
 
-/// The quota is that of the name: what a killed relay left is a part of it.
+/// The quota applies to the name, so it includes orphaned spools.
 #[test]
 fn what_a_dead_relay_left_takes_its_part_of_the_quota() {
     const QUOTA: &str = "spool.bytes_max=32MiB";
@@ -165,8 +165,7 @@ fn what_a_dead_relay_left_takes_its_part_of_the_quota() {
     assert!(first > 200 && second < first / 2, "{first} batches, then {second}");
 }
 
-/// Kills of the relay at random moments, under load; what moved while its fate was unknown is
-/// dropped by readers.
+/// The relay is killed at random moments under load. Readers remove the resulting duplicates.
 #[test]
 fn a_relay_that_is_killed_loses_nothing() {
     const KILLS: usize = 8;
@@ -191,7 +190,7 @@ fn a_relay_that_is_killed_loses_nothing() {
     client.flush(wait::PATIENCE).unwrap();
     let stats = client.close(wait::PATIENCE).unwrap();
     assert_eq!((stats.accepted, stats.sender.delivered), (count, count));
-    // What killed relays had stored is delivered by the last one, once more or not.
+    // The last relay delivers the orphaned spools, possibly with duplicates.
     wait::until("nothing is left in the relay's spool", || {
         chain.site.slots(&chain.site.file("relay")).len() == 1
     });
@@ -244,7 +243,7 @@ fn relays_may_be_chained() {
     assert_same_lines(&cat_lines(&[chain.dir()]), &expected(5000));
 }
 
-/// As a whole, so that the producer divides it: no answer can say that a part was delivered.
+/// A response cannot report partial delivery, so the producer must split the batch.
 #[test]
 fn what_the_next_hop_refuses_for_good_is_refused_as_a_whole() {
     let mut chain = Chain::new();
@@ -252,7 +251,7 @@ fn what_the_next_hop_refuses_for_good_is_refused_as_a_whole() {
     chain.last = last.address;
     let relay = chain.start_relay(&[]);
     let mut client = Client::connect(chain.relay);
-    // What is refused is not remembered: behind a record left out the sequences are used again.
+    // Rejected batches are not cached, because the producer reuses their sequences.
     for questions in 1..=2 {
         let (code, _) = client.produce("lines", &Spec::of(0, 10).batch()).unwrap();
         assert_eq!((code, last.seen().len()), (87, questions), "INVALID_RECORD");
@@ -267,8 +266,7 @@ fn what_the_next_hop_refuses_for_good_is_refused_as_a_whole() {
     assert!(summary.contains("forwarded 10, waiting 0, given up 20"), "{summary}");
 }
 
-/// What was too large says little of what is smaller: the next hop is asked, and nothing is divided
-/// on a guess.
+/// One rejection does not reveal the limit, so the relay tries a smaller batch without splitting.
 #[test]
 fn what_is_smaller_than_a_batch_that_was_too_large_goes_on_whole() {
     let mut chain = Chain::new();
@@ -285,7 +283,7 @@ fn what_is_smaller_than_a_batch_that_was_too_large_goes_on_whole() {
     assert_same_lines(&last.stored(), &lines);
 }
 
-/// Whose topic the cluster does not have waits; nobody else does.
+/// Only the producer whose topic is missing waits.
 #[test]
 fn a_batch_that_nobody_takes_withholds_no_others_answer() {
     let mut chain = Chain::new();
@@ -308,7 +306,8 @@ fn a_batch_that_nobody_takes_withholds_no_others_answer() {
     relay.kill();
 }
 
-/// Who was answered has gone: the rest of the batch is delivered, the relay counts the others.
+/// The producer already has its acknowledgement, so the relay delivers the valid records and counts
+/// the rest.
 #[test]
 fn with_stored_acknowledgements_the_relay_divides() {
     let mut chain = Chain::new();
@@ -328,7 +327,7 @@ fn with_stored_acknowledgements_the_relay_divides() {
     assert!(summary.contains("forwarded 9, waiting 0, given up 1"), "{summary}");
 }
 
-/// Files below `dir`, as far as they are still there.
+/// Reads the files below `dir`, and skips those that are deleted meanwhile.
 fn files_below(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let Ok(entries) = std::fs::read_dir(dir) else { return Vec::new() };
     let mut files = Vec::new();
@@ -350,7 +349,7 @@ fn is_below(dir: &Path, text: &[u8]) -> bool {
     files_below(dir).iter().any(|(_, bytes)| place_in(bytes, text).is_some())
 }
 
-/// Flips a byte of each place below `dir` where `text` stands; false where there is none.
+/// Corrupts `text` in each file below `dir`. Returns whether any file contained it.
 fn damage(dir: &Path, text: &[u8]) -> bool {
     let mut is_found = false;
     for (path, bytes) in files_below(dir) {
@@ -363,7 +362,7 @@ fn damage(dir: &Path, text: &[u8]) -> bool {
     is_found
 }
 
-/// The producer still has it: it sends it again, and it is taken, though its numbers are known.
+/// The producer resends the batch, and the relay must not treat it as a duplicate.
 #[test]
 fn what_the_relays_disk_spoils_is_taken_again() {
     let chain = Chain::new();
@@ -384,19 +383,19 @@ fn what_the_relays_disk_spoils_is_taken_again() {
     verify(&[chain.dir()]);
 }
 
-/// The batch of a producer that is none of ours: without the identity it cannot be divided.
+/// Returns a third-party batch, which has no logdrive identity and cannot be split.
 fn foreign(spec: Spec) -> Vec<u8> {
     let mut batch = spec.batch();
     let name = b"logdrive.id";
     let at = batch.windows(name.len()).position(|window| window == name).unwrap();
     batch[at] = b'L';
-    // What the checksum covers begins behind it.
+    // The checksum covers the bytes after it.
     let crc = logdrive::checksum::crc32c(&batch[21..]);
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
     batch
 }
 
-/// A guess is no verdict: what cannot be divided is sent whole, and the next hop takes it.
+/// The learned size limit is only an estimate, so a batch that cannot be split is still sent.
 #[test]
 fn with_stored_acknowledgements_what_cannot_be_divided_goes_on_whole() {
     let mut chain = Chain::new();
@@ -404,7 +403,7 @@ fn with_stored_acknowledgements_what_cannot_be_divided_goes_on_whole() {
     chain.last = last.address;
     let relay = chain.start_relay(&["--forward-ack", "stored"]);
     let mut client = Client::connect(chain.relay);
-    // Refused, then taken in two parts: from then on half of its bytes are the limit.
+    // The batch is rejected and then accepted in two parts, which halves the size limit.
     assert_eq!(client.produce("lines", &Spec::of(0, 100).batch()).unwrap().0, 0);
     wait::until("both parts are forwarded", || last.stored().len() == 100);
     let smaller = Spec { producer_id: 2, ..Spec::of(0, 80) };
@@ -417,7 +416,7 @@ fn with_stored_acknowledgements_what_cannot_be_divided_goes_on_whole() {
     assert!(summary.contains("forwarded 180, waiting 0, given up 0"), "{summary}");
 }
 
-/// There is nobody to report to what a dead relay had to give up, so nothing waits for it.
+/// A dead relay's losses cannot be reported to any producer, so they must not keep its slot.
 #[test]
 fn the_slot_of_a_dead_relay_that_gave_something_up_goes_when_it_is_delivered() {
     let mut chain = Chain::new();
@@ -440,7 +439,7 @@ fn the_slot_of_a_dead_relay_that_gave_something_up_goes_when_it_is_delivered() {
     wait::until("the heir's own slot is the only one", || slots() == 1);
 }
 
-/// A refusal is a verdict: what cannot be divided down to the guilty record is set aside as it is.
+/// The invalid record cannot be isolated, so the whole batch becomes a dead letter.
 #[test]
 fn with_stored_acknowledgements_what_is_refused_and_cannot_be_divided_is_a_dead_letter() {
     let mut chain = Chain::new();

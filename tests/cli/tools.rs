@@ -1,4 +1,4 @@
-//! `logdrive spool` and `logdrive drain`, on what real processes left when they were killed.
+//! `logdrive spool` and `logdrive drain` on the spools of killed processes.
 
 use std::io::Write;
 use std::os::unix::fs::FileExt;
@@ -11,7 +11,7 @@ use logdrive::clock::Clock;
 use crate::support::site::slots_below;
 use crate::support::{DEADLINE, ReceiverProcess, logdrive};
 
-/// A `logdrive ship` that reads what it is told; killed when dropped.
+/// A `logdrive ship` that reads standard input; killed when dropped.
 struct Ship {
     child: Child,
 }
@@ -36,7 +36,7 @@ impl Ship {
         stdin.flush().unwrap();
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits for the exit.
     fn kill(mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
@@ -45,7 +45,7 @@ impl Ship {
 
 impl Drop for Ship {
     fn drop(&mut self) {
-        // Both fail if it has ended already.
+        // Both calls fail if the process has already exited.
         let _killed = self.child.kill();
         let _reaped = self.child.wait();
     }
@@ -55,7 +55,7 @@ fn lines(from: u32, to: u32) -> Vec<String> {
     (from..to).map(|number| format!("line {number} \u{e9}\r")).collect()
 }
 
-/// Beside the spool, so that a test leaves nothing in the system's shared memory.
+/// Puts the rings beside the spool, so that the test leaves nothing in shared memory.
 fn rings_of(spool: &Path) -> String {
     format!("ring.dir={}-rings", path(spool))
 }
@@ -82,7 +82,7 @@ fn drain(dir: &Path, url: &str) -> Output {
     logdrive(&[&["drain", path(dir), "--to", url, "--set", &rings][..], &deadline].concat())
 }
 
-/// Looks again until the output has `fact`.
+/// Repeats the command until its output contains `fact`.
 fn wait_for(fact: &str, look: impl Fn() -> Output) -> String {
     let clock = Clock::start();
     loop {
@@ -117,7 +117,7 @@ fn contents(dir: &Path) -> Vec<(String, Vec<u8>)> {
     found
 }
 
-/// `logdrive verify DIR | head -1`, with a reader that leaves before anything is printed.
+/// This happens with `logdrive verify DIR | head -1`.
 #[test]
 fn a_reader_that_leaves_changes_no_exit_code() {
     let dir = tempfile::tempdir().unwrap();
@@ -138,7 +138,7 @@ fn a_reader_that_leaves_changes_no_exit_code() {
     }
 }
 
-/// A pipe that nobody reads any more.
+/// Returns a pipe whose read end is closed.
 fn closed_pipe() -> Stdio {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
@@ -229,7 +229,7 @@ fn a_living_owner_is_left_alone() {
     dead.write(&lines(0, 5));
     wait_for("\"records\":5", || spool(&spool_dir));
     dead.kill();
-    // Of another name: a process adopts what the dead of its own name left.
+    // It needs another name, or it would adopt the orphaned spool.
     let mut living = Ship::start(&unreachable_url(), &spool_dir, "other");
     living.write(&lines(5, 9));
     wait_for("\"records\":4", || spool(&spool_dir));
@@ -285,7 +285,7 @@ fn what_was_meant_to_be_encrypted_goes_in_plain_text_only_on_an_explicit_word() 
     assert_eq!(cat(&received), lines(0, 5));
 }
 
-/// As a process of another version leaves them.
+/// Another version of logdrive can leave such rings.
 #[test]
 fn rings_that_cannot_be_read_are_named() {
     let dir = tempfile::tempdir().unwrap();
@@ -346,7 +346,6 @@ fn garbage_is_named_and_wrong_directories_are_explained() {
     assert!(text(&typo.stderr).contains("linger"), "{typo:?}");
 }
 
-/// What the arguments are parsed by is what people and shells are told.
 #[test]
 fn help_fits_a_terminal_and_shells_and_manuals_know_the_options() {
     for command in ["receive", "ship", "cat", "verify", "spool", "drain", "completion", "man"] {

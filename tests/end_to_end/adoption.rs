@@ -29,7 +29,7 @@ fn a_living_sibling_delivers_what_a_killed_one_left() {
     let address = lasting_address();
     let url = site.url(&[address], OPTIONS);
     let siblings = [site.client(&[address], OPTIONS), site.client(&[address], OPTIONS)];
-    // Their threads run; a client that never logged has none.
+    // A client starts its threads only with its first record.
     siblings.iter().for_each(|sibling| sibling.stream("quiet").unwrap().info("alive"));
     let third = Application::start(9, &url, &site.file("witness-9"), None);
     let mut killed = Application::start(7, &url, &site.file("witness-7"), None);

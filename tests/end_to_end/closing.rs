@@ -148,7 +148,7 @@ fn a_full_spool_does_not_keep_close_waiting() {
     assert!(site.slots(&site.ring_dir()).is_empty());
 }
 
-/// Every codec with any number of workers, four threads: the same records, in each thread's order.
+/// Each thread's records must arrive complete and in order.
 #[test]
 fn every_codec_with_any_number_of_workers() {
     const THREADS: u64 = 4;

@@ -92,7 +92,7 @@ fn leave_several_in_doubt(client: &Client, cluster: &ScriptedReceiver) {
     client.log(Severity::Info, "0").unwrap();
     client.flush(wait::PATIENCE).unwrap();
     cluster.answer(LATER);
-    // Its answer comes when the next ones are on their way.
+    // Delay the response until the next batches are in flight.
     cluster.lie(&[Lie::Slow]);
     for number in 1..=5 {
         client.log(Severity::Info, format!("{number:0>5000}")).unwrap();

@@ -177,7 +177,7 @@ fn letters_whose_records_are_in_memory_alone_are_kept() {
     let mut limited = Command::new("bash");
     limited.args(["-c", "ulimit -f 0; exec \"$0\" \"$@\""]).arg(tool.get_program());
     let mut child = Killed(limited.args(tool.get_args()).stderr(Stdio::null()).spawn().unwrap());
-    // The others may be in batches behind it, which wait for its answer.
+    // The other records may be in later batches, which wait for this response.
     wait::until("it sends the first", || !receiver.seen().is_empty());
     crate::support::process::signal(child.0.id(), "TERM");
     wait::until("it ends", || child.0.try_wait().unwrap().is_some());
@@ -185,7 +185,7 @@ fn letters_whose_records_are_in_memory_alone_are_kept() {
     // Its last request may still be in flight, and must not be accepted.
     wait::until("the receiver has read it", || receiver.is_alone());
     receiver.relent();
-    // The second one finds nothing left.
+    // The second replay finds no dead letters.
     for _ in 0..2 {
         let output = try_again(&site, &root, receiver.address);
         assert_eq!(stored(&receiver), ["one", "two", "three"], "{output:?}");
@@ -193,7 +193,7 @@ fn letters_whose_records_are_in_memory_alone_are_kept() {
     }
 }
 
-/// The tool; killed when dropped.
+/// A child process that is killed when dropped.
 struct Killed(Child);
 
 impl Drop for Killed {

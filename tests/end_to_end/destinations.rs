@@ -153,7 +153,7 @@ fn a_removed_or_truncated_arena_is_replaced_for_all() {
         client.flush(PATIENCE).unwrap();
         fault();
         wait::until("both slots have the arena", || arenas.iter().all(is_shared));
-        // The batchers pass through the replacement before they serve this.
+        // The flush completes only after the batchers have switched to the new arena.
         client.flush(PATIENCE).unwrap();
         client.info("after");
     }

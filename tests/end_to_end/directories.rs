@@ -13,7 +13,7 @@ use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const LINES: usize = 1_500;
 
-/// As systemd-logind does when the user of a service logs out.
+/// systemd-logind removes such directories when the service's user logs out.
 #[test]
 fn a_state_directory_that_is_removed_in_use_is_made_anew_with_all_that_waits() {
     let site = Site::new();

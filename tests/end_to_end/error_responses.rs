@@ -317,7 +317,7 @@ fn a_batch_that_is_given_up_stops_no_healthy_receiver() {
     // Each answer waits for the next one.
     frozen.lie(&[Lie::Late; 1_000]);
     let healthy = ScriptedReceiver::start(&[], 0);
-    // None of them ends before the test gives up.
+    // These timeouts all exceed the test's own.
     let options = "linger=1ms&acknowledgement.deadline=5m&request.timeout=5m&tcp.user_timeout=5m&\
                    heartbeat.interval=5m&close.deadline=0s";
     let client = site.client(&[frozen.address, healthy.address], options);
@@ -405,7 +405,7 @@ fn an_offset_that_goes_back_is_reported() {
     let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
     let client = open(&site, "kafka", &receiver);
     for batch in 0..3 {
-        // It appends everything at offset 0.
+        // The scripted receiver reports offset 0 for every batch.
         log_ten(&client, batch * RECORDS);
         client.flush(wait::PATIENCE).unwrap();
         assert_eq!(client.stats().sender.acknowledgement_regressions, batch);

@@ -12,7 +12,7 @@ use logdrive::{Client, Severity};
 use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
 use crate::support::{ReceiverProcess, lasting_address, wait};
 
-/// Batches go one by one, 32 KiB each, so that a backlog takes its time.
+/// Sends one 32 KiB batch at a time, so that a backlog drains slowly.
 const ONE_BY_ONE: &str = "codec=none&batch.bytes=32KiB&linger=1ms&lanes=1\
     &lane.batches_in_flight_max=1&spool.full=block&ring.full=block&spool.bytes_max=64MiB";
 

@@ -25,7 +25,7 @@ fn line(number: u64) -> String {
     format!("{number} {:x}", Random::new(number).next()).repeat(3)
 }
 
-/// As an HTTP server does, which waits for the end of a line.
+/// An HTTP server behaves like this while it waits for the end of a line.
 #[test]
 fn a_peer_that_takes_connections_and_says_nothing_is_named() {
     let site = Site::new();
@@ -39,7 +39,7 @@ fn a_peer_that_takes_connections_and_says_nothing_is_named() {
     });
 }
 
-/// Connections are cut at any byte, answers swallowed, pieces delayed, on the way to receivers.
+/// The proxies cut connections at any byte, discard responses and delay data.
 #[test]
 fn a_hostile_network_loses_nothing() {
     let site = Site::new();
@@ -72,8 +72,7 @@ fn a_hostile_network_loses_nothing() {
     assert_same_lines(&cat_lines(&dirs), &expected(count));
 }
 
-/// Receivers are killed with SIGKILL at random moments and come back; none of what they
-/// acknowledged is lost.
+/// Receivers are killed with SIGKILL at random moments and restarted.
 #[test]
 fn killed_receivers_keep_what_they_acknowledged() {
     const KILLS: usize = 12;

@@ -10,7 +10,7 @@ use crate::support::application::Application;
 use crate::support::site::{Site, bytes_below, cat_lines, run, verify};
 use crate::support::{ReceiverProcess, lasting_address, oracle, wait};
 
-/// The spool waits rather than drops; the application blocks then, and the kill finds it blocked.
+/// Options that make the application block instead of dropping records.
 const NEVER_DROP: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB";
 
 #[test]
@@ -22,7 +22,7 @@ fn two_processes_of_one_name_leave_each_other_alone() {
         Application::start(run, &url, &site.file(&format!("witness-{run}")), Some(3_000))
     };
     let mut applications = vec![start(0), start(1)];
-    // They come and go while others of the name live.
+    // Processes start and exit while others with the same name are running.
     let mut runs = Vec::new();
     for run in 2..5 {
         runs.push(applications.remove(0).finish());

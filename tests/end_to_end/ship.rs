@@ -1,4 +1,4 @@
-//! `logdrive ship`: what it reads is what `logdrive cat` gives back, byte for byte.
+//! `logdrive ship`: `logdrive cat` returns its input byte for byte.
 
 use std::fs;
 use std::fs::File;
@@ -35,13 +35,13 @@ impl Shipping {
         crate::support::process::signal(self.0.id(), "TERM");
     }
 
-    /// Closes its standard input, waits for its end: exit code and summary.
+    /// Closes standard input, waits for the exit, and returns the exit code and summary.
     pub fn finish(mut self) -> (Option<i32>, String) {
         drop(self.0.stdin.take());
         self.wait()
     }
 
-    /// Waits for its end: exit code and summary.
+    /// Waits for the exit, and returns the exit code and summary.
     pub fn wait(mut self) -> (Option<i32>, String) {
         wait::until("ship ends", || self.0.try_wait().unwrap().is_some());
         let status = self.0.wait().unwrap();
@@ -171,7 +171,7 @@ fn a_line_that_is_too_large_is_counted_and_the_others_go_on() {
     assert_eq!(cat_lines(&[site.receiver_dir(0)]), [&b"before"[..], b"after"]);
 }
 
-/// Another program's memory cannot be read from its first byte.
+/// Reading `/proc/self/mem` from offset 0 fails.
 #[test]
 fn what_cannot_be_shipped_is_named_by_its_place_and_the_rest_goes_on() {
     let site = Site::new();

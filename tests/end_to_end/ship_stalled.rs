@@ -10,9 +10,9 @@ use crate::support::scripted::ScriptedReceiver;
 use crate::support::site::{Site, assert_same_lines, cat_lines, run};
 use crate::support::{LOSS_REPORT, ReceiverProcess, lasting_address, wait};
 
-/// More than the spool and the rings hold, so that everything waits for receivers.
+/// More bytes than the spool and the rings hold, so that the command blocks.
 const MUCH: usize = 24 << 20;
-/// A small spool; nothing in it is compressed.
+/// Options for a small spool without compression.
 const SMALL: &str = "ring.bytes_max=1MiB&spool.bytes_max=16MiB&codec=none";
 
 /// Line `number`, of `bytes` bytes with its newline.
@@ -34,7 +34,7 @@ struct Unread<'a> {
 }
 
 impl Unread<'_> {
-    /// How many lines.
+    /// Drains the pipe and returns the number of lines.
     fn count(&mut self) -> u64 {
         let (mut count, mut bytes) = (0, [0; LINE_BYTES]);
         while !self.is_over {
@@ -178,7 +178,7 @@ fn the_figures_include_the_reports_of_losses() {
     assert_eq!(field(&summary, "stored"), 0, "{summary}");
     assert!(summary.contains("\"dropped\":{\"rejected\":1}"), "{summary}");
 
-    // What a receiver's directory would be.
+    // Write the batches as a receiver would, so that `verify` can read them.
     let dir = site.receiver_dir(0);
     std::fs::create_dir_all(dir.join("lines-0")).unwrap();
     let mut segment = File::create(dir.join("lines-0/00000000000000000000.log")).unwrap();

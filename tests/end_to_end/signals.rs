@@ -42,9 +42,9 @@ fn a_handler_that_interrupts_a_log_call_is_refused_and_any_other_is_not() {
     let logged = std::thread::scope(|scope| {
         let (client, is_done) = (&client, &is_done);
         let thread = scope.spawn(move || {
-            // The first record of a thread allocates; no handler's should be that.
+            // A thread's first record allocates, which must not happen in the handler.
             client.log(Severity::Info, "from the thread").unwrap();
-            // SAFETY: it names the calling thread.
+            // SAFETY: `pthread_self` has no preconditions.
             sender.send(unsafe { libc::pthread_self() }).unwrap();
             let mut logged = 1;
             // SeqCst: any order would do.

@@ -73,7 +73,7 @@ fn more_threads_than_the_rings_have_room_for_lose_nothing_either() {
     let stats = client.close(wait::PATIENCE).unwrap();
     assert_eq!((stats.accepted, stats.refused_total()), ((THREADS * RECORDS) as u64, 0));
     let mut found = cat_lines(&[site.receiver_dir(0)]);
-    // By thread; those of one thread stay in the order in which they came.
+    // The stable sort by thread preserves each thread's order.
     found.sort_by_key(|line| line[..3].to_vec());
     let expected = (0..THREADS * RECORDS).map(|n| line(n / RECORDS, n % RECORDS).into_bytes());
     assert!(found.into_iter().eq(expected));
@@ -116,8 +116,8 @@ thread_local! {
     static LATE: RefCell<Option<LogsWhenDropped>> = const { RefCell::new(None) };
 }
 
-/// One local is made before the thread's ring and one after it, so one of the two is destroyed when
-/// the ring's own local is gone already, whatever the order of destruction.
+/// One local is created before the thread's ring and one after it, so one of them is destroyed
+/// after the ring in either order of destruction.
 #[test]
 fn a_destructor_of_a_thread_local_may_log() {
     let site = Site::new();
@@ -129,7 +129,7 @@ fn a_destructor_of_a_thread_local_may_log() {
             client.log(Severity::Info, "alive").unwrap();
             LATE.set(Some(LogsWhenDropped(client.stream("lines").unwrap(), "late")));
         });
-        // The scope's end would wait for the closure only, not for the destructors behind it.
+        // The scope would wait only for the closure, and not for the destructors.
         thread.join().unwrap();
     });
     client.close(wait::PATIENCE).unwrap();

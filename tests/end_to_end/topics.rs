@@ -22,7 +22,7 @@ fn line(topic: &str, number: u64) -> Vec<u8> {
     format!("{topic} {number}").into_bytes()
 }
 
-/// What of a topic was stored, in order.
+/// Returns the stored records of a topic in order.
 fn stored(cluster: &ScriptedReceiver, topic: &str) -> Vec<Vec<u8>> {
     let stored = cluster.stored().into_iter();
     stored.filter(|value| value.starts_with(topic.as_bytes())).collect()

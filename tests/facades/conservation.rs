@@ -1,5 +1,4 @@
-//! Exact counts by `logdrive verify`, with four threads that log through `tracing`, a receiver that
-//! is killed and comes back, and a program that is killed.
+//! Exact record counts through `tracing` when the receiver or the application is killed.
 
 use std::fs;
 use std::fs::File;
@@ -15,12 +14,12 @@ use crate::support::site::{Site, cat_lines, verify};
 use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const THREADS: u64 = 4;
-/// Nothing is refused or dropped: whoever finds no room waits.
+/// Options that make log calls block instead of refusing or dropping records.
 const NEVER_DROP: &str = "name=facades&spool.full=block&ring.full=block&ring.full_deadline=1m";
 const URL: &str = "FACADES_URL";
 const WITNESS: &str = "FACADES_WITNESS";
 
-/// Per thread, how many of its lines are there; they have to be 0, 1, 2 and so on.
+/// Counts each thread's lines, and asserts that they are numbered consecutively from 0.
 fn counts(lines: &[Vec<u8>]) -> [u64; THREADS as usize] {
     let mut counts = [0; THREADS as usize];
     for line in lines {
@@ -91,7 +90,7 @@ fn a_killed_program_loses_nothing_that_its_macros_returned_from() {
     verify(std::slice::from_ref(&dir));
     let counts = counts(&cat_lines(&[dir]));
     for (count, witnessed) in counts.into_iter().zip(witnessed) {
-        // The last one may have been accepted without its witness.
+        // The kill can come between accepting a record and counting it.
         assert!((witnessed..=witnessed + 1).contains(&count), "{count} of {witnessed}");
     }
     drop(receiver);
@@ -102,7 +101,7 @@ fn witnessed(path: &Path) -> Vec<u64> {
     bytes.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().unwrap())).collect()
 }
 
-/// Not a test of its own: the program that is killed, when told so by its environment.
+/// Not a test: the application that is killed. Without its variables it does nothing.
 #[test]
 fn child_process() {
     let Ok(url) = std::env::var(URL) else { return };

@@ -1,4 +1,4 @@
-//! What a record carries: text, severity, target, values, spans.
+//! The contents of a record: text, severity, target, values and spans.
 
 use log::Log;
 use logdrive::{Client, Severity, facade};
@@ -8,7 +8,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use crate::support::site::{Site, cat};
 use crate::support::{ReceiverProcess, wait};
 
-/// Logs by `log`; what arrived, a JSON object per line.
+/// Runs `log`, and returns the delivered records as JSON lines.
 fn logged(log: impl FnOnce(&Client)) -> Vec<String> {
     logged_with("", log)
 }
@@ -153,7 +153,7 @@ fn each_name_stands_once_and_what_comes_by_way_of_log_keeps_its_target() {
     let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(&log));
     tracing::subscriber::with_default(subscriber, || {
         let _span = tracing::info_span!("job", target = "outer", path = "/cart").entered();
-        // As `tracing-log` makes them.
+        // `tracing-log` creates events in this form.
         tracing::event!(
             name: "log event", target: "log", tracing::Level::WARN,
             log.target = "sqlx::query", log.module_path = "sqlx", log.line = 7, "slow"

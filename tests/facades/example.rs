@@ -1,4 +1,4 @@
-//! The example server logs every request, and its user gets all of them.
+//! The example HTTP server delivers a record for every request.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ use crate::support::site::{Site, cat, verify};
 
 const REQUESTS: usize = 40;
 
-/// The example's program, built as this test was.
+/// Builds the example in this test's profile.
 fn httpd() -> PathBuf {
     let profile = profile_dir();
     build(&profile, &["--example", "httpd"]);
@@ -55,7 +55,7 @@ fn each_request_of_the_example_server_arrives_with_its_span() {
     assert!(server.wait().unwrap().success());
     verify(&[site.receiver_dir(0)]);
     let out = String::from_utf8(cat(&[site.receiver_dir(0)], &["--format", "json"])).unwrap();
-    // Every request, and that the server stopped.
+    // There is a record for each request, one for the stop request and one for the shutdown.
     assert_eq!(out.lines().count(), REQUESTS + 2, "{out}");
     let absent = out.lines().find(|line| line.contains("\"status\":\"404\"")).unwrap();
     for part in

@@ -180,7 +180,7 @@ fn record(client: &Client) {
 fn hint(client: &Client) {
     tracing_subscriber::registry().with(layer(client)).init();
     assert_eq!(LevelFilter::current(), LevelFilter::INFO);
-    // As `init` does with `tracing-log`.
+    // `init` does this when `tracing-log` is enabled.
     log::set_max_level(log::LevelFilter::Info);
     for round in 0..2 {
         tracing::debug!("round {round}");

@@ -1,6 +1,5 @@
-//! `log`, `tracing` and `slog` over a client, to a real receiver: what was logged is what is
-//! stored, whatever is killed meanwhile, and nothing that logs while it is logged can feed on
-//! itself.
+//! The `log`, `tracing` and `slog` adapters against a real receiver: contents, kills and
+//! reentrancy.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 #[path = "../support/mod.rs"]

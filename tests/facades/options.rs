@@ -78,7 +78,7 @@ fn errors_fill_the_exception_fields_of_typed_outputs() {
         let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(client));
         tracing::subscriber::with_default(subscriber, || {
             tracing::error!(cause = &checkout_error() as &dyn std::error::Error, "failed");
-            // As `#[instrument(err)]` logs it.
+            // `#[instrument(err)]` logs errors in this form.
             tracing::error!(error = %checkout_error());
         });
     });

@@ -1,4 +1,4 @@
-//! Nothing that logs while it is logged feeds on itself.
+//! Log calls made while a record is being formatted do not recurse.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use crate::support::site::{Site, cat_lines};
 use crate::support::{ReceiverProcess, wait};
 
-/// Logs, by every facade, while it is formatted.
+/// A value that logs through every facade while it is formatted.
 struct Nested {
     bridge: facade::log::Bridge,
     slog: slog::Logger,
@@ -38,7 +38,7 @@ fn what_a_value_logs_while_it_is_formatted_is_refused_and_counted() {
     tracing::subscriber::with_default(subscriber, || {
         nested.bridge.log(&log::Record::builder().args(format_args!("{nested}")).build());
         slog::info!(nested.slog, "{}", nested);
-        // Within an event, tracing itself keeps the third one from us.
+        // `tracing` itself discards the nested event, so only two calls are refused here.
         tracing::info!("{nested}");
     });
     client.flush(wait::PATIENCE).unwrap();

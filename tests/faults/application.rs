@@ -1,6 +1,6 @@
-//! Where this test binary, started again, is an application (`support::application`).
+//! The entry point of this test binary when it is re-executed as `support::application`.
 
-/// No test, but what `Application::start` starts; without orders it has nothing to do.
+/// Not a test: `Application::start` runs it. Without its variables it does nothing.
 #[test]
 fn child_process() {
     crate::support::application::run();

@@ -1,6 +1,6 @@
-//! What a killed process left in its arena's file: the torn record, and what it refused.
+//! Reads the torn records and refusal counts in a killed process's arena.
 //!
-//! Reads the bytes by docs/file-formats.md, deliberately without the library's own code.
+//! The parser follows docs/file-formats.md, so that it is independent of the library's code.
 
 use std::fs;
 use std::path::Path;
@@ -17,16 +17,16 @@ const REASONS: usize = 8;
 const CHUNK_BYTES: usize = 16 * 1024;
 const CHUNK_HEAD_BYTES: usize = 64;
 const CHUNK_PAYLOAD_BYTES: usize = CHUNK_BYTES - CHUNK_HEAD_BYTES;
-/// A frame's head, then the record's before its body, where it has neither key nor attributes.
+/// The offset of the body in a frame whose record has no key or attributes.
 const BODY_AT: usize = 8 + 16;
 
-/// See the module's head.
+/// The contents of an arena file.
 pub struct ArenaFile {
     bytes: Vec<u8>,
 }
 
 impl ArenaFile {
-    /// Those below `root`, of every slot, whose owner had begun to use them.
+    /// Reads the initialized arenas of all slots below `root`.
     pub fn below(root: &Path) -> Vec<Self> {
         slots_below(root)
             .into_iter()
@@ -36,10 +36,9 @@ impl ArenaFile {
             .collect()
     }
 
-    /// Rings above whose tail the record stands that its thread had not published: its first bytes
-    /// or all of them.
+    /// Counts the rings that hold an unpublished record, partial or complete, after their tail.
     ///
-    /// `next` says, by thread, the numbers that this record may have.
+    /// `accepted` gives each thread's count, which determines the record's possible sequences.
     pub fn torn(&self, run: u32, accepted: &[u64]) -> u64 {
         let heads: Vec<_> = (0u16..)
             .zip(accepted)
@@ -56,7 +55,7 @@ impl ArenaFile {
         (0..self.rings()).filter(is_torn).count() as u64
     }
 
-    /// Records refused, over all rings and reasons.
+    /// Returns the number of refused records across all rings and reasons.
     pub fn refused(&self) -> u64 {
         let of_rings = (0..self.rings()).map(|ring| self.ring(ring) + REFUSED_AT);
         of_rings

@@ -1,6 +1,6 @@
-//! Fault 18: a restart on a large backlog. The spool on a disk is filled while nobody receives, its
-//! owner is killed; the next process must be ready at once, drain within a bounded memory, and log
-//! beside it.
+//! Fault 18: a restart on a large backlog. The spool fills during an outage and its owner is
+//! killed. The next process must start quickly, and log while it drains the backlog in bounded
+//! memory.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,13 +19,13 @@ use crate::support::{ReceiverProcess, lasting_address, site, wait};
 use crate::{delivered, host};
 
 const MIB: u64 = 1 << 20;
-/// Ten times what is promised, for a busy machine.
+/// Ten times the documented limit, to allow for a busy machine.
 const READY_MICROS_MAX: u64 = 1_000_000;
-/// Above the rings and what the process had before (the limit).
+/// The limit excludes the rings and the memory in use before the client opens.
 const RESIDENT_BYTES_MAX: u64 = 64 * MIB;
 const RING_BYTES: u64 = 8 * MIB;
 const NEW_RECORDS: u64 = 1_000;
-/// The host's words to the test, behind its threads' slots.
+/// The counter slots for the child's measurements, after those of its threads.
 const READY_MICROS: usize = 2 * host::THREADS_MAX;
 const RESIDENT: usize = READY_MICROS + 1;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -51,8 +51,7 @@ fn a_restart_on_a_large_backlog() {
     assert!(resident_max <= RESIDENT_BYTES_MAX, "{resident_max} bytes resident");
 }
 
-/// The oracle's verdict, the microseconds until the next process was ready, the bytes it had
-/// resident at the most.
+/// Returns the oracle's result, the startup time in microseconds and the peak resident bytes.
 fn restart_on(megabytes: u64) -> (Tally, u64, u64) {
     let site = Site::new();
     let dirs = [site.receiver_dir(0)];
@@ -64,7 +63,7 @@ fn restart_on(megabytes: u64) -> (Tally, u64, u64) {
     );
     let url = site.url_of_topic("backlog", &[address], &options);
     let mut application = Application::start(0, &url, &site.memory_file("owner"), None);
-    // Slower than what others wait for: no deadline but that it goes on.
+    // Filling the spool can exceed the usual timeout, so only require progress.
     while site::bytes_below(&site.spool_dir()) < megabytes * MIB {
         let accepted = application.accepted();
         application.wait_for(accepted + 1);
@@ -80,7 +79,7 @@ fn restart_on(megabytes: u64) -> (Tally, u64, u64) {
     (verdict, witness.read(READY_MICROS), witness.read(RESIDENT))
 }
 
-/// No test, but the host of the row above: starts on the backlog, logs, and delivers all.
+/// Not a test: starts on the backlog, logs, and delivers everything.
 #[test]
 fn child_process() {
     let Some(Orders { url, witness, .. }) = host::orders() else { return };
@@ -103,7 +102,7 @@ fn child_process() {
         let ready = clock.moment().since(start);
         witness.store(READY_MICROS, ready.as_micros() as u64);
         (1..NEW_RECORDS).for_each(|_| voice.log(&client).unwrap());
-        // As long as it takes, but it must go on.
+        // Draining can exceed the usual timeout, so only require progress.
         let mut stored = u64::MAX;
         while stored > 0 {
             wait::until("the backlog shrinks", || {
@@ -121,7 +120,7 @@ fn child_process() {
     });
 }
 
-/// What is resident of this process: private, of files and of tmpfs.
+/// Returns the resident memory of this process, including file and tmpfs mappings.
 fn resident_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();

@@ -1,4 +1,4 @@
-//! C programs as hosts, linked to the C library as it is built for development.
+//! Compiles C programs against the debug build of the C library.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,7 +10,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// `liblogdrive.so`, built where it is missing or old.
+/// Builds `liblogdrive.so` if necessary, and returns its path.
 pub fn library() -> PathBuf {
     static DIR: OnceLock<PathBuf> = OnceLock::new();
     let dir = DIR.get_or_init(|| {
@@ -25,7 +25,7 @@ pub fn library() -> PathBuf {
 pub fn compile(source: &str, dir: &Path) -> PathBuf {
     let (library, program) = (library(), dir.join(source.replace(['/', '.'], "-")));
     let soname = soname(&library);
-    // Programs find the library by its soname; another test may have been faster.
+    // Programs find the library by its soname. Another test may have created the link.
     let _exists = std::os::unix::fs::symlink(&library, dir.join(soname));
     let mut gcc = Command::new("gcc");
     gcc.args(["-std=c11", "-D_GNU_SOURCE=1", "-O1", "-I"]).arg(root().join("include"));

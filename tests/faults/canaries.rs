@@ -1,5 +1,4 @@
-//! Canaries: a promise is broken on purpose (`sys::faults`), and the suite must notice. A row that
-//! passes with its canary would prove nothing.
+//! Canaries: the suite must detect each deliberate bug in `sys::faults`.
 
 use std::process::Command;
 
@@ -45,7 +44,7 @@ fn the_suite_fails_for_each_canary() {
         let (test, messages) = detected_by(*canary);
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args([test, "--exact"]).env(host::SECONDS_MAX, "10");
-        // A fixed seed, so that a row meets the same symptom first every time.
+        // A fixed seed makes the test fail with the same symptom every time.
         command.env("FAULTS_SEED", "1").env("RUST_BACKTRACE", "0");
         command.env_remove("FAULTS_REPORT").env_remove("TEST_FACTOR");
         let output = command.env("LOGDRIVE_CANARY", canary.name()).output().unwrap();

@@ -1,6 +1,5 @@
-//! Fault 24: the wall clock jumps by days and decades, stands still, and comes back, while the
-//! application logs. Real libfaketime; the monotonic clock stays true, as it does when somebody
-//! sets the date.
+//! Fault 24: libfaketime moves and stops the wall clock while the application logs. The monotonic
+//! clock is unaffected, as when the date is set.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,7 +17,7 @@ use crate::support::{ReceiverProcess, wait};
 
 const OPTIONS: &str =
     "name=application&spool.full=block&ring.full=block&ring.bytes_max=2MiB&linger=1ms";
-/// As libfaketime has them: an offset, a moment from which time goes on, or a standstill.
+/// Clocks in libfaketime's syntax: an offset, a start time or a frozen time.
 const CLOCKS: [&str; 9] = [
     "+1d",
     "-1d",
@@ -31,7 +30,7 @@ const CLOCKS: [&str; 9] = [
     "+0",
 ];
 const JUMPS_PER_SITE: u64 = 20;
-/// 2100-01-01, in milliseconds since 1970: a time beyond it was calculated wrongly.
+/// 2100-01-01 in Unix milliseconds. A later timestamp indicates a miscalculation.
 const LATEST_MS: i64 = 4_102_444_800_000;
 
 #[test]
@@ -57,7 +56,7 @@ fn the_wall_clock_jumps() {
         let mut application = Application::start_with(1, &url, &witness, None, &environment);
         let last = row.runs().min((group + 1) * JUMPS_PER_SITE);
         while jumps < last {
-            // It logs, and the receiver's files grow, under each clock.
+            // Logging and delivery must progress under each clock.
             let logged = application.accepted();
             application.wait_for(logged + 50);
             let stored = crate::support::site::bytes_below(&dirs[0]);
@@ -80,20 +79,20 @@ fn the_wall_clock_jumps() {
     row.finish(&figures, &tally);
 }
 
-/// libfaketime for programs with threads.
+/// Locates the multithreaded build of libfaketime.
 fn library() -> Option<PathBuf> {
     let dirs = fs::read_dir("/usr/lib").unwrap().flatten().map(|entry| entry.path());
     dirs.map(|dir| dir.join("faketime/libfaketimeMT.so.1")).find(|library| library.exists())
 }
 
 fn set(clock: &Path, time: &str) {
-    // Renamed into place: nobody reads half a time.
+    // The rename prevents partial reads.
     let fresh = clock.with_extension("new");
     fs::write(&fresh, format!("{time}\n")).unwrap();
     fs::rename(fresh, clock).unwrap();
 }
 
-/// Fails where a time is before 1970 or beyond [`LATEST_MS`].
+/// Returns the span of all timestamps in years. Fails if one is before 1970 or after [`LATEST_MS`].
 fn years_between_times(dirs: &[PathBuf]) -> i64 {
     let mut times = Vec::new();
     for file in source::files(dirs, None).unwrap() {

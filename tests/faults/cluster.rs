@@ -1,10 +1,8 @@
-//! A cluster of one partition that treats producers as Kafka does, and is made anew at its address
-//! as often as wanted.
+//! A mock cluster with one partition that can be recreated at the same address.
 //!
-//! The rules are those of Kafka's `ProducerStateManager`: an unknown producer may begin anywhere, a
-//! known one goes on behind its last batch, and a repeat is known by its numbers alone, whatever is
-//! in it. Producer ids are counted from 0 in each cluster. What is appended lies in a directory as
-//! a receiver's, where readers find it.
+//! It follows Kafka's `ProducerStateManager`: an unknown producer may start at any sequence, a
+//! known one must continue after its last batch, and duplicates are detected by sequence alone.
+//! Producer IDs start at 0 in each cluster. Batches are stored in the receiver's directory format.
 
 use std::collections::{HashMap, VecDeque};
 use std::fs::File;
@@ -23,16 +21,16 @@ use logdrive::internals::outputs::kafka::errors::ErrorCode;
 
 use crate::support::scripted::{name_cluster, read_frame, start_thread};
 
-/// So many batches of a producer are remembered.
+/// The number of batches remembered for each producer.
 const REMEMBERED: usize = 5;
 
-/// See the module's head.
+/// A running mock cluster.
 pub struct Cluster {
     pub address: SocketAddr,
     present: Arc<Mutex<Arc<Era>>>,
 }
 
-/// The cluster from one making to the next. Connections belong to the one that took them.
+/// One incarnation of the cluster. A connection belongs to the one that accepted it.
 struct Era {
     name: String,
     producer_ids: AtomicI64,
@@ -51,7 +49,7 @@ struct Log {
     out_of_order: u64,
 }
 
-/// What is known of a batch.
+/// The sequences and offset of an appended batch.
 struct Remembered {
     first_sequence: i32,
     last_sequence: i32,
@@ -59,7 +57,7 @@ struct Remembered {
 }
 
 impl Cluster {
-    /// Starts one that keeps what is written to `topic` in `dir`.
+    /// Starts a cluster that stores `topic` in `dir`.
     pub fn start(dir: &Path, topic: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
@@ -68,38 +66,38 @@ impl Cluster {
         start_thread(move || {
             for stream in listener.incoming() {
                 let stream = stream.unwrap();
-                // Under the lock: a connection is ended with the cluster that has it.
+                // Hold the lock, so that recreating the cluster cannot miss this connection.
                 let present = shared.lock().unwrap();
                 present.connections.lock().unwrap().push(stream.try_clone().unwrap());
                 let era = present.clone();
-                // A connection that the client ends is no failure of the test.
+                // The client may close the connection at any time.
                 start_thread(move || drop(era.serve(stream, address)));
             }
         });
         Self { address, present }
     }
 
-    /// Stores what it is sent and answers nothing any more, until it is made anew.
+    /// Keeps storing requests but stops responding, until the cluster is recreated.
     pub fn fall_silent(&self) {
         self.present.lock().unwrap().is_silent.store(true, Ordering::Release);
     }
 
-    /// Becomes another cluster, which is empty and knows nobody.
+    /// Replaces the cluster with an empty one that has no producer state.
     pub fn make_anew(&self, dir: &Path, topic: &str) {
         let mut present = self.present.lock().unwrap();
         let former = std::mem::replace(&mut *present, Arc::new(Era::begin(dir, topic)));
         for connection in former.connections.lock().unwrap().drain(..) {
-            // The client may have ended it before.
+            // The client may already have closed it.
             let _ended = connection.shutdown(Shutdown::Both);
         }
     }
 
-    /// How many connections wait for an answer in vain.
+    /// Returns the number of connections that are waiting for a withheld response.
     pub fn hanging(&self) -> u64 {
         self.present.lock().unwrap().hanging.load(Ordering::Acquire)
     }
 
-    /// Batches whose producer was out of step.
+    /// Returns the number of batches rejected as out of order.
     pub fn out_of_order(&self) -> u64 {
         self.present.lock().unwrap().log.lock().unwrap().out_of_order
     }
@@ -132,7 +130,7 @@ impl Era {
         loop {
             let frame = read_frame(&mut stream)?;
             let mut out = Vec::new();
-            // Relaxed: a counter on its own.
+            // Relaxed: the counter publishes no other data.
             let next_id = || self.producer_ids.fetch_add(1, Ordering::Relaxed);
             if let Handled::Append(append) = broker.handle(&frame, next_id, &mut out).unwrap() {
                 let topic = &append.topics[0];
@@ -145,7 +143,7 @@ impl Era {
             }
             if self.is_silent.load(Ordering::Acquire) {
                 self.hanging.fetch_add(1, Ordering::Release);
-                // As a broker that hangs, it answers nothing more on that connection.
+                // Like a hung broker, send no further responses on this connection.
                 return io::copy(&mut stream, &mut io::sink()).map(drop);
             }
             name_cluster(&frame, &mut out, &self.name);
@@ -175,7 +173,7 @@ impl Log {
         known.push_back(Remembered { first_sequence, last_sequence, offset });
         known.drain(..known.len().saturating_sub(REMEMBERED));
         self.next_offset += header.record_count as u64;
-        // The offset and the leader's epoch are the broker's to fill in.
+        // The broker fills in the offset and the leader epoch.
         let head = [&offset.to_be_bytes()[..], &batch[8..12], &[0; 4]].concat();
         self.file.write_all(&[&head, &batch[16..]].concat()).unwrap();
         Ok(offset)

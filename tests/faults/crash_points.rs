@@ -1,5 +1,4 @@
-//! Fault 5: a crash at every named step of a segment's life and of recovery, and again in the
-//! recovery from it.
+//! Fault 5: a crash at every crash point of the spool, and again during recovery.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,26 +19,27 @@ use crate::support::{ReceiverProcess, lasting_address, wait};
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &spool.sync=batch&poll.idle=5ms";
 
-/// Of records of about 8 KB, so many are some segments.
+/// Enough records of about 8 KB to fill several segments.
 const BACKLOG: u64 = 4_500;
-/// Per thread: together less than a segment, since a second one in memory dies with the process.
+/// Records per thread. The total fits in one segment, since a second in-memory one would be lost in
+/// the crash.
 const IN_MEMORY: u64 = 100;
 
-/// How the process gets to a step.
+/// The workload that reaches a crash point.
 enum Way {
-    /// By logging: it is passed again and again.
+    /// Normal logging, which passes the point repeatedly.
     Logging,
-    /// By logging while nobody receives: a receiver that keeps up has the same files used again.
+    /// Logging without a receiver, so that segments are allocated instead of reused.
     Allocating,
-    /// By logging, once.
+    /// Startup, which passes the point once.
     Starting,
-    /// By adopting what a killed process left.
+    /// Adopting an orphaned spool.
     Adopting,
-    /// By delivering a backlog of several segments.
+    /// Delivering a backlog of several segments.
     Draining,
-    /// By logging while the disk takes no files, which it does later.
+    /// Logging while the disk is temporarily unavailable.
     Returning,
-    /// By logging beyond the quota, while the receiver cannot store a second topic.
+    /// Logging beyond the quota while the receiver cannot store a second topic.
     Compacting,
 }
 
@@ -92,7 +92,7 @@ fn crash_at(point: Point, run: u64, random: &mut Random) -> (Tally, u64) {
     let site = Site::new();
     let dirs = [site.receiver_dir(0)];
     let address = lasting_address();
-    // By turns on the tmpfs and on the disk, through a mapping and by pwrite.
+    // Alternate between tmpfs and disk, and between mmap and pwrite.
     let dir = if run.is_multiple_of(2) { site.memory_file("spool") } else { site.spool_dir() };
     let store = ["mmap", "file"][(run / 2 % 2) as usize];
     let is_compacting = matches!(way(point), Way::Compacting);
@@ -132,8 +132,7 @@ fn crash_at(point: Point, run: u64, random: &mut Random) -> (Tally, u64) {
             away.end();
             application.signal("CONT");
         }
-        // A second crash in the recovery has the step before it only where the first one left it
-        // something to do.
+        // The second process may not reach a recovery point if the first crash left no work for it.
         let must_crash = again == 1 || !matches!(way(point), Way::Draining | Way::Adopting);
         let goal = if must_crash { u64::MAX } else { 100 };
         wait::until(&format!("a crash at {order}"), || {
@@ -157,7 +156,7 @@ fn crash_at(point: Point, run: u64, random: &mut Random) -> (Tally, u64) {
     (verdict, crashes)
 }
 
-/// The records that an earlier process leaves.
+/// Returns the number of records that an earlier process must leave.
 fn backlog(way: Way, random: &mut Random) -> u64 {
     match way {
         Way::Adopting => 20 + random.below(200),
@@ -166,8 +165,8 @@ fn backlog(way: Way, random: &mut Random) -> u64 {
     }
 }
 
-/// A disk that takes no files: something else lies where the slots do, deeper than a client looks
-/// before it starts.
+/// Blocks spool creation with a file in place of the slots directory, which the client does not
+/// check when it opens.
 struct Away<'a> {
     dir: &'a Path,
     aside: PathBuf,

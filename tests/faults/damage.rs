@@ -1,6 +1,5 @@
-//! Fault 7: a spool is damaged behind its back: bits flip, blocks are zeroed, swapped, copied,
-//! files are cut or grown, strangers are put beside them. What was not touched must be found, and
-//! nothing may panic, hang or refuse.
+//! Fault 7: spool corruption by bit flips, zeroed, swapped or copied blocks, truncation, and
+//! missing or foreign files. Recovery must find every intact batch, and never panic, hang or fail.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,15 +19,15 @@ use crate::support::random::Random;
 
 const SEGMENT_BYTES: u64 = 64 << 10;
 const BATCHES: u64 = 52;
-/// Among so many first batches, three in four are delivered and their segments compacted.
+/// Three in four of these first batches are delivered, and their segments compacted.
 const SPARSE_BATCHES: u64 = 24;
 const RECORDS: u32 = 3;
 
-/// A spool as a killed process leaves it, and where each undelivered batch lies in it.
+/// An intact orphaned spool, and the locations of its undelivered batches.
 struct Pristine {
     dir: TempDir,
     files: BTreeMap<PathBuf, Vec<u8>>,
-    /// File and bytes, by the first record.
+    /// The file and byte range of each batch, by its first record.
     places: BTreeMap<u64, (PathBuf, Range<usize>)>,
 }
 
@@ -101,7 +100,7 @@ fn private(dir: &Path) {
     fs::set_permissions(dir, fs::Permissions::from_mode(0o700)).unwrap();
 }
 
-/// What was done, and which bytes of which file are not what they were.
+/// A kind of corruption, and the byte ranges that it changed.
 struct Mutation {
     what: &'static str,
     touched: Vec<(PathBuf, Range<usize>)>,
@@ -133,7 +132,7 @@ fn mutate(files: &mut BTreeMap<PathBuf, Vec<u8>>, random: &mut Random) -> Mutati
         3 => {
             let cut = random.below(bytes as u64) as usize;
             files.get_mut(&first).unwrap().truncate(cut);
-            // Too short to be a segment at all.
+            // A file shorter than its header is lost entirely.
             let from = if cut < 4096 { 0 } else { cut };
             Mutation { what: "truncation", touched: vec![(first, from..bytes)] }
         }
@@ -188,7 +187,7 @@ fn damaged_spools() {
             fs::write(dir.path().join(name), bytes).unwrap();
         }
         let kind = [StoreKind::Mapped, StoreKind::File][run as usize % 2];
-        // The instance is in headers and ledger; nothing else is needed to find it.
+        // Recovery reads the instance ID from the headers and the ledger.
         let mut recovered = spool::recover(dir.path(), &options(kind)).unwrap();
         aside += recovered.report.set_aside.len();
         let mut found = Vec::new();

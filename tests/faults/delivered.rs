@@ -1,4 +1,4 @@
-//! What readers find in receivers' directories, for the oracle: records once, losses by name.
+//! Reads deduplicated records and loss reports from receiver directories for the oracle.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
@@ -16,23 +16,23 @@ use logdrive::internals::log_files::Found;
 use crate::support::oracle::{Accepted, Oracle, Tally};
 use crate::support::payload::Id;
 
-/// See the module's head.
+/// The delivered records and loss reports of one topic.
 #[derive(Default)]
 pub struct Delivered {
     oracle: Oracle,
-    /// Ranges of record numbers that loss records name, by instance.
+    /// The record ranges in loss reports, by instance.
     losses: BTreeMap<[u8; 16], Vec<Range<u64>>>,
     /// Instances that delivered something.
     pub instances: Vec<InstanceId>,
 }
 
 impl Delivered {
-    /// Reads what is of `topic` in `dirs`.
+    /// Reads the records of `topic` in `dirs`.
     pub fn read(dirs: &[PathBuf], topic: &str) -> Self {
         Self::read_of(dirs, topic, |_| true)
     }
 
-    /// As [`Delivered::read`], of the instances that are `wanted`.
+    /// Like [`Delivered::read`], for the `wanted` instances only.
     pub fn read_of(dirs: &[PathBuf], topic: &str, wanted: impl Fn(InstanceId) -> bool) -> Self {
         let catalogue = Catalogue::of(dirs, Some(topic)).unwrap();
         assert_eq!(catalogue.damaged, 0, "damage in {dirs:?}");
@@ -59,19 +59,18 @@ impl Delivered {
         found
     }
 
-    /// Records that loss records name, each counted once.
+    /// Returns the number of distinct records reported as lost.
     pub fn named(&self) -> u64 {
         self.losses.values().cloned().map(covered).sum()
     }
 
-    /// The oracle's verdict; `named` lost records are known of.
+    /// Returns the oracle's result, given that `named` records were reported as lost.
     pub fn judge(self, runs: &[Accepted], named: u64) -> Tally {
         self.oracle.judge(runs, named)
     }
 }
 
-/// What is of `topic` in `dirs`, by record number, where one instance logged it all; none for a
-/// report of losses.
+/// Returns the texts of a single instance by record number, with `None` for loss reports.
 pub fn texts(dirs: &[PathBuf], topic: &str) -> BTreeMap<u64, Option<Vec<u8>>> {
     let catalogue = Catalogue::of(dirs, Some(topic)).unwrap();
     let mut texts = BTreeMap::new();
@@ -89,12 +88,13 @@ pub fn texts(dirs: &[PathBuf], topic: &str) -> BTreeMap<u64, Option<Vec<u8>>> {
     texts
 }
 
-/// Records of ours that arrived again, before readers drop them: as many as readers will drop.
+/// Returns the number of stored duplicates, which readers remove.
 pub fn repeats(dirs: &[PathBuf]) -> u64 {
     account(dirs).instances.iter().map(|instance| instance.duplicates).sum()
 }
 
-/// Whose records each instance carries, by run; and how many numbers stand for two records.
+/// Returns the runs found in each instance, and the count of record numbers with different
+/// contents.
 pub fn numbers(dirs: &[PathBuf]) -> (BTreeMap<[u8; 16], BTreeSet<u32>>, u64) {
     let (mut runs, mut reused) = (BTreeMap::<_, BTreeSet<u32>>::new(), 0);
     let mut first: HashMap<([u8; 16], u64), Vec<u8>> = HashMap::new();
@@ -123,7 +123,7 @@ pub fn numbers(dirs: &[PathBuf]) -> (BTreeMap<[u8; 16], BTreeSet<u32>>, u64) {
     (runs, reused)
 }
 
-/// The account by record numbers.
+/// Returns the accounting of all record numbers.
 pub fn account(dirs: &[PathBuf]) -> Account {
     Account::of(dirs).unwrap()
 }

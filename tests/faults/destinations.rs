@@ -13,7 +13,7 @@ use crate::support::oracle::Tally;
 use crate::support::site::Site;
 use crate::support::{ReceiverProcess, lasting_address, wait};
 
-/// Without compression little is logged between two looks of the test.
+/// Disabling compression limits how much is logged between two polls.
 const OPTIONS: &str = "name=shop&spool.full=block&ring.full=block&ring.bytes_max=1MiB\
     &spool.bytes_max=16MiB&codec=none";
 const TOPICS: [&str; 2] = ["audit", "access"];
@@ -36,7 +36,7 @@ fn two_destinations_of_one_name() {
         });
         applications.iter_mut().for_each(|one| one.wait_for(1 + random.below(300)));
         let accepted = applications.map(Application::kill);
-        // Both listen when the first heir comes: it could deliver all of it.
+        // Both receivers listen before recovery starts, so that misdirected records would show.
         for (place, receiver) in receivers.iter_mut().enumerate() {
             receiver.get_or_insert_with(|| start(place));
         }
@@ -67,8 +67,8 @@ fn recover(url: &str, name: Option<&str>) -> Client {
     heir
 }
 
-/// A file and a receiver take turns as the main destination. The file is judged without
-/// deduplication, and before the receiver comes up.
+/// A file and a receiver take turns as the main destination. The file is checked without
+/// deduplication, before the receiver starts.
 #[test]
 fn two_destinations_with_one_down() {
     const POINTS: [Point; 3] = [Point::GroupCommitted, Point::RingsReleased, Point::GroupPublished];

@@ -1,4 +1,4 @@
-//! Fault 2: the disk below spool and ring fills to its last block at any time, and has room later.
+//! Fault 2: the disk that holds the spool and rings fills completely, and later has space again.
 
 use std::fs;
 use std::io::Write;
@@ -20,7 +20,7 @@ const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.by
     &poll.idle=5ms";
 const QUOTA: &str = "spool.bytes_max=1GiB";
 const KINDS: [Kind; 4] = [Kind::Tmpfs, Kind::Ext4, Kind::Xfs, Kind::Btrfs];
-/// The promise, with what a busy machine needs on top.
+/// The documented limit, plus a margin for a busy machine.
 const RESUMES_WITHIN: Duration = Duration::from_secs(10);
 
 #[test]
@@ -41,8 +41,8 @@ fn the_disk_fills_and_has_room_again() {
     assert!(resumed_max <= RESUMES_WITHIN, "resumed after {resumed_max:?}");
 }
 
-/// What a killed process left in its rings needs room in a spool, and its heir finds no block left
-/// on that disk. (Not on btrfs, which needs one to change a byte.)
+/// Recovering an orphan's rings needs spool space, but the disk is full. btrfs is excluded because
+/// it needs a free block even to overwrite a byte.
 #[test]
 fn an_heir_needs_no_room_on_the_disk() {
     const KINDS: [Kind; 3] = [Kind::Tmpfs, Kind::Ext4, Kind::Xfs];
@@ -58,11 +58,11 @@ fn an_heir_needs_no_room_on_the_disk() {
         let options = format!("{OPTIONS}&{QUOTA}&spool.dir={}", dir.display());
         let url = site.url_of_topic("full", &[address], &options);
         let mut application = Application::start(0, &url, &site.memory_file("witness"), None);
-        // No file is left to be used again, and the rings are full, too.
+        // Wait until no segment can be reused and the rings are full.
         wait_until_it_stands(&mut application);
         let mut accepted = vec![application.kill()];
         fill(&mount.dir().join("filler"));
-        // Heirs that die while they bring the records elsewhere, and log themselves.
+        // These processes log, and are killed during recovery.
         let mut random = row.random(run);
         for heir in 1..=random.below(3) as u32 {
             let mut heir = Application::start(heir, &url, &site.memory_file("witness"), None);
@@ -74,10 +74,11 @@ fn an_heir_needs_no_room_on_the_disk() {
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
         site.drain(&url);
         let delivered = Delivered::read(&dirs, "full");
-        // What heirs had in memory alone.
+        // The killed recovering processes lost the records that they held only in memory.
         let named = delivered.named();
         let mut verdict = delivered.judge(&accepted, named);
-        // The second heir's report on the first is a record too, and may be lost with the rest.
+        // The second recovering process's report on the first is a record too, and may also be
+        // lost.
         if accepted.len() == 3 && verdict.named == verdict.missing + 1 {
             verdict.named -= 1;
         }
@@ -131,8 +132,8 @@ fn a_partly_created_slot_is_recovered_on_a_full_disk() {
 
 fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (Tally, Duration) {
     let dir = mount.dir().join("spool");
-    // A tmpfs fills below the rings as well, which lie in a directory of their own or, as by
-    // default, in the spool's.
+    // On tmpfs the rings are affected too. They are in a separate directory or, by default, in the
+    // spool's.
     let is_below_rings = mount.name() == Kind::Tmpfs.name();
     let is_default = is_below_rings && random.below(2) == 0;
     let site = match is_below_rings {
@@ -144,10 +145,10 @@ fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (Tally, Duratio
     let place = if is_default { String::new() } else { format!("&spool.dir={}", dir.display()) };
     let url = site.url_of_topic("full", &[address], &format!("{OPTIONS}&{QUOTA}{place}"));
     let filler = mount.dir().join("filler");
-    // The application may be faster than the filler: what is freed has room for some segments.
+    // The application may fill the disk before the filler does, so reserve space to free later.
     let reserve = mount.dir().join("reserve");
     run("fallocate", &["-l", "16MiB", reserve.to_str().unwrap()]).unwrap();
-    // Sometimes it is full before the application comes.
+    // In some runs the disk is full before the application starts.
     let is_full_at_start = random.below(4) == 0;
     if is_full_at_start {
         fill(&filler);
@@ -157,10 +158,10 @@ fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (Tally, Duratio
     if !is_full_at_start {
         fill(&filler);
     }
-    // Nobody receives: the spool, then memory, then the rings fill, and the callers wait.
+    // Without a receiver, the spool, memory and rings fill in turn, and then log calls block.
     wait_until_it_stands(&mut application);
     let stood_at = application.accepted();
-    // A try may be under way at this moment.
+    // An allocation attempt may be in progress.
     wait::until("no half file is left", || !has_half_files(&dir));
     fs::remove_file(&filler).unwrap();
     fs::remove_file(&reserve).unwrap();
@@ -181,7 +182,7 @@ fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (Tally, Duratio
     (verdict, resumed)
 }
 
-/// Takes every block that is left.
+/// Fills the file system that contains `path`.
 pub fn fill(path: &Path) {
     let mut file = fs::File::create(path).unwrap();
     for piece in [1 << 20, 64 << 10, 4 << 10] {
@@ -205,7 +206,7 @@ fn wait_until_it_stands(application: &mut Application) {
     });
 }
 
-/// Segments that could not be allocated leave nothing behind.
+/// Returns whether a failed allocation has left a partial segment.
 fn has_half_files(dir: &Path) -> bool {
     slots_below(dir).iter().any(|slot| {
         let bytes = fs::metadata(slot.join("next.new")).map_or(0, |metadata| metadata.len());

@@ -1,6 +1,5 @@
-//! Faults 15 and 16: processes that end while their threads log, in every way there is, and threads
-//! that come and go. What was accepted arrives, from the process itself or from the next one of its
-//! name.
+//! Faults 15 and 16: processes that exit while their threads log, and short-lived threads. Accepted
+//! records are delivered by the process or by the next one with its name.
 
 #![allow(unsafe_code, reason = "atexit and _exit are C's")]
 
@@ -23,9 +22,9 @@ use crate::{c_program, delivered, host};
 
 const OPTIONS: &str =
     "name=exits&spool.full=block&ring.full=block&ring.bytes_max=2MiB&close.deadline=100ms";
-/// The ways to go; what `exit` and a returning main run is the first three's.
+/// The exit modes. The first three run exit handlers.
 const WAYS: [&str; 6] = ["exit", "exit-elsewhere", "atexit", "_exit", "destructor", "drop"];
-/// Lifetimes of which a last process delivers what they left.
+/// The number of processes that run before a final one drains their spools.
 const RUNS_PER_SITE: u64 = 20;
 
 #[test]
@@ -51,7 +50,7 @@ fn processes_that_end_while_their_threads_log() {
         left += stats.sender.adopted_delivered;
         let accepted = host::promised(&witness, runs, true);
         let verdict = Delivered::read(&dirs, "exits").judge(&accepted, 0);
-        // Missing and left behind would be one fault, missing and nowhere another.
+        // List the remaining files, to distinguish undelivered records from lost ones.
         verdict.assert_clean(&format!("group {group}, left {:?}, {stats:?}", site.files_left()));
         delivered::assert_accounted(&dirs);
         tally += verdict;
@@ -59,7 +58,7 @@ fn processes_that_end_while_their_threads_log() {
     row.finish(&format!("0 hangs, {left} records left to the last process"), &tally);
 }
 
-/// No test, but the host of the row above.
+/// Not a test: the child process of the test above.
 #[test]
 fn child_process() {
     let Some(Orders { url, witness, seed, kind }) = host::orders() else { return };
@@ -70,12 +69,12 @@ fn child_process() {
         let (client, witness) = (client.clone(), witness.clone());
         start(move || {
             let mut voice = Voice::new(&witness, run, thread);
-            // Until it is told that the client is closed; at an exit it never gets there.
+            // Log until the client is closed or the process exits.
             while voice.log(&client).is_ok() {}
         });
     }
     let mut random = Random::new(seed);
-    // Some end before the first record, some after thousands.
+    // Some processes exit before the first record, and some after thousands.
     let until = random.below(2) * random.below(2_000);
     let first = run as usize * host::THREADS_MAX;
     wait::until("the host logs", || {
@@ -91,7 +90,7 @@ fn go(way: &str, run: u32, client: Client, witness: Arc<Witness>) {
             start(|| std::process::exit(0));
             let mut voice = Voice::new(&witness, run, 3);
             while voice.log(&client).is_ok() {}
-            // Closed before the other thread was there.
+            // The client was closed before the other thread finished exiting.
             wait::until("the process ends", || false);
         }
         "atexit" => {
@@ -139,7 +138,7 @@ fn start(body: impl FnOnce() + Send + 'static) -> std::thread::JoinHandle<()> {
     std::thread::Builder::new().spawn(body).unwrap()
 }
 
-/// Short-lived threads, whatever the factor: fewer would not show a leak.
+/// This count is not scaled, because fewer threads would not reveal a leak.
 const THREADS: usize = 10_000;
 const AT_ONCE: usize = 50;
 
@@ -165,12 +164,12 @@ fn ten_thousand_threads_come_and_go() {
     row.finish("rings, descriptors and threads back to where they were", &tally);
 }
 
-/// No test, but the host of the row above.
+/// Not a test: the child process of the test above.
 #[test]
 fn child_process_with_threads() {
     let Some(Orders { url, witness, .. }) = host::orders() else { return };
     let client = host::client(&url);
-    // Threads and connections are there from the first record on.
+    // The first record starts the background threads and connections.
     client.stream("first").unwrap().info("first");
     client.flush(wait::PATIENCE).unwrap();
     let count = |of: &str| std::fs::read_dir(format!("/proc/self/{of}")).unwrap().count();

@@ -1,4 +1,4 @@
-//! The `file://` output. Its files are judged as they are, without deduplication.
+//! The `file://` output. Its files are checked without deduplication.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -62,7 +62,7 @@ fn kill_writers(row: Row, writers: u32, options: &str) {
             wait::until("the file is rotated", || files(&dir).len() >= wanted);
             accepted.push(application.kill());
         }
-        // The heirs do not compress, so no file changes while it is judged.
+        // Recover without compression, so that no file changes while it is checked.
         site.drain(&url.replace("rotate.compress=true", ""));
         tally += judge(&dir, &accepted);
         rotations += files(&dir).len() - 1;

@@ -1,7 +1,6 @@
-//! Fault 4: fork while logging. The host's threads log without a pause while it forks by `fork`,
-//! `_Fork` and a raw `clone`, without exec, children and grandchildren; all log on, and end by
-//! `exit` or `_exit`, closed or not. The last child logs while its parent is stopped: what then
-//! moves on the parent's sockets would be the child's.
+//! Fault 4: `fork`, `_Fork` and raw `clone` without exec while other threads log. Children and
+//! grandchildren log and then call `exit` or `_exit`, with or without closing. The last child logs
+//! while its parent is stopped, so any traffic on the parent's sockets would be the child's.
 
 #![allow(unsafe_code, reason = "a fork is unsafe by nature; the children here are ours")]
 
@@ -21,26 +20,23 @@ use crate::support::{ReceiverProcess, wait};
 use crate::{delivered, host};
 
 const OPTIONS: &str = "name=forked&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none";
-/// Forks of one host; each has a grandchild.
+/// The number of children of one host. Each forks a grandchild.
 const FORKS: u32 = 10;
-/// The host, its children, theirs, and the child of a stopped parent.
+/// The host, its children and grandchildren, and the child of the stopped parent.
 const RUNS: u32 = 1 + 2 * FORKS + 1;
 const RECORDS: u64 = 40;
-/// Behind the threads' words of a witness one for each run: 1 where it hung and was ended.
+/// The first of the counter slots, one per run, that are set to 1 if the run hung and was killed.
 const HUNG: usize = RUNS as usize * host::THREADS_MAX;
-/// A child that was forked without handlers may hang in glibc: a thread of its parent held a lock
-/// of `malloc` at that instant, which nobody in the child will give back. No library can help that;
-/// such a child is ended, a grandchild before its parent, and what it was promised is delivered
-/// like a killed process's. With handlers none may hang.
+/// A child forked without handlers can deadlock on a glibc `malloc` lock that a parent thread held.
+/// No library can prevent that, so such a child is killed, a grandchild before its parent, and its
+/// records are recovered. A child forked with handlers must never hang.
 const HANG_SECONDS: [u32; 2] = [60, 30];
-/// More of them than one in a hundred would be our doing.
+/// More than one hang in a hundred forks indicates a bug in logdrive.
 const HUNG_DIVISOR: u64 = 100;
-/// Records that a thread of the host logs between two pauses: forks are to find it in the middle of
-/// a call, children are to find a processor.
+/// Records per burst. Bursts make forks interrupt log calls, and pauses give the children CPU time.
 const BURST: u32 = 16;
 const PAUSE: Duration = Duration::from_micros(200);
-/// After so many of them a thread is silent: the host waits for a child that hangs, and would fill
-/// the disk meanwhile.
+/// Limits the bursts, so that the host does not fill the disk while it waits for a hung child.
 const BURSTS_MAX: u32 = 1_000;
 
 #[test]
@@ -69,7 +65,7 @@ fn forks_while_logging() {
         delivered::assert_accounted(&dirs);
         let (runs, reused) = delivered::numbers(&dirs);
         assert!(runs.values().all(|runs| runs.len() == 1), "an instance of two processes");
-        // One that hung at once logged nothing and had no child.
+        // A child that hung immediately logged nothing and forked no grandchild.
         let least = RUNS as usize - 2 * hung_here as usize;
         assert!(runs.len() >= least && runs.len() <= RUNS as usize, "{} instances", runs.len());
         assert_eq!(reused, 0, "numbers used twice");
@@ -83,7 +79,7 @@ fn forks_while_logging() {
     row.finish(&figures, &tally);
 }
 
-/// No test, but the host of the row above.
+/// Not a test: the child process of the test above.
 #[test]
 fn child_process() {
     let Some(Orders { url, witness, seed, .. }) = host::orders() else { return };
@@ -125,7 +121,7 @@ fn child_process() {
     client.close(wait::PATIENCE).unwrap();
 }
 
-/// A child: logs, has a child of its own in the middle, and goes by one of the ways.
+/// The body of a child: logs, forks a grandchild, and may close the client.
 fn descend(client: &Client, witness: &Witness, run: u32, ways: u64) {
     let mut voice = Voice::new(witness, run, 0);
     let mut log = |count| (0..count).for_each(|_| voice.log(client).unwrap());
@@ -142,9 +138,8 @@ fn descend(client: &Client, witness: &Witness, run: u32, ways: u64) {
     wait_for(grandchild, next_ways, witness, run + 1);
 }
 
-/// A child that was made without handlers goes on so: glibc's `fork` takes all locks of `malloc`,
-/// one of which a thread of the parent may have held at that moment, for ever in the child. What
-/// else we do there takes none of them.
+/// A child forked without handlers must also fork without them. glibc's `fork` takes all `malloc`
+/// locks, and one may be held forever in that child.
 fn ways_of_grandchild(ways: u64) -> u64 {
     let next = ways >> 2;
     if has_handlers(next) && !has_handlers(ways) { next + 1 } else { next }
@@ -154,10 +149,10 @@ fn has_handlers(ways: u64) -> bool {
     ways.is_multiple_of(3)
 }
 
-/// Forks by one of three ways; the child runs `body` and ends by `exit` or `_exit`, or it hangs.
+/// Forks in one of three ways. The child runs `body` and calls `exit` or `_exit`, unless it hangs.
 fn fork(ways: u64, hang_seconds: u32, body: impl FnOnce()) -> libc::pid_t {
     let seconds_max = if has_handlers(ways) { host::seconds_max() } else { hang_seconds };
-    // SAFETY: the child runs test code of ours and ends; in glibc malloc and threads work in it.
+    // SAFETY: the child only runs `body` and exits. With glibc, malloc and threads work in it.
     let child = unsafe {
         match ways % 3 {
             0 => libc::fork(),
@@ -187,7 +182,7 @@ unsafe extern "C" {
 
 fn wait_for(child: libc::pid_t, ways: u64, witness: &Witness, run: u32) {
     let mut status = 0;
-    // SAFETY: a child of ours; `status` has room.
+    // SAFETY: `status` is valid for writing.
     unsafe { libc::waitpid(child, &raw mut status, 0) };
     let was_ended = libc::WIFSIGNALED(status) && libc::WTERMSIG(status) == libc::SIGALRM;
     if was_ended && !has_handlers(ways) {
@@ -215,7 +210,7 @@ fn log_beside_a_stopped_parent(client: &Client, witness: &Witness) {
         (0..RECORDS).for_each(|_| voice.log(client).unwrap());
         let closed = client.clone().close(wait::PATIENCE);
         let after = sent();
-        // SAFETY: wakes the parent, whatever was found.
+        // SAFETY: kill takes two integers and accesses no memory.
         unsafe { libc::kill(parent as libc::pid_t, libc::SIGCONT) };
         assert_eq!(before, after, "bytes of the child on the parent's sockets");
         assert!(closed.is_ok());
@@ -232,7 +227,7 @@ fn sockets() -> Vec<libc::c_int> {
     numbers.filter(|socket| tcp_info(*socket).is_some()).collect()
 }
 
-/// Bytes that the peer has acknowledged, and packets that are not yet.
+/// Returns the acknowledged bytes and the unacknowledged packets.
 fn bytes_sent(socket: libc::c_int) -> (u64, u32) {
     let info = tcp_info(socket).unwrap();
     let acknowledged = u64::from_le_bytes(info[120..128].try_into().unwrap());
@@ -245,7 +240,7 @@ fn tcp_info(socket: libc::c_int) -> Option<[u8; 256]> {
     const ESTABLISHED: u8 = 1;
     let mut info = [0u8; 256];
     let mut length = info.len() as libc::socklen_t;
-    // SAFETY: `info` has `length` bytes; the kernel refuses what is no TCP socket.
+    // SAFETY: `info` has `length` bytes. The call fails for anything but a TCP socket.
     let outcome = unsafe {
         let to = info.as_mut_ptr().cast();
         libc::getsockopt(socket, libc::IPPROTO_TCP, libc::TCP_INFO, to, &raw mut length)

@@ -1,5 +1,5 @@
-//! A process of ours that plays an application in a way of its own: this test binary, started again
-//! with the name of one test and its orders in the environment. Killed by an alarm where it hangs.
+//! Custom host applications. The test binary re-executes itself to run one test, with its arguments
+//! in the environment, and is killed if it hangs.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -14,22 +14,22 @@ const URL: &str = "FAULTS_HOST_URL";
 const WITNESS: &str = "FAULTS_HOST_WITNESS";
 const SEED: &str = "FAULTS_HOST_SEED";
 const KIND: &str = "FAULTS_HOST_KIND";
-/// Another limit than that of [`seconds_max`].
+/// The variable that overrides [`seconds_max`].
 pub const SECONDS_MAX: &str = "FAULTS_HOST_SECONDS_MAX";
 
-/// Slots of a witness for each run: its threads at most.
+/// The maximum number of threads in a run, each with one counter slot.
 pub const THREADS_MAX: usize = 8;
 
-/// What a host is told.
+/// The arguments of a host process.
 pub struct Orders {
     pub url: String,
     pub witness: Witness,
     pub seed: u64,
-    /// Which of the row's ways it goes.
+    /// A test-specific mode.
     pub kind: String,
 }
 
-/// The command that starts a host: `test` is the path of its test.
+/// Returns the command that runs the test at path `test` as a host.
 pub fn command(test: &str, url: &str, witness: &Path, seed: u64, kind: &str) -> Command {
     let mut command = Command::new("timeout");
     let seconds = seconds_max().to_string();
@@ -40,12 +40,12 @@ pub fn command(test: &str, url: &str, witness: &Path, seed: u64, kind: &str) -> 
     command
 }
 
-/// After so many seconds a host hangs: far more than it takes on a machine with other work.
+/// Returns the time after which a host counts as hung. It is generous enough for a busy machine.
 pub fn seconds_max() -> u32 {
     std::env::var(SECONDS_MAX).map_or(600, |seconds| seconds.parse().unwrap())
 }
 
-/// Runs a host to its end; fails unless its exit code is `expected`.
+/// Runs a host, and asserts that its exit code is `expected`.
 pub fn run(mut command: Command, expected: i32) -> Output {
     let output = command.stderr(Stdio::piped()).output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr);
@@ -53,7 +53,7 @@ pub fn run(mut command: Command, expected: i32) -> Output {
     output
 }
 
-/// The orders of this process; none where it is no host.
+/// Returns this process's arguments, or `None` if it is not a host.
 pub fn orders() -> Option<Orders> {
     Some(Orders {
         url: std::env::var(URL).ok()?,
@@ -63,12 +63,12 @@ pub fn orders() -> Option<Orders> {
     })
 }
 
-/// A client of this URL.
+/// Opens a client for `url`.
 pub fn client(url: &str) -> Client {
     Client::start(&Config::from_url(url).unwrap()).unwrap()
 }
 
-/// One thread of one run that logs and is witnessed.
+/// Logs the payloads of one thread, and counts those that are accepted.
 pub struct Voice<'a> {
     witness: &'a Witness,
     slot: usize,
@@ -82,8 +82,8 @@ impl<'a> Voice<'a> {
         Self { witness, slot, texts: Texts::new(run, thread), sequence: 0 }
     }
 
-    /// Logs the next record, every other one as a statement; waits while there is no room or the
-    /// rings are being made. What else is answered is returned, and the record is not accepted.
+    /// Logs the next record, every second one as a statement. Retries while the buffers are full or
+    /// the client is starting, and returns any other error.
     pub fn log(&mut self, client: &Client) -> Result<(), Code> {
         let text = str::from_utf8(self.texts.text(self.sequence)).unwrap();
         let (begin, end) = text.split_at(text.len() / 2);
@@ -104,7 +104,7 @@ impl<'a> Voice<'a> {
     }
 }
 
-/// What the runs `0..runs` of a witness had been promised.
+/// Returns the accepted records of runs `0..runs`.
 pub fn promised(witness: &Witness, runs: u32, may_be_one_more: bool) -> Vec<Accepted> {
     let by_thread = |run: u32| {
         let first = run as usize * THREADS_MAX;

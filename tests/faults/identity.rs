@@ -1,6 +1,5 @@
-//! Fault 29: who is who. Eight processes of one name start at once; and a state directory is copied
-//! while its owner lives, and comes back after the owner, who may have logged on, is gone and
-//! everything was delivered.
+//! Fault 29: instance identity. Eight processes with one name start concurrently, and a copy of a
+//! live state directory is restored after the original was delivered.
 
 use std::path::Path;
 use std::process::Command;
@@ -66,7 +65,8 @@ fn a_copied_state_directory_that_comes_back_loses_and_replaces_nothing() {
         copy_all(&site.ring_dir(), &copy);
         let stopped_at = owner.accepted();
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-        // By turns the owner dies at the copy, or logs on, and numbers what the copy has too.
+        // The owner either dies after the copy, or continues and numbers records that the copy also
+        // has.
         let mut accepted = if run.is_multiple_of(2) {
             vec![owner.kill()]
         } else {
@@ -76,7 +76,7 @@ fn a_copied_state_directory_that_comes_back_loses_and_replaces_nothing() {
         };
         site.drain(&url);
         copy_all(&copy, &site.ring_dir());
-        // The heir of the copy logs on, under an instance of its own.
+        // The process that recovers the copy logs under its own instance.
         let heir = site.memory_file("heir");
         accepted.push(Application::start(1, &url, &heir, Some(50)).finish());
         site.drain(&url);
@@ -84,9 +84,8 @@ fn a_copied_state_directory_that_comes_back_loses_and_replaces_nothing() {
         assert_eq!(reused, 0, "record numbers that stand for two records, run {run}");
         assert!(runs.values().all(|runs| runs.len() == 1), "an instance of two processes");
         delivered::assert_accounted(&dirs);
-        // What was only in the copied rings has no number yet that could tell it from what the
-        // original became: it comes under an instance of its own, or two where an heir ended before
-        // it had taken all.
+        // Records in the copied rings have no numbers yet, so they cannot be deduplicated. They
+        // arrive under a new instance, or under two if recovery was interrupted.
         let is_of_the_copy = |instance: InstanceId| {
             instance != original && runs.get(&instance.0).is_some_and(|runs| runs.contains(&0))
         };

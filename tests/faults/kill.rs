@@ -1,5 +1,5 @@
 //! Faults 1 and 14: `kill -9` of the application at random moments, with the receiver up, down or
-//! just killed itself; often a second kill before the first one was recovered from.
+//! just killed. A second kill often comes before recovery from the first.
 
 use std::path::PathBuf;
 
@@ -13,10 +13,10 @@ use crate::support::random::Random;
 use crate::support::site::Site;
 use crate::support::{ReceiverProcess, lasting_address};
 
-/// Kills after which everything is made anew, so that nothing grows with the number of kills.
+/// The number of kills before the directories are replaced, which bounds their size.
 const KILLS_PER_SITE: u64 = 25;
 
-/// The spool waits rather than drops; the application blocks then, and a kill may find it blocked.
+/// These options block instead of dropping, so a kill may interrupt a blocked call.
 const OPTIONS: [&str; 4] = [
     "spool.full=block&ring.full=block&ring.bytes_max=16MiB",
     "spool.full=block&ring.full=block&ring.bytes_max=16MiB&spool.dir=SPOOL&workers=2&codec=zstd",
@@ -24,14 +24,14 @@ const OPTIONS: [&str; 4] = [
     "spool.full=block&ring.full=block&ring.bytes_max=16MiB&spool.order=fresh_first",
 ];
 
-/// Where one group of kills happens.
+/// The state of one group of kills.
 struct Scene {
     site: Site,
     options: &'static str,
     address: std::net::SocketAddr,
     receiver: Option<ReceiverProcess>,
     dirs: [PathBuf; 1],
-    /// Runs whose records were not looked for yet.
+    /// Runs that have not been checked yet.
     open: Vec<Accepted>,
     tally: Tally,
     torn: u64,
@@ -59,7 +59,7 @@ impl Scene {
         self.site.url_of_topic(topic, &[self.address], &format!("name=application&{options}"))
     }
 
-    /// Starts an application beside what others left, kills it, and looks at its arena.
+    /// Starts an application, kills it, and checks its arena for a torn record.
     fn kill_once(&mut self, run: u32, random: &mut Random) {
         match random.below(4) {
             0 => self.receiver.take().into_iter().for_each(ReceiverProcess::kill),
@@ -68,7 +68,7 @@ impl Scene {
         }
         let witness = self.site.memory_file("witness");
         let mut application = Application::start(run, &self.url(&topic(run)), &witness, None);
-        // Without a pause between two looks: what is to be hit takes microseconds.
+        // Spin, because the write that the kill should interrupt takes microseconds.
         let kill_at = 1 + random.below(1_500);
         while application.accepted() < kill_at && application.is_running() {
             std::hint::spin_loop();
@@ -85,7 +85,7 @@ impl Scene {
         self.receiver.get_or_insert_with(start);
     }
 
-    /// Lets a last process deliver everything, and judges each run by itself.
+    /// Drains all spools, and checks each run separately.
     fn settle(&mut self) {
         self.receive();
         let stats = self.site.drain(&self.url("drain"));
@@ -94,7 +94,7 @@ impl Scene {
             let found = Delivered::read(&self.dirs, &topic(accepted.run));
             assert_eq!(found.named(), 0, "nothing is ever dropped here");
             let tally = found.judge(std::slice::from_ref(&accepted), 0);
-            // Missing and left behind would be one fault, missing and nowhere another.
+            // List the remaining files, to distinguish undelivered records from lost ones.
             let left = self.site.slots_left(&self.site.spool_dir());
             tally.assert_clean(&format!("run {}, left {left:?}, {stats:?}", accepted.run));
             self.tally += tally;

@@ -25,7 +25,7 @@ use crate::support::{ReceiverProcess, lasting_address, process, wait};
 const TOPIC: &str = "lifetimes";
 const OPTIONS: &str = "name=lifetimes&close.deadline=50ms";
 const MIB: u64 = 1 << 20;
-/// The processes of one site, in an outage or not.
+/// The number of processes in each phase, with or without an outage.
 const PHASE_RUNS: u32 = 40;
 const BULK_RECORDS: u64 = 22;
 
@@ -100,7 +100,7 @@ fn mixed_lifetimes_lose_nothing_and_stay_within_the_quota() {
         tally += container.judge(runs);
         row.complete(4 * u64::from(PHASE_RUNS));
     }
-    // What the defaults allow a user's processes together.
+    // This is the default limit for all processes of one user.
     assert!(peak <= 48 * MIB, "{peak} bytes");
     row.finish(&format!("at most {} MiB", peak / MIB), &tally);
 }
@@ -211,7 +211,7 @@ fn arena_bytes(files: &[PathBuf]) -> u64 {
     arenas.map(|path| path.metadata().unwrap().len()).sum()
 }
 
-/// No test, but the host of the tests above.
+/// Not a test: the child process of the tests above.
 #[test]
 fn child_process() {
     let Some(Orders { url, witness, seed, kind }) = host::orders() else { return };

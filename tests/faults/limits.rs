@@ -1,6 +1,5 @@
-//! Fault 11: a C host with default signal dispositions, under connections that are reset and under
-//! resource limits. SIGPIPE, SIGXFSZ and whatever else would kill it must never reach it; our
-//! threads block all there is to block.
+//! Fault 11: a C host with default signal dispositions, under connection resets and resource
+//! limits. SIGPIPE and SIGXFSZ must never kill it, and logdrive's threads must block all signals.
 
 use std::process::Command;
 
@@ -36,7 +35,7 @@ fn resets_and_limits_of_a_host_with_default_dispositions() {
         let dirs = [site.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
         let way = WAYS[run as usize % WAYS.len()];
-        // Cuts connections at any byte, by a reset.
+        // The proxy resets connections at any byte.
         let proxy = Proxy::start(receiver.address, row.random(run));
         let host = if way == "resets" { proxy.address } else { receiver.address };
         let url = site.url_of_topic("limits", &[host], OPTIONS);

@@ -1,16 +1,14 @@
-//! The fault suite: what users ask of a logging library afterwards, "was anything lost?", answered
-//! for one fault after the other. Real processes, signals, disks and sockets; one oracle
-//! (`support::oracle`).
+//! The fault suite: checks for lost records after each kind of fault, with real processes, signals,
+//! disks and sockets, and one oracle (`support::oracle`).
 //!
-//! Each fault is a test, or *row* (docs/testing.md), and prints one line: fault, runs, figures, the
-//! oracle's difference, the seed. `.ci/faults` runs them and prints the table. From the
-//! environment:
+//! Each fault is a test, or *row* (docs/testing.md), and prints its runs, measurements, the
+//! oracle's difference and the seed. `.ci/faults` runs them and prints the table.
 //!
-//! | name | what it does |
+//! | Variable | Effect |
 //! |---|---|
-//! | `TEST_FACTOR` | multiplies the runs of each row (`0.1`, `1`); `soak`: as `make soak` |
-//! | `FAULTS_SEED` | repeats what a printed seed stands for |
-//! | `FAULTS_REPORT` | a file to which each row's line is appended |
+//! | `TEST_FACTOR` | Multiplies the runs of each row; `soak` selects the counts of `make soak` |
+//! | `FAULTS_SEED` | Repeats a run from its printed seed |
+//! | `FAULTS_REPORT` | Names a file to which each row's line is appended |
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -1,4 +1,4 @@
-//! File systems of the test's own: loop images, tmpfs, overlays, read-only mounts. Needs root.
+//! Temporary file systems: loop images, tmpfs, overlays and read-only mounts. These need root.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ pub struct Mount {
     name: &'static str,
 }
 
-/// Kinds of file systems that a test can make for itself.
+/// The supported file system types.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
     Tmpfs,
@@ -39,7 +39,7 @@ impl Kind {
         }
     }
 
-    /// The least that its tools accept, with room for some segments.
+    /// Returns the smallest size that its tools accept and that holds several segments.
     const fn megabytes(self) -> u64 {
         match self {
             Kind::Tmpfs | Kind::Ext4 | Kind::Fuse | Kind::Overlay => 64,
@@ -90,7 +90,7 @@ impl Mount {
         mount
     }
 
-    /// Where it is mounted.
+    /// Returns the mount point.
     pub fn dir(&self) -> PathBuf {
         self.root.path().join("at")
     }
@@ -100,7 +100,7 @@ impl Mount {
         run("mount", &["-o", &format!("remount,{options}"), text(&self.dir())]).unwrap();
     }
 
-    /// Its kind.
+    /// Returns the name of the file system type.
     pub fn name(&self) -> &'static str {
         self.name
     }
@@ -108,19 +108,19 @@ impl Mount {
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        // Lazily: a process that was killed a moment ago may still hold it.
+        // Unmount lazily, because a process that was just killed may still use it.
         let _unmounted = run("umount", &["-l", text(&self.dir())]);
     }
 }
 
-/// An ext4 in a file on an XFS, which can be cloned at one instant: what a power cut would leave.
+/// An ext4 image on XFS. An atomic clone of it has the contents that a power cut would leave.
 pub struct Image<'a> {
     outer: &'a Mount,
     at: PathBuf,
 }
 
 impl<'a> Image<'a> {
-    /// A fresh one, mounted at the directory `at`.
+    /// Creates an image and mounts it at `at`.
     pub fn new(outer: &'a Mount, at: &Path) -> Self {
         let image = Self { outer, at: at.to_owned() };
         let file = fs::File::create(image.file("disk")).unwrap();
@@ -130,13 +130,13 @@ impl<'a> Image<'a> {
         image
     }
 
-    /// The power fails now: later writes are lost with [`Image::restore`].
+    /// Simulates a power cut: [`Image::restore`] discards all later writes.
     pub fn cut(&self) {
         let (disk, clone) = (self.file("disk"), self.file("clone"));
         run("cp", &["--reflink=always", text(&disk), text(&clone)]).unwrap();
     }
 
-    /// Mounts what was there at the cut.
+    /// Mounts the state at the time of the cut.
     pub fn restore(&self) {
         self.unmount();
         self.mount("clone");
@@ -167,7 +167,7 @@ impl Drop for Image<'_> {
     }
 }
 
-/// Runs a tool to its end; what it said where it failed.
+/// Runs a tool, and returns its error output if it fails.
 pub fn run(tool: &str, arguments: &[&str]) -> Result<(), String> {
     let output = Command::new(tool).args(arguments).output();
     let output = output.map_err(|error| format!("{tool}: {error}"))?;

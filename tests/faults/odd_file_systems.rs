@@ -1,4 +1,4 @@
-//! Fault 30: file systems where a mapping is no good place, or where nothing can be written.
+//! Fault 30: file systems that are unsuitable for mmap, or read-only.
 
 use std::fs;
 use std::path::{Path, PathBuf};

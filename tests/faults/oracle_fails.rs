@@ -1,9 +1,9 @@
-//! The oracle can fail: each of its checks is shown one fault that only it finds.
+//! Tests the oracle itself: each of its checks must detect its kind of error.
 
 use crate::support::oracle::{Accepted, Oracle, Tally};
 use crate::support::payload::Texts;
 
-/// The verdict over these sequences of thread 0 of run 1, of which ten were accepted.
+/// Checks these sequences of run 1, thread 0, against ten accepted records.
 fn verdict(sequences: &[u64], may_be_one_more: bool, named: u64, extra: &[&[u8]]) -> Tally {
     let mut oracle = Oracle::default();
     let mut texts = Texts::new(1, 0);
@@ -33,7 +33,7 @@ fn conservation_a_hole_and_a_missing_end_are_found_unless_they_are_named() {
     assert_eq!((end.missing, end.difference()), (3, 3));
     let nothing = verdict(&[], false, 0, &[]);
     assert_eq!((nothing.missing, nothing.difference()), (10, 10));
-    // More named than is missing is a false account too.
+    // Reporting more losses than occurred is also an error.
     assert_eq!(verdict(&ALL, false, 2, &[]).difference(), 2);
 }
 

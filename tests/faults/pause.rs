@@ -1,5 +1,4 @@
-//! Fault 9: an owner that is stopped, not dead. Nobody may take its slot, however long it sleeps;
-//! when it is killed in its sleep exactly one of many may.
+//! Fault 9: a stopped owner keeps its slot. If it is killed, exactly one process adopts the slot.
 
 use crate::delivered;
 use crate::delivered::Delivered;
@@ -9,7 +8,7 @@ use crate::support::oracle::Tally;
 use crate::support::site::Site;
 use crate::support::{ReceiverProcess, lasting_address, wait};
 
-/// A small spool: what others log until the dead one's slot is gone has to be delivered, too.
+/// The spool is small, because everything logged while waiting for the adoption must be delivered.
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=2MiB\
     &spool.bytes_max=16MiB&codec=none";
 const OTHERS: u32 = 8;
@@ -45,8 +44,8 @@ fn a_stopped_owner_keeps_its_slot_and_a_dead_one_has_one_heir() {
             Some(owner)
         };
         let _receiver = early.unwrap_or_else(start_receiver);
-        // Where somebody died, all of them live until its slot is gone: so one that took it had no
-        // reason to leave any of it to another.
+        // If the owner died, the others run until its slot is gone, so that one process adopts all
+        // of it.
         let records = (!dies).then_some(RECORDS_OF_OTHERS);
         let others: Vec<_> = (1..=OTHERS)
             .map(|other| {

@@ -1,6 +1,6 @@
-//! Fault 6: a power cut. The image below a mounted ext4 is cloned at one instant (a reflink of
-//! XFS), mounted, and the spool in it recovered: what was reported durable must be there, and
-//! nothing that was never written. Every other cut meets a reader that delivers and compacts.
+//! Fault 6: a power cut. An ext4 image is cloned with an XFS reflink, and the spool in the clone is
+//! recovered. It must contain all durable batches and no invalid ones. In every second run a reader
+//! delivers and compacts meanwhile.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -42,7 +42,7 @@ fn is_delivered(number: u64) -> bool {
 
 #[test]
 fn power_cuts() {
-    // 10 and 500 with each `spool.sync`.
+    // Each `spool.sync` mode gets 10 runs in CI and 500 in a soak.
     let row = Row::begin("6", "power cut", 30, 1_500);
     let outer = Mount::new(Kind::Xfs);
     let (mut tally, mut invalid, mut lost) = (Tally::default(), 0, 0);
@@ -82,19 +82,19 @@ fn power_cuts() {
     row.finish(&figures, &tally);
 }
 
-/// What was durable before the cut, what was committed after it, and what was found, each with
-/// whether it is true.
+/// Returns the count of durable batches before the cut, the count of committed ones after it, and
+/// the recovered batches with their validity.
 fn cut_once(outer: &Mount, sync: Sync, until: u64, compacts: bool) -> (u64, u64, Vec<(u64, bool)>) {
     let mounted = TempDir::new().unwrap();
     let image = Image::new(outer, mounted.path());
     let (durable, committed, stops) =
         (AtomicU64::new(0), AtomicU64::new(0), AtomicBool::new(false));
-    // As deep as a slot lies.
+    // Use the same depth as a real slot.
     let dir = mounted.path().join("spool/name/slot");
     let before = std::thread::scope(|scope| {
         scope.spawn(|| write_all(&dir, sync, compacts, &durable, &committed, &stops));
         if matches!(sync, Sync::None) {
-            // The kernel writes back when it likes: else nothing would be there to be judged.
+            // Force one writeback, or the image might contain nothing to check.
             wait::until("half of them are", || committed.load(Ordering::Acquire) >= until / 2);
             run("sync", &["--file-system", mounted.path().to_str().unwrap()]).unwrap();
         }
@@ -118,7 +118,7 @@ fn write_all(
     stops: &AtomicBool,
 ) {
     let clock = Clock::start();
-    // Not synced here: that the way to the spool survives is the library's to see to.
+    // The library is responsible for syncing these directories.
     file::create_private_directory(dir).unwrap();
     let (mut writer, mut reader) = spool::create(dir, InstanceId([9; 16]), &options(sync)).unwrap();
     let (mut number, mut compactions) = (0, 0);
@@ -136,7 +136,6 @@ fn write_all(
         match sync {
             Sync::Batch => durable.store(number, Ordering::Release),
             Sync::Interval(interval) => {
-                // An hour later by its clock: it is due.
                 writer.sync_due(clock.moment()).unwrap();
                 if number.is_multiple_of(50) {
                     std::thread::sleep(interval);
@@ -170,7 +169,7 @@ fn commit(writer: &mut Writer, number: u64) {
 }
 
 fn read_all(dir: &Path) -> Vec<(u64, bool)> {
-    // Not even the directory, where nothing was synced.
+    // Without a sync, even the directory may be lost.
     if !dir.exists() {
         return Vec::new();
     }

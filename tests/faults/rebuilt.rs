@@ -1,6 +1,5 @@
-//! A cluster that is gone, and an empty one at its address, as each rebuilt staging cluster is:
-//! again and again, while one process lives on, and another one is killed with batches in doubt and
-//! leaves them to the next.
+//! A cluster is repeatedly replaced by an empty one at its address. One process keeps running, and
+//! another is killed each time with batches in doubt.
 
 use crate::cluster::Cluster;
 use crate::delivered;
@@ -11,7 +10,7 @@ use crate::support::oracle::Tally;
 use crate::support::site::Site;
 use crate::support::wait;
 
-/// Without compression little is logged between two looks of the test.
+/// Disabling compression limits how much is logged between two polls.
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=1MiB\
     &spool.bytes_max=16MiB&codec=none&linger=1ms";
 const TOPIC: &str = "lines";

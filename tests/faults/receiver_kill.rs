@@ -1,5 +1,5 @@
-//! Fault 20: `kill -9` of receivers under load. One of three dies at a random moment and comes back
-//! on its address.
+//! Fault 20: `kill -9` of receivers under load. One of three is killed at a random moment and
+//! restarted at its address.
 
 use crate::delivered;
 use crate::delivered::Delivered;
@@ -35,7 +35,7 @@ fn kill_9_of_receivers_under_load() {
             let victim = random.below(RECEIVERS as u64) as usize;
             receivers[victim].take().into_iter().for_each(ReceiverProcess::kill);
             kills += 1;
-            // It stays away for a while every second time; others may die meanwhile.
+            // In half of the cases it stays down for a while.
             if random.below(2) == 0 {
                 logged += random.below(500);
                 application.wait_for(logged);

@@ -26,7 +26,7 @@ fn padding(number: u64) -> String {
     format!("{:x}", number.wrapping_mul(0x9e37_79b9)).repeat(1 + number as usize % 17)
 }
 
-/// Not a test, but the application that the rows start.
+/// Not a test: the child process of the tests below.
 #[test]
 fn child_process() {
     let Ok(url) = std::env::var(URL) else { return };

@@ -1,5 +1,5 @@
-//! Fault 1: the account of what was refused, and of what was given up, survives `kill -9`. Nobody
-//! receives, rings and spool are small, the application overruns both until it is killed.
+//! Fault 1: the counts of refused and dropped records survive `kill -9`. The application overruns
+//! small rings and a small spool during an outage.
 
 use logdrive::clock::Clock;
 
@@ -14,7 +14,7 @@ use crate::support::{ReceiverProcess, application, lasting_address};
 
 const OPTIONS: &str =
     "name=application&ring.full=refuse&ring.bytes_max=1MiB&codec=none&spool.bytes_max=16MiB";
-/// Of records of about 8 KB, more than the spool holds.
+/// More records of about 8 KB than the spool holds.
 const OVERRUN: u64 = 2_500;
 
 #[test]
@@ -29,8 +29,7 @@ fn what_was_given_up_across_kill_9() {
     overrun(row, true);
 }
 
-/// `gives_up`: the oldest records give way to the newest, so that a loss may be a moment old when
-/// the kill comes.
+/// With `gives_up`, the oldest records are evicted, so the kill may immediately follow a loss.
 fn overrun(row: Row, gives_up: bool) {
     let (mut tally, mut refused) = (Tally::default(), 0);
     for run in 0..row.runs() {
@@ -48,7 +47,7 @@ fn overrun(row: Row, gives_up: bool) {
         let (accepted, counted) = application.kill_and_count();
         // One range, reported at most once a second.
         let reports_max = if gives_up { 1 + clock.moment().since(begun).as_secs() } else { 0 };
-        // A refusal may be counted and not yet witnessed, once per thread.
+        // Each thread may have one refusal that the arena has counted and the application has not.
         let arena: u64 = ArenaFile::below(&site.ring_dir()).iter().map(ArenaFile::refused).sum();
         let allowed = counted..=counted + application::THREADS as u64;
         assert!(allowed.contains(&arena), "{arena} refused, {counted} witnessed, run {run}");
@@ -61,7 +60,7 @@ fn overrun(row: Row, gives_up: bool) {
         let found = Delivered::read(&dirs, "overrun");
         let named = found.named();
         let mut verdict = found.judge(&[accepted], named);
-        // A report that was given up itself has a number, but the application did not log it.
+        // A dropped loss report has a record number, but the application did not log it.
         let reports = verdict.named.saturating_sub(verdict.missing);
         assert!(reports <= reports_max, "{reports} of {reports_max} reports, run {run}");
         verdict.named -= reports;

@@ -1,4 +1,4 @@
-//! One row of the table: how often it runs, from which seed, and the line that it ends with.
+//! One row of the fault report: its run count, seed and result line.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -11,7 +11,7 @@ use crate::support::scale::scaled;
 const SEED: &str = "FAULTS_SEED";
 const REPORT: &str = "FAULTS_REPORT";
 
-/// See the module's head.
+/// A fault test in progress.
 pub struct Row {
     number: &'static str,
     name: &'static str,
@@ -29,12 +29,12 @@ impl Row {
     /// A row whose number of runs does not depend on `TEST_FACTOR`.
     pub fn begin_unscaled(number: &'static str, name: &'static str, runs: u64) -> Self {
         let seed = seed(SEED);
-        // At once, for a row that does not reach its end.
+        // Print the seed now, in case the test fails before it finishes.
         eprintln!("fault {number} {name}: begins, {runs} runs, seed {seed}");
         Self { number, name, runs, completed: Cell::new(0), seed }
     }
 
-    /// How often it runs.
+    /// Returns the planned number of runs.
     pub fn runs(&self) -> u64 {
         self.runs
     }
@@ -44,7 +44,7 @@ impl Row {
         self.completed.set(self.completed.get() + runs);
     }
 
-    /// The randomness of one part of it.
+    /// Returns the random generator for one part of the test.
     pub fn random(&self, part: u64) -> Random {
         Random::new(self.seed ^ part.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
@@ -61,7 +61,7 @@ impl Row {
         print!("{line}");
         if let Some(path) = std::env::var_os(REPORT) {
             let mut report = File::options().append(true).create(true).open(path).unwrap();
-            // One write, so that lines of rows that run beside each other stay whole.
+            // A single write keeps the lines of concurrent tests intact.
             report.write_all(line.as_bytes()).unwrap();
         }
         tally.assert_clean(&line);

@@ -19,7 +19,7 @@ use crate::support::{ReceiverProcess, lasting_address, wait};
 const WORKERS: u32 = 16;
 const RECORDS: u64 = 1_000;
 
-/// Each sizes its files by itself. They start at the same time, and are killed in an outage.
+/// The workers start concurrently, size their files independently, and are killed in an outage.
 #[test]
 fn sixteen_workers_in_the_shared_memory_of_a_container() {
     let row = Row::begin("1", "16 workers in 64 MiB killed", 2, 100);
@@ -38,7 +38,7 @@ fn sixteen_workers_in_the_shared_memory_of_a_container() {
         let mut workers: Vec<Application> = (0..WORKERS).map(start).collect();
         workers.iter_mut().for_each(|worker| worker.wait_for(RECORDS));
         least_free = least_free.min(free_percent(&mount.dir()));
-        // Together, or those that live on adopt what the others leave.
+        // Stop all of them first, or the survivors would adopt the others' spools.
         workers.iter().for_each(|worker| worker.signal("STOP"));
         let accepted: Vec<_> = workers.into_iter().map(Application::kill).collect();
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
@@ -84,7 +84,7 @@ fn new_threads_log_on_when_tmpfs_is_full_before_the_rings_have_grown() {
     assert_same_lines(&found, &Vec::from_iter((0..NEW_THREADS * LINES).map(line)));
 }
 
-/// What `df` says of the file system, as the application's own code would find it.
+/// Returns the free space that `df` reports.
 fn free_percent(dir: &Path) -> u64 {
     let output = Command::new("df").args(["--output=pcent"]).arg(dir).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();

@@ -1,6 +1,5 @@
-//! Faults 6 and 33: a power cut below a sidecar, and `kill -9` of one, while the files that it
-//! follows grow and are rotated in every usual way, also while nobody reads them, and while the
-//! receiver comes and goes.
+//! Faults 6 and 33: a power cut or `kill -9` of a sidecar, while its files grow and rotate and the
+//! receiver restarts.
 
 use std::fs::File;
 use std::io::Write;
@@ -27,8 +26,8 @@ const KILLS_PER_SITE: u64 = 20;
 const FILES: u16 = 3;
 /// Lines written to a file at once.
 const LINES_MAX: u64 = 150;
-/// A file that is truncated right after its birth, before anybody has read of it, may come out of
-/// its order; logrotate leaves hours between.
+/// A file that is truncated before its first read may be delivered out of order. logrotate leaves
+/// hours between rotations.
 const COPIED_AFTER: Duration = Duration::from_millis(200);
 
 /// A log file and what was written to it, under all its names.
@@ -62,7 +61,7 @@ impl Log {
         PathBuf::from(format!("{}.{number}{suffix}", self.path.display()))
     }
 
-    /// As logrotate does it.
+    /// Rotates the file as logrotate does.
     fn rotate(&mut self, rotation: Rotation, now: Moment) {
         let is_young = now.since(self.begun) < COPIED_AFTER;
         if !self.path.exists() || is_young && matches!(rotation, Rotation::CopyTruncate) {
@@ -91,7 +90,7 @@ impl Log {
     }
 }
 
-/// As gzip does it: the time of the original, then the original goes.
+/// Compresses like gzip: keeps the modification time and deletes the original.
 fn compress(from: &Path, to: &Path) {
     let Ok(mut original) = File::open(from) else { return };
     let mut packed = GzEncoder::new(File::create(to).unwrap(), Compression::fast());
@@ -141,7 +140,7 @@ impl Scene {
         self.receiver.get_or_insert_with(|| ReceiverProcess::start_at(self.address, &dir, &[]));
     }
 
-    /// Something happens to the files or to the receiver.
+    /// Writes lines, and may rotate a file or stop or start the receiver.
     fn go_on(&mut self, random: &mut Random) {
         let rotation = match random.below(10) {
             0 => Some(Rotation::Rename),
@@ -164,7 +163,7 @@ impl Scene {
         for log in &mut self.logs {
             log.write(random.below(LINES_MAX));
         }
-        // No hope in it: what a kill interrupts is to differ.
+        // The random delay varies what a kill interrupts.
         thread::sleep(Duration::from_millis(random.below(30)));
     }
 
@@ -219,7 +218,7 @@ fn kill_9_of_a_sidecar_while_files_are_rotated() {
     for group in 0..row.runs().div_ceil(KILLS_PER_SITE) {
         let (mut random, run) = (row.random(group), group as u32);
         let mut scene = Scene::new(run);
-        // What is rotated before somebody looks for the first time is nobody's.
+        // Files rotated before the first scan are not read, so let the sidecar find them first.
         scene.logs.iter_mut().for_each(|log| log.write(1));
         scene.settle();
         let last = row.runs().min((group + 1) * KILLS_PER_SITE);
@@ -260,7 +259,7 @@ fn power_cuts_below_a_sidecar() {
         for _ in 0..5 + random.below(20) {
             scene.go_on(&mut random);
         }
-        // At one instant for both: nothing is sent that the disk does not know of.
+        // Stop the sidecar first, so that it sends nothing after the cut.
         crate::support::process::signal(sidecar.id(), "STOP");
         image.cut();
         sidecar.kill().unwrap();

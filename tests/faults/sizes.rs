@@ -1,10 +1,8 @@
-//! Fault 22: records and batches that fit exactly, and those that are one byte too large for
-//! something: for the limit on records, for a chunk of a ring, for a batch, for what the receiver
-//! takes, for a segment.
+//! Fault 22: sizes at and just above the limits of a record, a ring chunk, a batch, the receiver
+//! and a segment.
 //!
-//! One thread logs, so the n-th record that was accepted is the n-th that must arrive, but for
-//! those that are named as lost; empty ones have no name of their own. (A segment that is filled to
-//! its last byte, and by one byte more, is a test of `src/spool/tests/basic.rs`.)
+//! Only one thread logs, so records are identified by position. `src/spool/tests/basic.rs` tests a
+//! segment that is filled to its last byte.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,18 +29,18 @@ const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&codec=n
 const CHUNK_BYTES: u64 = 16_320;
 const HEAD_BYTES: u64 = 8 + 16;
 
-/// What the sizes of one run lie around.
+/// The limits of one run, and the record sizes around them.
 struct Limits {
     options: String,
     record_bytes_max: u64,
-    /// What the receiver takes as one batch.
+    /// The receiver's batch size limit.
     batch_bytes_max: u64,
     sizes: RangeInclusive<u64>,
     /// Whether each record is a batch of its own.
     alone: bool,
 }
 
-/// By turns around each of the limits.
+/// Selects each of the limits in turn.
 fn limits(run: u64, random: &mut Random) -> Limits {
     let around = |size: u64, by: u64| size.saturating_sub(by)..=size + by;
     let alone = random.below(2) == 0;
@@ -64,12 +62,13 @@ fn limits(run: u64, random: &mut Random) -> Limits {
             let options = format!(
                 "&batch.bytes_max={bytes_max}&batch.bytes={bytes_max}&record.bytes_max=14742"
             );
-            // The largest that the smallest of these batches allows; two of half its size fill it.
+            // This is the largest record limit that all of these batch sizes allow. Two records of
+            // half the batch size fill one.
             (options, (14_742, usual.1), around(bytes_max / 2 - 80, 40))
         }
         _ => {
             let bytes_max = 2_000 + random.below(10_000);
-            // A batch of one record has some 150 bytes around it.
+            // A batch of one record has about 150 bytes of overhead.
             (String::new(), (usual.0, bytes_max), around(bytes_max - 150, 40))
         }
     };
@@ -98,7 +97,7 @@ fn exact_fits_and_one_byte_more() {
     row.finish(&figures, &tally);
 }
 
-/// Logs every size once; the verdict, and how many records were refused.
+/// Logs every size once. Returns the oracle's result and the number of refused records.
 fn fit(limits: &Limits) -> (Tally, u64) {
     let site = Site::new();
     let dirs = [site.receiver_dir(0)];
@@ -142,7 +141,7 @@ fn refusals_at_the_start(refused: &[(&str, u64)]) -> u64 {
     refused.iter().filter(|(reason, _)| *reason == "starting").map(|(_, count)| count).sum()
 }
 
-/// Goes through the record numbers: each is an accepted record, a report, or named as lost.
+/// Checks that each record number is an accepted record, a loss report, or reported as lost.
 fn judge(dirs: &[PathBuf], accepted: &[Vec<u8>], numbered: u64) -> Tally {
     let mut tally = Tally { accepted: accepted.len() as u64, ..Tally::default() };
     let mut expected = accepted.iter();
@@ -164,8 +163,7 @@ fn judge(dirs: &[PathBuf], accepted: &[Vec<u8>], numbered: u64) -> Tally {
     tally
 }
 
-/// Records of control characters, of which each becomes six bytes of JSON: one slice of them is
-/// more than a segment.
+/// Each control character becomes six bytes of JSON, so that one group exceeds a segment.
 const LARGE_OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=8MiB&codec=none\
     &format=json&batch.bytes=1000000&linger=1s";
 const LARGE_RECORDS: u64 = 150;
@@ -215,7 +213,7 @@ fn a_group_larger_than_a_segment_is_whole_or_absent() {
     row.finish(&format!("{larger} of them left such a group"), &tally);
 }
 
-/// No test, but the process that the one above kills.
+/// Not a test: the child process of the test above.
 #[test]
 fn child_process() {
     let Some(Orders { url, witness, .. }) = host::orders() else { return };
@@ -228,7 +226,7 @@ fn child_process() {
         }
         witness.store(0, sequence + 1);
     }
-    // With nobody to send to it ends by its crash point.
+    // Without a receiver, the flush blocks until the crash point is reached.
     let _never = client.flush(wait::PATIENCE);
 }
 
@@ -248,7 +246,7 @@ fn judge_large(dirs: &[PathBuf], accepted: u64) -> Tally {
         next = sequence + 1;
     }
     let holes = |range: &[u64]| range.iter().filter(|count| **count == 0).count() as u64;
-    // One more may have been published than was witnessed.
+    // The crash can come between publishing a record and counting it.
     let promised = accepted.max(next.min(accepted + 1));
     tally.accepted = promised;
     tally.delivered = seen.len() as u64 - holes(&seen);

@@ -1,5 +1,5 @@
-//! Faults 8 and 10: the n-th system call on our files fails, once or from then on, with every n and
-//! every error. The calls are intercepted in the application by a preloaded library (fail_calls.c).
+//! Faults 8 and 10: the n-th system call on logdrive's files fails, once or permanently. A
+//! preloaded library (fail_calls.c) injects the errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,8 +17,7 @@ use crate::support::{ReceiverProcess, lasting_address, wait};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &poll.idle=5ms";
-/// What a call can say, and whether all later ones say it too: that is a state of a disk that is
-/// full, broken or closed to us; the other errors pass.
+/// Each error number, and whether it persists, as on a full, broken or inaccessible disk.
 const FAILURES: [(i32, bool); 10] = [
     (libc::ENOSPC, false),
     (libc::EIO, false),
@@ -34,9 +33,9 @@ const FAILURES: [(i32, bool); 10] = [
 /// How files are synced and written.
 const KINDS: [(&str, &str); 4] =
     [("none", "mmap"), ("batch", "mmap"), ("batch", "file"), ("50ms", "file")];
-/// So many calls of each kind fail in a row, the start among them; then one here and there.
+/// Each of these first calls, which include startup, is made to fail. Later calls are sampled.
 const FIRST_CALLS: u64 = 20;
-/// Per thread: enough for some segments.
+/// Records per thread, enough for several segments.
 const RECORDS: u64 = 400;
 
 /// The interceptor, compiled once.
@@ -53,19 +52,19 @@ fn interceptor() -> &'static str {
     })
 }
 
-/// What is to fail.
+/// The failure to inject.
 struct Order {
     at: u64,
     errno: i32,
     is_forever: bool,
 }
 
-/// What a run showed.
+/// The result of a run.
 struct Outcome {
     verdict: Tally,
     /// All calls, if a trace was asked for.
     calls: Vec<String>,
-    /// Whether there were so many calls that the ordered one failed.
+    /// Whether the run reached the call that was to fail.
     has_failed: bool,
 }
 
@@ -76,7 +75,7 @@ enum Start {
     Heir,
 }
 
-/// Runs the application beside the order.
+/// Runs the application with the injected failure.
 fn run(order: &Order, (sync, store): (&str, &str), start: Start, trace: bool) -> Outcome {
     let site = Site::new();
     let dirs = [site.receiver_dir(0)];
@@ -87,7 +86,7 @@ fn run(order: &Order, (sync, store): (&str, &str), start: Start, trace: bool) ->
     let url = site.url_of_topic("calls", &[address], &options);
     let (mut prefix, mut accepted) = (dir.display().to_string(), Vec::new());
     if start == Start::Heir {
-        // Nobody takes anything yet: segments and rings are left.
+        // There is no receiver yet, so this process leaves segments and rings.
         let witness = site.memory_file("dead");
         let mut dead = Application::start(1, &url, &witness, None);
         dead.wait_for(4 * RECORDS);
@@ -108,7 +107,7 @@ fn run(order: &Order, (sync, store): (&str, &str), start: Start, trace: bool) ->
     ];
     if order.is_forever {
         environment.push(("FAIL_FOREVER", "1"));
-        // What a disk never gives back to the process is delivered by its heir.
+        // The next process delivers the records that this one cannot read back.
         environment.push((CLOSE_SECONDS, "5"));
     }
     if trace {
@@ -123,7 +122,7 @@ fn run(order: &Order, (sync, store): (&str, &str), start: Start, trace: bool) ->
     let named = found.named();
     let mut verdict = found.judge(&accepted, named);
     if start == Start::Heir && order.is_forever {
-        // What one process cannot read is lost by all that it knows; the next one may find it.
+        // A process reports unreadable records as lost, but the next one may still deliver them.
         verdict.named = verdict.named.min(verdict.missing);
     }
     let failed = std::fs::read_to_string(&note).unwrap_or_default();
@@ -153,7 +152,7 @@ fn the_nth_call_of_an_heir_fails() {
 }
 
 fn fail_calls(row: Row, start: Start) {
-    // One failure per site in CI, all of them in `make soak`.
+    // Inject one error per call in CI, and all of them in `make soak`.
     let failures_each = scaled(1, FAILURES.len() as u64).min(FAILURES.len() as u64);
     let sites_planned = row.runs().div_ceil(failures_each);
     let counts = KINDS.map(|kind| run(&NOTHING, kind, start, true).calls.len() as u64);
@@ -168,8 +167,8 @@ fn fail_calls(row: Row, start: Start) {
         let mut failed = 0;
         for failure in (first..first + failures_each).map(|at| at as usize % FAILURES.len()) {
             let (errno, is_forever) = FAILURES[failure];
-            // A client that may not make its directories is refused when it starts; a read-only
-            // disk may change.
+            // EACCES on its directories prevents a client from opening, whereas EROFS may be
+            // temporary.
             let is_denied = errno == libc::EACCES && at <= FIRST_CALLS;
             let errno = if is_denied { libc::EROFS } else { errno };
             let outcome = run(&Order { at, errno, is_forever }, KINDS[kind], start, false);
@@ -186,12 +185,12 @@ fn fail_calls(row: Row, start: Start) {
     let figures =
         format!("{sites} sites of {calls} calls, {failures_each} of {kinds} failures at each");
     row.finish(&figures, &tally);
-    // Few of them lie behind the end of a run that made fewer calls than the first one: 100 of 120
-    // is the promise.
+    // A run can make fewer calls than the traced one and miss its failure. At least 100 of 120 must
+    // hit.
     assert!(sites >= sites_planned * 5 / 6, "only {sites} sites of {sites_planned}");
 }
 
-/// The call that fails in this part of a row: another one for each part.
+/// Selects the call that fails, a different one for each part.
 fn place(part: u64, parts: u64, calls: u64, random: &mut Random) -> u64 {
     if part < FIRST_CALLS {
         return part + 1;
@@ -217,9 +216,9 @@ fn a_segments_name_is_durable_before_its_first_group() {
             let root = made.min_by_key(|path| path.len()).unwrap();
             for (at, call) in calls.iter().enumerate() {
                 let Some((what, path)) = call.split_once(' ') else { continue };
-                // Of segments, and of the slot; heirs need no file that says whose it is.
+                // Segment and slot names must be durable. Recovery does not need the `slot` file.
                 let is_name = what == "rename" && !path.ends_with("/slot");
-                // What lies above the root is not traced.
+                // Calls on the parent of the root are not traced.
                 let is_directory = what == "mkdir" && path != root;
                 if is_name || is_directory {
                     assert_is_synced(path, &calls[at..]);
@@ -236,7 +235,7 @@ fn a_segments_name_is_durable_before_its_first_group() {
 fn assert_is_synced(path: &str, calls: &[String]) {
     let dir = path.rsplit_once('/').unwrap().0;
     let synced = calls.iter().position(|call| *call == format!("fsync {dir}"));
-    // The sender's ledger is none of it.
+    // A sync of the ledger does not commit a group.
     let is_of_group = |call: &String| {
         let is_sync = ["msync ", "fdatasync "].iter().any(|sync| call.starts_with(sync));
         is_sync && !call.ends_with("/ledger")
@@ -248,8 +247,7 @@ fn assert_is_synced(path: &str, calls: &[String]) {
     );
 }
 
-/// With an interval as `spool.sync`, what is committed last is synced too: by one that closes, and
-/// by an heir.
+/// With a `spool.sync` interval, the last commit is synced both at close and after adoption.
 #[test]
 fn the_tail_is_synced_when_nobody_commits_any_more() {
     let site = Site::new();

@@ -1,5 +1,4 @@
-//! Fault 28: somebody unlinks, truncates, punches or moves our files while they are in use: those
-//! of the spool, and the arena with the rings.
+//! Fault 28: spool and arena files are unlinked, truncated, punched or moved while in use.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -35,7 +34,7 @@ fn files_vanish_under_load() {
         let store = ["mmap", "file"][(run / 2 % 2) as usize];
         let options = format!("{OPTIONS}&spool.dir={}&spool.store={store}", dir.display());
         let url = site.url_of_topic("vanish", &[address], &options);
-        // Behind half of the runs a backlog waits.
+        // Half of the runs have a backlog.
         let mut receiver = None;
         if random.below(2) == 0 {
             receiver = Some(ReceiverProcess::start_at(address, &dirs[0], &[]));
@@ -55,13 +54,13 @@ fn files_vanish_under_load() {
             receiver.unwrap_or_else(|| ReceiverProcess::start_at(address, &dirs[0], &[]));
         application.wait_for(application.accepted() + 1_000);
         let accepted = application.stop();
-        // What its disk did not give back it left to an heir, who finds it or names it.
+        // The next process delivers the unreadable records or reports them as lost.
         site.drain(&url);
         let found = Delivered::read(&dirs, "vanish");
         let named = found.named();
         let mut verdict = found.judge(&[accepted], named);
-        // An heir that finds nothing of a spool cannot know what else of it arrived: too large,
-        // never too small.
+        // Without the spool, recovery cannot know which records arrived, so it may overstate the
+        // loss.
         let excess = named.saturating_sub(verdict.missing);
         verdict.named -= excess;
         named_too += excess;
@@ -90,8 +89,8 @@ fn the_arena_is_truncated_in_use() {
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
         let url = site.url_of_topic("arena", &[receiver.address], ARENA_OPTIONS);
         let path = site.memory_file("witness");
-        // Of the threads' records, up to the new rings and in them; as of a third run, how many
-        // were flushed; and the milliseconds that it took.
+        // The slots hold the counts before and after the rings are replaced, the flushed counts as
+        // a third run, and the replacement time in milliseconds.
         let witness = Witness::create(&path, 3 * host::THREADS_MAX + 1);
         let ring_dir = site.ring_dir();
         let kind = ring_dir.to_str().unwrap();
@@ -101,7 +100,7 @@ fn the_arena_is_truncated_in_use() {
         let missing = |of: &[Accepted]| Delivered::read(&dirs, "arena").judge(of, 0).missing;
         assert_eq!(missing(&[flushed]), 0, "flushed and not there, run {run}");
         assert_eq!(missing(&promised[1..]), 0, "logged into the new rings, run {run}");
-        // Nobody knows how much was in the rings; the harness does.
+        // The library cannot report how many records the lost rings held.
         let mut verdict = Delivered::read(&dirs, "arena").judge(&promised, 0);
         verdict.named = verdict.missing;
         verdict.assert_clean(&format!("run {run}"));
@@ -118,8 +117,7 @@ fn the_arena_is_truncated_in_use() {
     row.finish(&figures, &tally);
 }
 
-/// No test, but the process of the one above: logs, flushes, truncates its own arena under its
-/// threads' hands, and logs on.
+/// Not a test: logs, flushes, truncates its own arena while threads log, and continues.
 #[test]
 fn child_process() {
     let Some(Orders { url, witness, seed, kind }) = host::orders() else { return };
@@ -149,12 +147,12 @@ fn child_process() {
         let logged = || (0..host::THREADS_MAX).map(|thread| witness.read(thread)).sum::<u64>();
         let goal = logged() + random.below(500);
         wait::until("the threads log", || logged() >= goal);
-        // The chunks lie behind the heads of 4,096 rings, so all of them go.
+        // The chunks follow the headers of 4,096 rings, so all of them are cut off.
         let bytes = if random.below(2) == 0 { 0 } else { random.below(256) * 4096 };
         truncate(&arena, bytes).unwrap();
         clock.moment()
     });
-    // Served by whoever made the new file, and behind that.
+    // The flush completes only after the arena has been replaced.
     client.flush(wait::PATIENCE).unwrap();
     witness.store(3 * host::THREADS_MAX, clock.moment().since(truncated_at).as_millis() as u64);
     for thread in 0..ARENA_THREADS {
@@ -165,7 +163,7 @@ fn child_process() {
     client.close(wait::PATIENCE).unwrap();
 }
 
-/// One act of vandalism on a file of the spool.
+/// Damages one spool file at random.
 fn harm(site: &Site, dir: &Path, random: &mut Random) -> String {
     // After a move, the application creates its directory again under a temporary name.
     let is_finished = |slot: &PathBuf| slot.extension().is_none_or(|suffix| suffix != "new");
@@ -178,7 +176,7 @@ fn harm(site: &Site, dir: &Path, random: &mut Random) -> String {
     };
     let path = segment.to_str().unwrap();
     let at = random.below(1024) * 4096;
-    // The file may be recycled under our hands.
+    // The file may be recycled concurrently.
     let what = match random.below(5) {
         0 => fs::remove_file(segment).map(|()| "unlink"),
         1 => truncate(segment, 0).map(|()| "truncate to 0"),

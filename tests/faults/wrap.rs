@@ -1,5 +1,5 @@
-//! Fault 23: counters at their limits. Rings whose positions begin just below 2^31, 2^32 and 2^63
-//! live on and are adopted; sequence numbers that would wrap make a new epoch instead.
+//! Fault 23: counters at their limits. Ring positions cross 2^31, 2^32 and 2^63, and sequences
+//! start a new epoch instead of wrapping.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -21,13 +21,13 @@ const RECORDS: u64 = 10_000;
 /// Offsets of the tail and released positions of a ring in the arena (docs/file-formats.md).
 const TAIL_AT: u64 = 4096 + 64 * 256;
 const RELEASED_AT: u64 = TAIL_AT + 128;
-/// Of frames, in one chunk.
+/// The payload size of a chunk.
 const CHUNK_BYTES: u64 = 16_320;
 const LIMITS: Limits = Limits { bytes: 1 << 20, records: u32::MAX };
 
 #[test]
 fn positions_and_sequences_at_their_limits() {
-    // Below a power of two by one to some chunks, with which a ring always begins.
+    // Start a few chunks below each limit, since a ring always begins at a chunk boundary.
     let starts: Vec<u64> = [1u64 << 31, 1 << 32, 1 << 63]
         .iter()
         .flat_map(|limit| {
@@ -47,7 +47,7 @@ fn positions_and_sequences_at_their_limits() {
     row.finish(&format!("positions from 2^31, 2^32, 2^63; {epochs} epochs, no wrap"), &tally);
 }
 
-/// Logs through a ring whose positions begin at `start`; from `adopted_at` on another reads.
+/// Logs through a ring whose positions begin at `start`, with an extra drain at `adopted_at`.
 fn log_from(start: u64, adopted_at: u64) -> Tally {
     let site = Site::new();
     let path = site.memory_file("arena");
@@ -73,7 +73,7 @@ fn log_from(start: u64, adopted_at: u64) -> Tally {
             drain(&mut consumer, &mut oracle);
         }
     }
-    // The owner is gone; what it left is read from the file.
+    // Read the rest from the file, as recovery does.
     let left = Arena::open(Mapping::open(&path).unwrap(), &options).unwrap();
     drain(&mut Consumer::adopt(Arc::new(left), &[]), &mut oracle);
     oracle.judge(&[Accepted { run: 1, by_thread: vec![RECORDS], may_be_one_more: false }], 0)
@@ -101,7 +101,7 @@ fn drain(consumer: &mut Consumer, oracle: &mut Oracle) {
     }
 }
 
-/// Assigns sequences until many epochs have passed; how many did.
+/// Assigns sequences across many epochs, and returns the number of epochs.
 fn sequences_never_wrap() -> u32 {
     let mut sequence = Sequence { producer_id: 1, epoch: 0, next: 0 };
     let mut epochs = 0;

@@ -24,7 +24,7 @@ struct Node {
 }
 
 impl Node {
-    /// Starts one on what is in `dir`.
+    /// Starts a node with its data in `dir`.
     fn start(address: SocketAddr, dir: &Path) -> Self {
         let libraries = peer_dir("opensearch").join("opensearch/libs/*");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/peers/OpenSearchNode.java");
@@ -97,7 +97,7 @@ fn each_line_is_one_document_whoever_is_killed() {
         for number in 0..LINES {
             writeln!(file, "line {}", round * LINES + number).unwrap();
         }
-        // In the middle of it.
+        // Kill while delivery is in progress.
         wait::until("some are there", || node.documents().len() > round * LINES + LINES / 10);
         if round % 2 == 0 {
             running.kill().unwrap();

@@ -12,15 +12,15 @@ use crate::support::peers::peer_dir;
 use crate::support::site::{Site, bytes_below, cat_lines, verify};
 
 const PRODUCERS: u64 = 4;
-/// The last one joins later.
+/// The last receiver joins later.
 const RECEIVERS: usize = 6;
 const RATE: u64 = 3_000;
-/// Small batches, so that a share is made of many; lanes in numbers that can be spread evenly.
+/// Small batches make each share consist of many.
 const OPTIONS: &str = "batch.bytes=8KiB&linger=5ms&codec=none&discovery.interval=200ms";
 /// `rebind.interval` with its jitter, and a second for discovery, checks and reconnecting.
 const PERIOD: Duration = Duration::from_millis(2 * 1_150 + 1_000);
 const REBINDING: &str = "rebind.interval=2s&lanes=12";
-/// What a load balancer makes of long-lived connections: each one stays where it first went.
+/// Options for one long-lived connection that never rebinds.
 const STAYING: &str = "rebind.interval=0&rebind.bytes=0&lanes=1";
 /// How long shares are measured.
 const SPAN: Duration = Duration::from_secs(4);
@@ -38,9 +38,9 @@ struct Fleet {
 /// How producers reach the receivers.
 #[derive(Clone, Copy, Debug)]
 enum Way {
-    /// They know all of them, by a file.
+    /// Producers discover all receivers from a file.
     Direct,
-    /// They know HAProxy, which uses this algorithm.
+    /// Producers connect to HAProxy, which uses this algorithm.
     Behind(&'static str),
 }
 
@@ -97,7 +97,7 @@ impl Fleet {
     }
 
     fn shares_after_a_period(&self) -> Vec<u64> {
-        // Measuring times, not waits: what is promised is the state after a period.
+        // These sleeps are measurement intervals: the shares must be even after one period.
         std::thread::sleep(PERIOD);
         let before: Vec<u64> = self.dirs().iter().map(|dir| bytes_below(dir)).collect();
         std::thread::sleep(SPAN);
@@ -147,7 +147,7 @@ fn ratio(shares: &[u64]) -> f64 {
     if *least == 0 { f64::INFINITY } else { *most as f64 / *least as f64 }
 }
 
-/// Both changes; the shares after each of them.
+/// Returns the shares at the start, after a restart, and after a receiver is added.
 fn shares_of(way: Way, options: &str, periods_max: u32) -> Vec<Vec<u64>> {
     let mut fleet = Fleet::start(way, options);
     let mut shares = vec![fleet.shares(periods_max)];

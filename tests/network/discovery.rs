@@ -17,7 +17,7 @@ const RECEIVERS: usize = 3;
 const RATE: u64 = 5_000;
 const DNS_PORT: u16 = 53;
 const CHANGES: usize = 100;
-/// Short periods: names are asked for at least every second, lanes move at least every second.
+/// Options that resolve names and rebind at least every second.
 const OPTIONS: &str = "resolve.interval=1s&rebind.interval=1s&batch.bytes=16KiB&codec=none\
                        &discovery.interval=200ms";
 /// The period after which a change must have taken effect: discovery, resolution and rebinding,
@@ -45,7 +45,7 @@ impl Fleet {
         Producer::start(&self.namespace, 1, &url, RATE)
     }
 
-    /// From now on exactly these receivers are listed: within a period they alone get records.
+    /// Asserts that only the `listed` receivers get records within one period.
     fn follows(&self, producer: &mut Producer, listed: &[usize]) {
         let bytes = |producer: &mut Producer| {
             let figures = producer.figures();
@@ -56,7 +56,7 @@ impl Fleet {
         let clock = logdrive::clock::Clock::start();
         let start = clock.moment();
         wait::until(&format!("records go to {listed:?} alone"), || {
-            // Looked at over a time in which every receiver that takes part gets something.
+            // The interval is long enough for every active receiver to get a batch.
             std::thread::sleep(Duration::from_millis(500));
             let now = bytes(producer);
             let got: Vec<bool> = now.iter().zip(&before).map(|(now, then)| now > then).collect();
@@ -85,7 +85,7 @@ fn name_server(namespace: &Namespace, zone: &Path) -> Peer {
     Peer::start(namespace, command.arg(script).arg(zone), DNS_PORT)
 }
 
-/// Replaces a file in one step, as careful administrators do.
+/// Replaces a file atomically.
 fn replace(path: &Path, text: &str) {
     let fresh = path.with_extension("new");
     fs::write(&fresh, text).unwrap();
@@ -111,7 +111,7 @@ fn names_change_a_hundred_times_and_a_name_server_hangs() {
         let first = random.below(3) as usize;
         let listed = [first, (first + 1) % 3, (first + 2) % 3];
         replace(&zone, &addresses(&listed[..1 + random.below(3) as usize]));
-        // The pace of the changes: none is waited for.
+        // Pace the changes without waiting for them to take effect.
         std::thread::sleep(Duration::from_millis(100));
     }
     let stall = Duration::from_millis(producer.figures().value("stall_ms"));
@@ -154,7 +154,7 @@ fn srv_records_are_followed() {
     fleet.follows(&mut producer, &[0, 1, 2]);
     listed(&[(0, 10), (1, 20), (2, 10)]);
     fleet.follows(&mut producer, &[0, 2]);
-    // Nobody is listed: what was known stays in use.
+    // After an empty answer, the previous receivers stay in use.
     listed(&[]);
     let failures = producer.figures().value("discovery_failures");
     wait::until("the empty answer is noticed", || {
@@ -188,7 +188,7 @@ fn nodes_of_zookeeper_are_followed() {
     let fleet = Fleet::start();
     let mut server = zookeeper::Server::start(&fleet.namespace, &fleet.site.file("zookeeper"));
     let node = |number: usize| format!("/logdrive/receivers/{}", place(number));
-    // A place may be a node's name, or its data.
+    // An address can be a node's name or its data.
     server.tell(&format!("set {}", node(0)));
     server.tell(&format!("set /logdrive/receivers/second {}", place(1)));
     let mut producer = fleet.producer("127.0.0.1:2181", "&discovery=zookeeper");
@@ -197,7 +197,7 @@ fn nodes_of_zookeeper_are_followed() {
     fleet.follows(&mut producer, &[0, 1, 2]);
     server.tell("delete /logdrive/receivers/second");
     fleet.follows(&mut producer, &[0, 2]);
-    // While it is away, what was known stays in use; when it is back, changes are seen again.
+    // The previous receivers stay in use while ZooKeeper is down, and updates resume afterwards.
     server.tell("kill");
     let failures = producer.figures().value("discovery_failures");
     wait::until("the missing server is noticed", || {
@@ -220,7 +220,7 @@ mod zookeeper {
     use std::io::{BufRead, BufReader, Write};
     use std::process::{Child, ChildStdout, Command, Stdio};
 
-    /// tests/peers/zookeeper.py; ends with its standard input.
+    /// Runs tests/peers/zookeeper.py, which exits when its standard input closes.
     pub struct Server {
         child: Child,
         answers: BufReader<ChildStdout>,

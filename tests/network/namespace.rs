@@ -20,7 +20,7 @@ pub struct Namespace {
 impl Namespace {
     /// Creates a namespace whose name server address is 127.0.0.1:53.
     pub fn new() -> Self {
-        // Relaxed: a number, nothing is published by it.
+        // Relaxed: the counter publishes no other data.
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         peer_dir("network");
         let name = format!("logdrive-{}-{number}", std::process::id());
@@ -31,39 +31,39 @@ impl Namespace {
         ip(&["netns", "add", &name]);
         let namespace = Self { name };
         namespace.run(&["ip", "link", "set", "lo", "mtu", "1500", "up"]);
-        // A frozen peer has room for so little that its window is soon closed.
+        // A small receive buffer makes a frozen peer's window close quickly.
         namespace.run(&["sysctl", "-qw", "net.ipv4.tcp_rmem=4096 65536 262144"]);
         namespace.run(&["nft", "add table inet test"]);
         namespace.run(&["nft", "add chain inet test in { type filter hook input priority 0; }"]);
         namespace
     }
 
-    /// A command that runs in it.
+    /// Returns a command that runs in the namespace.
     pub fn command(&self, program: &str) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.name, program]);
         command
     }
 
-    /// Runs a command in it to its end, which must be good.
+    /// Runs a command in the namespace, and asserts that it succeeds.
     pub fn run(&self, words: &[&str]) {
         let output = self.command(words[0]).args(&words[1..]).output().unwrap();
         assert!(output.status.success(), "{words:?}: {output:?}");
     }
 
-    /// Nothing arrives at the address or leaves it any more.
+    /// Drops all packets to and from the address.
     pub fn black_hole(&self, address: Ipv4Addr) {
         for side in ["daddr", "saddr"] {
             self.filter(&format!("ip {side} {address} drop"));
         }
     }
 
-    /// Questions to name servers get lost.
+    /// Drops all DNS queries.
     pub fn silence_name_servers(&self) {
         self.filter("udp dport 53 drop");
     }
 
-    /// The address is reached at so many kilobytes per second at most.
+    /// Limits traffic to the address to `kilobytes` per second.
     pub fn slow_down(&self, address: Ipv4Addr, kilobytes: u32) {
         self.filter(&format!(
             "ip daddr {address} limit rate over {kilobytes} kbytes/second burst 64 kbytes drop"
@@ -93,7 +93,7 @@ impl Namespace {
         self.run(&["nft", &format!("add rule inet test in {rule}")]);
     }
 
-    /// Takes all rules back.
+    /// Removes all filter rules.
     pub fn heal(&self) {
         self.run(&["nft", "flush chain inet test in"]);
     }
@@ -101,7 +101,7 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
-        // What a failed test left running would keep the namespace alive for ever.
+        // Processes left by a failed test would keep the namespace alive.
         let pids = Command::new("ip").args(["netns", "pids", &self.name]).output();
         for pid in String::from_utf8_lossy(&pids.unwrap().stdout).split_whitespace() {
             let _ended_meanwhile = Command::new("kill").args(["-KILL", pid]).status();
@@ -157,12 +157,12 @@ pub fn receiver(namespace: &Namespace, number: usize, dir: &std::path::Path) -> 
     ReceiverProcess::start_as(command, place(number).parse().unwrap(), dir, &[])
 }
 
-/// How many times longer than on a quiet machine things may take here.
+/// Returns the factor by which time limits are extended on this machine.
 pub fn slack() -> u32 {
     std::env::var("NETWORK_SLACK").ok().and_then(|text| text.parse().ok()).unwrap_or(10)
 }
 
-/// What a time limit is worth on this machine.
+/// Scales a time limit by [`slack`].
 pub fn limit(limit: Duration) -> Duration {
     limit * slack()
 }

@@ -12,10 +12,10 @@ use crate::support::{ReceiverProcess, wait};
 
 const RECEIVERS: usize = 3;
 const RATE: u64 = 10_000;
-/// A receiver that took nothing for so long, at this pace, has batches on their way to it.
+/// At this rate, a receiver that acknowledges nothing for this long has batches in flight.
 const MISSED: Duration = Duration::from_millis(300);
 const DEADLINE: Duration = Duration::from_secs(2);
-/// Lanes move quickly, and what is not acknowledged in two seconds goes elsewhere.
+/// Options that rebind often, and reroute batches that are unacknowledged after two seconds.
 const OPTIONS: &str = "acknowledgement.deadline=2s&heartbeat.interval=500ms&rebind.bytes=4MiB\
                        &rebind.interval=2s&batch.bytes=16KiB&lane.bytes_in_flight_max=1MiB&codec=none";
 /// Anonymous memory of the producer, in KiB: buffers of lanes and workers, with room to spare.
@@ -86,7 +86,7 @@ impl Fleet {
         );
     }
 
-    /// All that was logged is there, once.
+    /// Checks that every record was delivered once.
     fn end(self) {
         let figures = self.producer.finish();
         let count = figures.value("logged");
@@ -116,7 +116,7 @@ fn a_black_hole_swallows_one_of_three_and_nothing_is_lost() {
     fleet.end();
 }
 
-/// The peer's host acknowledges, its process does not read: the window closes.
+/// The peer's kernel acknowledges data but its process does not read, so the window closes.
 #[test]
 fn a_frozen_process_holds_nobody_up() {
     let mut fleet = Fleet::start(RATE);
@@ -131,12 +131,12 @@ fn a_frozen_process_holds_nobody_up() {
 
 #[test]
 fn a_slow_reader_gets_what_it_can_take() {
-    // Less than a third of the load, with what leaves room for others' work in `make test`.
+    // The limit is below a third of the load, which is kept low for parallel tests.
     let kilobytes = scaled(100, 1_000) as u32;
     let rate = scaled(RATE, 3 * RATE);
     let mut fleet = Fleet::start(rate);
     fleet.namespace.slow_down(address(0), kilobytes);
-    // The fleet has to learn of it first: that takes as long as what is on the way.
+    // Wait for the batches in flight, so that the load balancer notices the slow receiver.
     fleet.producer.flush();
     let before = fleet.producer.figures().bytes(&place(0));
     let figures = fleet.assert_keeps_up(rate, 5);

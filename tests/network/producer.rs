@@ -21,7 +21,7 @@ const URL: &str = "NETWORK_URL";
 const RUN: &str = "NETWORK_RUN";
 const RATE: &str = "NETWORK_RECORDS_PER_SECOND";
 const CLIENTS: &str = "NETWORK_CLIENTS";
-/// Between two rounds of records, and between two looks at the figures.
+/// The interval between rounds of records, and between samples of the statistics.
 const PACE: Duration = Duration::from_millis(5);
 const LINE_BYTES: usize = 200;
 
@@ -33,12 +33,12 @@ pub struct Figures {
     pub receivers: BTreeMap<String, Receiver>,
 }
 
-/// What one receiver took.
+/// The statistics of one receiver.
 #[derive(Clone, Debug, Default)]
 pub struct Receiver {
     pub bytes: u64,
     pub failures: u64,
-    /// The longest time in which nothing was acknowledged since the last question.
+    /// The longest time without an acknowledgement since the last query.
     pub gap: Duration,
 }
 
@@ -78,12 +78,12 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// Starts one that logs so many records per second, each naming `run`.
+    /// Starts a producer whose records contain `run`.
     pub fn start(namespace: &Namespace, run: u64, url: &str, records_per_second: u64) -> Self {
         Self::start_many(namespace, run, url, records_per_second, 1)
     }
 
-    /// As [`Producer::start`], with so many clients that take turns, each of a name of its own.
+    /// Like [`Producer::start`], with `clients` differently named clients that log in turn.
     pub fn start_many(
         namespace: &Namespace,
         run: u64,
@@ -102,24 +102,24 @@ impl Producer {
         Self { child, orders, answers }
     }
 
-    /// Its figures now.
+    /// Returns the current statistics.
     pub fn figures(&mut self) -> Figures {
         self.ask("figures")
     }
 
-    /// Waits until all that was accepted before is acknowledged; the value `took_ms`.
+    /// Flushes the producer, and returns the time that it took.
     pub fn flush(&mut self) -> Duration {
         Duration::from_millis(self.ask("flush").value("took_ms"))
     }
 
-    /// Stops logging, delivers all and ends; the last figures.
+    /// Stops and flushes the producer, and returns its final statistics.
     pub fn finish(mut self) -> Figures {
         let figures = self.ask("close");
         wait::until("the producer ends", || self.child.try_wait().unwrap().is_some());
         figures
     }
 
-    /// The most memory it had resident, in KiB, without mapped files.
+    /// Returns the resident anonymous memory in KiB.
     pub fn anonymous_kib(&self) -> u64 {
         let path = format!("/proc/{}/status", self.child.id());
         let status = std::fs::read_to_string(path).unwrap();
@@ -132,7 +132,7 @@ impl Producer {
         loop {
             let mut line = String::new();
             assert!(self.answers.read_line(&mut line).unwrap() > 0, "{order}: it has ended");
-            // The test harness that it runs in has something to say as well.
+            // Skip the output of the test harness.
             if let Some(answer) = line.find("@ ").map(|at| &line[at..]) {
                 return Figures::parse(answer);
             }
@@ -158,7 +158,7 @@ pub fn line(run: u64, sequence: u64) -> String {
     text
 }
 
-/// Fails unless `lines` are what each run logged: (run, records), none missing, none twice.
+/// Asserts that `lines` contains each record of each `(run, count)` exactly once.
 pub fn check(runs: &[(u64, u64)], lines: &[Vec<u8>]) {
     let mut found: Vec<&[u8]> = lines.iter().map(Vec::as_slice).collect();
     found.sort_unstable();
@@ -220,7 +220,7 @@ struct Application {
     clock: Clock,
 }
 
-/// Of the first client, by receiver and in all: what was acknowledged, and the longest pause.
+/// The first client's acknowledged count and longest pause, per receiver and in total.
 #[derive(Default)]
 struct Gaps(BTreeMap<String, (u64, Option<Moment>, Duration)>);
 
@@ -243,11 +243,11 @@ impl Gaps {
 }
 
 impl Application {
-    /// Logs at the pace; a round that comes late makes up for it, at most a second's worth.
+    /// Logs at the configured rate. A late round catches up by at most one second.
     fn log_all(&self) {
         let mut paced_at = self.clock.moment();
         let mut due = 0.0;
-        // Acquire, with the release of `producer`: an end, nothing else is handed over by it.
+        // Acquire: pairs with the release in `child_process`.
         while !self.is_over.load(Ordering::Acquire) {
             let now = self.clock.moment();
             let round = self.rate.lock().unwrap();

@@ -18,7 +18,7 @@ const RATIO_MAX: f64 = 1.2;
 const SECOND: Duration = Duration::from_secs(1);
 /// Seconds without any receiver; the backoff has reached its longest pause by the tenth.
 const OUTAGE_SECONDS: usize = 16;
-/// Backoff as by default: 100 ms to 10 s, full jitter. Everything else small, for two hundred.
+/// The default backoff (100 ms to 10 s, full jitter), with buffers small enough for 200 clients.
 const OPTIONS: &str = "ring.bytes_max=1MiB&ring.threads_max=4&batch.bytes=8KiB&codec=none&lanes=3\
                        &rebind.interval=10s&spool.bytes_max=16MiB&poll.busy=200ms&poll.idle=200ms";
 
@@ -54,7 +54,7 @@ fn two_hundred_producers_come_back_in_good_order() {
     let (mut before_at, mut before) = (clock.moment(), connects());
     let mut by_second = Vec::new();
     for second in 0..OUTAGE_SECONDS {
-        // A measuring time, not a wait.
+        // This sleep is the measurement interval.
         std::thread::sleep(SECOND);
         let (now_at, now) = (clock.moment(), connects());
         let most = now.iter().zip(&before).map(|(now, then)| now - then).max().unwrap();
@@ -76,9 +76,8 @@ fn two_hundred_producers_come_back_in_good_order() {
         let figures = producer.figures();
         places.iter().map(|place| figures.bytes(place)).collect::<Vec<_>>()
     };
-    // Lanes move every ten seconds: the shares of three such periods. For a single one, a receiver
-    // that gets less of a busy machine's time than the others is slower for seconds, and rightly
-    // gets less.
+    // Measure over three rebind periods of ten seconds. On a busy machine a receiver can be slow
+    // for a whole period, and correctly gets less.
     let mut history = vec![shares(&mut producer)];
     let mut ratio = f64::INFINITY;
     for period in 1usize..=6 {

@@ -18,7 +18,7 @@ use crate::support::scale::scaled;
 use crate::support::site::Site;
 use crate::support::{lasting_address, wait};
 
-/// What listens.
+/// The server software.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     /// rsyslog with this input.
@@ -26,7 +26,7 @@ enum Kind {
     Flume,
 }
 
-/// A server of syslog with its files; killed when dropped.
+/// A syslog server and its files; killed when dropped.
 struct Server {
     kind: Kind,
     dir: PathBuf,
@@ -59,7 +59,7 @@ impl Server {
                      action(type=\"omfile\" file=\"{dir}/out/lines\" template=\"text\")\n"
                 );
                 fs::write(&configuration, text).unwrap();
-                // Of a process that was killed.
+                // A killed process leaves its PID file.
                 let _none = fs::remove_file(self.dir.join("pid"));
                 let mut command = Command::new("rsyslogd");
                 command.arg("-n").arg("-f").arg(&configuration).arg("-i").arg(self.dir.join("pid"));
@@ -97,11 +97,11 @@ impl Server {
         }
     }
 
-    /// Counts the numbers of the lines that it has written down.
+    /// Counts how often each line number was written.
     fn count_lines(&self, counts: &mut HashMap<u64, u64>) {
         for file in fs::read_dir(self.dir.join("out")).unwrap() {
             let text = fs::read_to_string(file.unwrap().path()).unwrap();
-            // The last line may be on its way.
+            // The last line may be incomplete.
             let whole = text.rfind('\n').map_or("", |end| &text[..end]);
             for line in whole.lines() {
                 let number = line.rsplit_once("line ").map(|(_, number)| number.parse());
@@ -124,8 +124,8 @@ fn counted(servers: &[Server]) -> HashMap<u64, u64> {
     counts
 }
 
-/// Ships lines to two servers at `place`, and kills the first one meanwhile if `kills`; how many
-/// lines came more than once.
+/// Ships lines to two servers at `place`, and kills the first meanwhile if `kills` is set. Returns
+/// the number of duplicates.
 fn ship(site: &Site, servers: &mut [Server], place: &str, options: &str, kills: bool) -> u64 {
     let lines = match servers[0].kind {
         Kind::Rsyslog(_) => scaled(10_000, 1_000_000),
@@ -191,7 +191,7 @@ fn rsyslog_gets_every_line_while_one_of_two_is_killed() {
     }
 }
 
-/// The balancer ends the connection to us in good order, whatever became of the server.
+/// HAProxy closes the client's connection normally even if the server has died.
 #[test]
 fn rsyslog_behind_haproxy_gets_every_line_while_one_of_two_is_killed() {
     let site = Site::new();
@@ -216,7 +216,7 @@ fn flume_gets_every_line_while_one_of_two_is_killed() {
     let site = Site::new();
     let mut servers = pair(&site, Kind::Flume);
     let place = places(&servers);
-    // With its queue on a disk it stores some 100 records a second.
+    // With a disk queue, Flume stores about 100 records per second.
     let options = "syslog.framing=lines&batch.records_max=500";
     ship(&site, &mut servers, &place, options, true);
 }

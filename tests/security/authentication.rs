@@ -39,7 +39,7 @@ fn users_write_and_others_do_not() {
         receivers.first().map(|of| of.last_failure.clone()).unwrap_or_default()
     };
 
-    // The wrong password is refused and said; once it is right, everything arrives.
+    // A wrong password is rejected and reported. Delivery resumes once it is corrected.
     let late = client("receivers+tls", &plain("wrong"));
     late.log(Severity::Info, line(0)).unwrap();
     wait::until("it is refused", || reason(&late).contains("wrong user or password"));
@@ -48,7 +48,7 @@ fn users_write_and_others_do_not() {
     late.flush(wait::PATIENCE).unwrap();
     late.close(wait::PATIENCE).unwrap();
 
-    // Nobody at all is refused as well.
+    // A client without credentials is rejected too.
     let nobody = client("receivers+tls", "");
     nobody.log(Severity::Info, line(1)).unwrap();
     wait::until("it is refused", || reason(&nobody).contains("authentication (sasl.mechanism)"));
@@ -79,11 +79,11 @@ fn strangers_are_closed_and_an_address_has_its_limit() {
     let limits = ["--sasl-users", &users, "--connections-per-address-max", "2"];
     let limits = limits.map(str::to_owned);
     let receiver = start(&site.receiver_dir(0), &limits);
-    // A batch before the authentication.
+    // Send a batch without authenticating.
     let mut eager = support::Client::connect(receiver.address);
     eager.send("lines", &Spec::of(0, 3).batch(), 1).unwrap();
     eager.wait_for_close();
-    // Two that say nothing take all the places of this address, until their time is over.
+    // Two idle connections use up this address's limit until they time out.
     let mut silent =
         [support::Client::connect(receiver.address), support::Client::connect(receiver.address)];
     let mut third = support::Client::connect(receiver.address);
@@ -106,7 +106,7 @@ fn half_a_handshake_is_closed_in_time_and_no_tls_at_once() {
         stream.write_all(bytes).unwrap();
         stream
     };
-    // The head of a handshake record whose rest never comes; then a request without TLS.
+    // Send an incomplete handshake record, and then a request without TLS.
     let mut half = connect(&[22, 3, 1, 0, 200]);
     let mut no_tls = connect(b"\0\0\0\x0a\0\x12\0\0\0\0\0\0\xff\xff");
     let mut rest = Vec::new();

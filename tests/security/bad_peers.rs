@@ -14,7 +14,7 @@ use crate::{bundle, encrypted, expected, line, start};
 const OPTIONS: &str =
     "connect.timeout=1s&lanes.max=128&connects.concurrent_max=128&batch.bytes=16KiB";
 
-/// How many of each kind.
+/// The number of peers with each defect.
 const BAD_PEERS: usize = 50;
 const RECORDS_MAX: u64 = 10_000;
 
@@ -91,7 +91,7 @@ fn what_is_wrong_is_said_and_all_arrives_once_the_peer_is_mended() {
             Badness::Stalled => "timed out while connecting",
             Badness::Downgrade => "TLS",
         };
-        // On a busy machine an attempt may run out of time before it comes to that.
+        // On a busy machine, an attempt may time out before it reaches the expected error.
         wait::until(words, || {
             let receivers = client.stats().sender.receivers;
             receivers.first().is_some_and(|of| of.last_failure.contains(words))

@@ -16,24 +16,24 @@ use rustls::{ServerConfig, ServerConnection};
 use crate::support::certificates::{Authority, Issued, self_signed};
 use crate::support::own_host;
 
-/// Pause between two looks, and the longest that a peer waits for bytes.
+/// The interval between polls of the listener.
 const LOOK: Duration = Duration::from_millis(5);
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// What is wrong with it.
+/// The defect of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Badness {
     WrongName,
     Expired,
     SelfSigned,
     UnknownAuthority,
-    /// Half of its first flight, then the end.
+    /// Closes the connection halfway through its first handshake flight.
     Truncated,
-    /// It speaks the protocol, but no TLS.
+    /// Speaks Kafka's protocol without TLS.
     Plaintext,
-    /// It says nothing.
+    /// Never responds.
     Stalled,
-    /// It insists on TLS 1.1.
+    /// Offers only TLS 1.1.
     Downgrade,
 }
 
@@ -61,15 +61,15 @@ pub struct BadServer {
 struct Seen {
     is_over: AtomicBool,
     connections: AtomicU64,
-    /// Handshakes that a client went through with, and bytes of payload after them.
+    /// The number of completed handshakes.
     handshakes: AtomicU64,
     payload: AtomicU64,
-    /// What arrived as it was on the wire.
+    /// The raw bytes received.
     raw: Mutex<Vec<u8>>,
 }
 
 impl BadServer {
-    /// One at `address`, or wherever there is room.
+    /// Starts a server at `address`. Port 0 selects a free port.
     pub fn start(badness: Badness, authority: &Authority, address: SocketAddr) -> Self {
         let listener = TcpListener::bind(address).unwrap();
         listener.set_nonblocking(true).unwrap();
@@ -95,12 +95,12 @@ impl BadServer {
         Self { address, seen, thread: Some(start_thread(serve)) }
     }
 
-    /// How many connections there were.
+    /// Returns the number of accepted connections.
     pub fn connections(&self) -> u64 {
         self.seen.connections.load(Ordering::Acquire)
     }
 
-    /// Nobody gave it a byte that was meant for a receiver.
+    /// Asserts that no handshake completed and no payload arrived.
     pub fn assert_got_nothing(&self, badness: Badness) {
         assert_eq!(self.seen.handshakes.load(Ordering::Acquire), 0, "{badness:?}: handshakes");
         assert_eq!(self.seen.payload.load(Ordering::Acquire), 0, "{badness:?}: payload bytes");
@@ -138,7 +138,7 @@ impl Seen {
     fn serve_tls(&self, mut stream: TcpStream, config: Arc<ServerConfig>) {
         let mut tls = ServerConnection::new(config).unwrap();
         while tls.is_handshaking() {
-            // The client ends it, as it should.
+            // The client is expected to abort the handshake.
             if tls.complete_io(&mut stream).is_err() {
                 return;
             }
@@ -152,7 +152,7 @@ impl Seen {
 
     fn serve_half(&self, mut stream: TcpStream, config: Arc<ServerConfig>) {
         let mut tls = ServerConnection::new(config).unwrap();
-        // Whatever fails here, the client has gone.
+        // An error here means that the client has disconnected.
         let Ok(_) = tls.read_tls(&mut stream) else { return };
         let Ok(_) = tls.process_new_packets() else { return };
         let mut flight = Vec::new();
@@ -167,7 +167,7 @@ impl Seen {
         let mut is_answered = false;
         while let Ok(count @ 1..) = stream.read(&mut buffer) {
             self.raw.lock().unwrap().extend_from_slice(&buffer[..count]);
-            // 23 is the type of TLS's records that hold payload.
+            // 23 is the TLS record type for application data.
             let is_payload = is_answered && buffer[0] == 23;
             self.payload.fetch_add(u64::from(is_payload), Ordering::AcqRel);
             if !is_answered && !answer.is_empty() {

@@ -16,7 +16,7 @@ mod secrets;
 
 use support::tls::{bundle, encrypted, shown, start};
 
-/// A line of a record; all of them hold it, so that bytes can be searched for it.
+/// Returns a record's text. Each contains `payload`, which tests search for in raw bytes.
 fn line(number: u64) -> String {
     format!("payload {number} of a record")
 }

@@ -39,7 +39,7 @@ fn certificates_are_changed_under_load_and_nothing_is_lost() {
         client.stats().sender.delivered
     };
     let delivered = log_until("it works", &|stats| stats.sender.delivered > 0);
-    // Half of a pair is used by nobody, and holds nothing up.
+    // A certificate without its matching key is not used, and does not block delivery.
     let writer = new.issue("writer");
     certificates::write(&certificate, &writer.certificate);
     let delivered = log_until("the half pair is noticed", &|stats| {
@@ -56,7 +56,7 @@ fn certificates_are_changed_under_load_and_nothing_is_lost() {
             && sender.rebinds > before.rebinds
             && sender.delivered > delivered
     });
-    // The new authority beside the old one, a new certificate of the server, the new one alone.
+    // Trust both CAs, replace the server's certificate, and then trust only the new CA.
     bundle(&[&old, &new], trusted.clone());
     let delivered = log_until("both authorities are trusted", &|stats| {
         stats.sender.credentials_reloads == 2 && stats.sender.delivered > delivered

@@ -35,7 +35,7 @@ fn no_secret_is_ever_printed_or_stored() {
             printed.push_str(&in_process(&site, address, &settings));
         }
     }
-    // Errors of the files themselves.
+    // Errors about invalid files must not quote their contents.
     for (name, path) in [("--sasl-users", "users"), ("--tls-key", "key")] {
         let path = site.file(path).display().to_string();
         let dir = site.receiver_dir(0).display().to_string();
@@ -56,7 +56,7 @@ fn no_secret_is_ever_printed_or_stored() {
     }
 }
 
-/// Everything that the command prints when nobody answers.
+/// Returns all output of `logdrive ship` during an outage.
 fn ship(site: &Site, address: std::net::SocketAddr, settings: &str) -> String {
     let spool = site.spool_dir().display().to_string();
     let url = format!("receivers://{address}/lines?sasl.insecure_cleartext=true&{settings}");

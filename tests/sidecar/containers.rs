@@ -23,7 +23,7 @@ fn a_line_that_a_rotation_cuts_is_whole() {
     host.record("first");
     for number in 0..ROTATIONS {
         write(&[format!("stdout P begin {number}, "), format!("stderr F other {number}")]);
-        // Killed before and behind the cut: neither half may be stored without the other.
+        // Kill before and after the rotation: neither half may be stored without the other.
         if number % 2 == 0 {
             host.signal("-KILL");
             host.start(&arguments);
@@ -71,7 +71,7 @@ fn lines_of_a_pod_are_whole_and_say_where_they_come_from() {
         (&error["severity"], &error["attributes"]["stream"]),
         (&"ERROR".into(), &"stderr".into())
     );
-    // As kubelet rotates.
+    // Rotate as kubelet does.
     fs::rename(container.join("0.log"), container.join("0.log.20261223-100000")).unwrap();
     fs::write(container.join("0.log"), format!("{time} stdout F four\n")).unwrap();
     host.record("four");

@@ -15,7 +15,7 @@ fn append(path: &Path, text: &str) {
     file.write_all(text.as_bytes()).unwrap();
 }
 
-/// Whether the sidecar knows the files of its patterns.
+/// Returns whether the sidecar has completed its first scan.
 fn has_looked(host: &Host) -> bool {
     let positions = host.site.spool_dir().join("sidecar/@sources/files");
     fs::metadata(positions).is_ok_and(|metadata| metadata.len() > 512)
@@ -54,7 +54,7 @@ fn what_a_line_says_and_how_lines_belong_together() {
     host.start(&["--tail", &host.pattern(), "--start", "beginning", "--records", "traces"]);
     let trace = "2026-12-23 10:00:00 ERROR boom\n\tat A.b(A.java:1)\nCaused by: x";
     assert_eq!(host.record(trace)["severity"], "ERROR");
-    // The last one is known as whole when nobody has gone on with it for a while.
+    // The last record is complete once no continuation line has arrived for a while.
     assert_eq!(host.record("2026-12-23 10:00:01 INFO next")["severity"], "INFO");
     host.stop();
 }
@@ -86,7 +86,7 @@ fn files_of_one_moment_come_in_the_order_of_their_rotation() {
     host.texts(1);
     host.signal("-KILL");
     fs::rename(&log, &second).unwrap();
-    // The clock of file systems goes by milliseconds.
+    // File timestamps are coarse, so rotated files can share one.
     let now = fs::metadata(&second).unwrap().modified().unwrap() + Duration::from_secs(1);
     for (path, text) in [(&first, "1\n"), (&log, "2\n")] {
         fs::write(path, text).unwrap();

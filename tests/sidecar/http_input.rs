@@ -12,7 +12,7 @@ use prost::Message;
 use crate::Host;
 use crate::support::{lasting_address, wait};
 
-/// The code and the body of the answer.
+/// Returns the status code and body of the response.
 pub fn post(address: SocketAddr, path: &str, headers: &str, body: &[u8]) -> (u16, String) {
     let mut socket = TcpStream::connect(address).unwrap();
     let length = body.len();

@@ -27,7 +27,7 @@ fn what_killed_programs_have_left_is_delivered_by_the_sidecar() {
     let mut host = Host::new();
     host.receiver = None;
     log_and_die(&host, "shop", None);
-    // One with a spool of its own on a disk.
+    // This program has its own spool directory on disk.
     log_and_die(&host, "orders", Some(host.site.file("orders")));
     host.start_receiver();
     host.start(&["--http", &lasting_address().to_string()]);

@@ -21,7 +21,7 @@ fn messages_of_each_kind_arrive_with_what_they_say() {
     let mut stream = TcpStream::connect(address).unwrap();
     writeln!(stream, "{} {new}{old}", new.len()).unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
-    // Our end closes when all of it is stored.
+    // The sidecar closes the connection once all messages are stored.
     assert_eq!(stream.read(&mut [0]).unwrap(), 0);
     UdpSocket::bind((address.ip(), 0)).unwrap().send_to(b"<14>plain", address).unwrap();
     let latin = b"<14>Dec 23 10:00:00 web app: Gr\xf6\xdfe";
@@ -54,7 +54,7 @@ fn messages_of_each_kind_arrive_with_what_they_say() {
     host.stop();
 }
 
-/// As after a restart beside a program that takes its time to end.
+/// This happens after a restart while the previous process is still exiting.
 #[test]
 fn addresses_that_are_taken_keep_nobody_waiting_and_are_had_when_they_are_free() {
     let (mut host, [syslog, figures]) = (Host::new(), [(); 2].map(|()| lasting_address()));

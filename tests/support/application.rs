@@ -32,7 +32,7 @@ const REFUSED_SLOT: usize = THREADS;
 const STOP_SLOT: usize = THREADS + 1;
 /// The witness slot for the number of adopted records delivered, written after closing.
 const ADOPTED_SLOT: usize = THREADS + 2;
-/// The witness slot that counts panics in any thread, caught or not, however the process ends.
+/// The slot that counts panics in any thread, caught or not, however the process ends.
 const PANICS_SLOT: usize = THREADS + 3;
 const SLOTS: usize = THREADS + 4;
 

@@ -48,7 +48,7 @@ impl Tally {
         unexplained + self.phantoms + self.garbage + self.duplicates + self.disorder
     }
 
-    /// Fails unless nothing is wrong.
+    /// Asserts that there are no violations.
     pub fn assert_clean(&self, what: &str) {
         assert_eq!(self.difference(), 0, "{what}: {self:?}");
     }
@@ -67,7 +67,7 @@ impl AddAssign for Tally {
     }
 }
 
-/// The records found so far of one thread.
+/// The records found so far for one thread.
 #[derive(Default)]
 struct Thread {
     next: u64,
@@ -112,7 +112,7 @@ impl Oracle {
             for (thread, accepted_records) in (0u16..).zip(&accepted.by_thread) {
                 let found = self.threads.remove(&(accepted.run, thread)).unwrap_or_default();
                 let beyond = found.next.saturating_sub(*accepted_records);
-                // The one unwitnessed record counts as accepted, because it was published.
+                // The one uncounted record counts as accepted, because it was published.
                 let promised = accepted_records + beyond.min(allowed);
                 let holes = found.holes.range(..promised).count() as u64;
                 tally.phantoms += beyond.saturating_sub(allowed);

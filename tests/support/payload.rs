@@ -23,7 +23,7 @@ pub struct Id {
     pub sequence: u64,
 }
 
-/// Makes the texts of one thread.
+/// Generates the payloads of one thread.
 pub struct Texts {
     run: u32,
     thread: u16,

@@ -109,14 +109,14 @@ impl Proxy {
 impl Drop for Proxy {
     fn drop(&mut self) {
         self.state.is_over.store(true, Ordering::Release);
-        // Wakes the thread that accepts; if it has ended, there is nothing to wake.
+        // Wakes the accepting thread, if it is still running.
         let _woken = TcpStream::connect(self.address);
     }
 }
 
 impl State {
     fn connect(self: &Arc<Self>, client: TcpStream, faults: Faults, random: Random) {
-        // While the receiver is down its clients see a connection that ends at once.
+        // While the receiver is down, client connections are closed immediately.
         let Ok(server) = TcpStream::connect(self.upstream) else { return };
         for stream in [&client, &server] {
             stream.set_nodelay(true).unwrap();
@@ -181,7 +181,7 @@ impl State {
     }
 }
 
-/// Bytes read, 0 where none came in time, `None` at the end.
+/// Returns the number of bytes read, 0 after a timeout, or `None` at the end of the stream.
 fn read(from: &mut TcpStream, buffer: &mut [u8]) -> Option<usize> {
     match from.read(buffer) {
         Ok(0) => None,
@@ -207,6 +207,6 @@ fn close(streams: [&TcpStream; 2]) {
 }
 
 fn start_thread(run: impl FnOnce() + Send + 'static) {
-    // Detached: it ends with its connection.
+    // The thread is detached and ends with its connection.
     std::thread::Builder::new().name("proxy".to_owned()).spawn(run).unwrap();
 }

@@ -9,12 +9,13 @@ pub fn seed(variable: &str) -> u64 {
     }
 }
 
-/// SplitMix64 (Steele, Lea and Flood, 2014): good enough for fault plans, one line of state.
+/// A SplitMix64 generator (Steele, Lea and Flood, 2014).
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
 impl Random {
-    /// From the [`seed`] for `E2E_SEED`, which is printed so that a run can be repeated.
+    /// Creates a generator from the [`seed`] for `E2E_SEED`, and prints it so that a run can be
+    /// repeated.
     pub fn seeded(test: &str) -> Self {
         let seed = seed("E2E_SEED");
         println!("{test}: E2E_SEED={seed}");

@@ -156,7 +156,7 @@ impl ScriptedReceiver {
                 let (stream, state) = (stream.unwrap(), state.clone());
                 let end = stream.try_clone().unwrap();
                 start_thread(move || {
-                    // A connection that the client ends is no failure of the test.
+                    // The client may close the connection at any time.
                     drop(state.serve(stream, address));
                     drop(end.shutdown(Shutdown::Both));
                 });
@@ -183,7 +183,7 @@ impl ScriptedReceiver {
         seen.len()
     }
 
-    /// What arrived, in order.
+    /// Returns the received batches in order.
     pub fn seen(&self) -> Vec<Seen> {
         self.state.seen.lock().unwrap().clone()
     }
@@ -205,7 +205,7 @@ impl ScriptedReceiver {
 impl Drop for ScriptedReceiver {
     fn drop(&mut self) {
         self.state.is_over.store(true, Ordering::Release);
-        // Wakes the thread that accepts; if it has ended, there is nothing to wake.
+        // Wakes the accepting thread, if it is still running.
         let _woken = TcpStream::connect(self.address);
     }
 }
@@ -328,6 +328,6 @@ fn hide_producer_ids(answer: &mut [u8]) {
 }
 
 pub fn start_thread(run: impl FnOnce() + Send + 'static) {
-    // Detached: it ends with its connection.
+    // The thread is detached and ends with its connection.
     std::thread::Builder::new().name("scripted".to_owned()).spawn(run).unwrap();
 }

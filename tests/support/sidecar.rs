@@ -56,7 +56,7 @@ impl Host {
         assert!(self.sidecar.take().unwrap().wait().unwrap().success());
     }
 
-    /// What arrived, as JSON objects.
+    /// Returns the delivered records as JSON objects.
     pub fn records(&self) -> Vec<serde_json::Value> {
         let dir = self.site.receiver_dir(0);
         let lines = cat(&["--format", "json", dir.to_str().unwrap()]);

@@ -53,22 +53,22 @@ impl Site {
         self.disk.path().join(format!("receiver-{number}"))
     }
 
-    /// A directory on a disk for files of the test's own.
+    /// Returns the directory for test files on disk.
     pub fn disk(&self) -> &Path {
         self.disk.path()
     }
 
-    /// A path for a file of the test's own.
+    /// Returns the path of a test file on disk.
     pub fn file(&self, name: &str) -> PathBuf {
         self.disk.path().join(name)
     }
 
-    /// A path for a file of the test's own in memory, where there is a tmpfs.
+    /// Returns the path of a test file on tmpfs, if there is one.
     pub fn memory_file(&self, name: &str) -> PathBuf {
         self.memory.path().join(name)
     }
 
-    /// Returns a URL for `hosts` that uses this site's directories and short timeouts.
+    /// Returns a URL for `hosts` that uses the test's directories and short timeouts.
     pub fn url(&self, hosts: &[impl ToString], options: &str) -> String {
         self.url_with_scheme("receivers", hosts, options)
     }
@@ -103,7 +103,7 @@ impl Site {
         slots_below(root)
     }
 
-    /// The slots that are left in the ring directory and in `spool_dir`, and what is in them.
+    /// Returns the slots in the ring directory and in `spool_dir`, and their contents.
     pub fn slots_left(&self, spool_dir: &Path) -> Vec<PathBuf> {
         let slots = [self.slots(&self.ring_dir()), self.slots(spool_dir)].concat();
         let inside = entries_below(slots.clone());
@@ -117,7 +117,7 @@ impl Site {
         assert!(slots.is_empty(), "left behind: {slots:?} with {:?}", entries_below(slots.clone()));
     }
 
-    /// Every file and directory that slots left behind, by its path.
+    /// Returns every file and directory below the ring and spool directories.
     pub fn files_left(&self) -> Vec<PathBuf> {
         entries_below(vec![self.ring_dir(), self.spool_dir()])
     }
@@ -159,7 +159,7 @@ fn entries_below(mut dirs: Vec<PathBuf>) -> Vec<PathBuf> {
     found
 }
 
-/// Bytes of all files below `dir`.
+/// Returns the total size of the files below `dir`.
 pub fn bytes_below(dir: &Path) -> u64 {
     let Ok(entries) = fs::read_dir(dir) else { return 0 };
     entries
@@ -172,7 +172,7 @@ pub fn bytes_below(dir: &Path) -> u64 {
         .sum()
 }
 
-/// What `logdrive cat` prints of these directories.
+/// Returns the output of `logdrive cat` for these directories.
 pub fn cat(dirs: &[PathBuf], arguments: &[&str]) -> Vec<u8> {
     let (code, out) = run("cat", dirs, arguments);
     assert_eq!(code, Some(0), "cat");

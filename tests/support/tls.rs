@@ -19,7 +19,7 @@ pub fn shown(path: &Path) -> String {
     path.to_str().unwrap().to_owned()
 }
 
-/// The authority's certificate as a file.
+/// Writes the authorities' certificates to `path`.
 pub fn bundle(authorities: &[&Authority], path: PathBuf) -> PathBuf {
     let pem: String = authorities.iter().map(|authority| authority.pem()).collect();
     crate::support::certificates::write(&path, &pem);

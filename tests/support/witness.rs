@@ -53,7 +53,7 @@ impl Witness {
 
     /// Adds to a slot that several threads share, and returns its previous value.
     pub fn add(&self, slot: usize, value: u64) -> u64 {
-        // AcqRel: as `read` and `store`.
+        // AcqRel: combines the orderings of `read` and `store`.
         self.word(slot).fetch_add(value, Ordering::AcqRel)
     }
 

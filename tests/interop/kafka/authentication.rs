@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const SESSION: Duration = Duration::from_secs(15);
 const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
 
-/// A broker with both listeners, its authority's bundle, and a client's certificate, in `dir`.
+/// Starts a broker with both SASL listeners, and writes the CA and client credentials to `dir`.
 fn secured(release: &str, dir: &Path, more: &[&str]) -> Peer {
     let authority = Authority::new("authority");
     certificates::write(&dir.join("ca.pem"), &authority.pem());
@@ -61,7 +61,7 @@ fn secured(release: &str, dir: &Path, more: &[&str]) -> Peer {
     kafka
 }
 
-/// A token that nobody signed, as Kafka's own handler for tests takes it; it holds for an hour.
+/// Returns an unsigned token for Kafka's test handler, valid for an hour.
 #[allow(clippy::disallowed_methods, reason = "a token names the time until which it holds")]
 fn token() -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
@@ -138,7 +138,7 @@ fn every_mechanism_of_kafka_3() {
 #[test]
 fn every_mechanism_of_kafka_4_and_authentications_that_expire() {
     let dir = tempfile::tempdir().unwrap();
-    // A broker ends a connection whose time is over at its next request.
+    // A broker closes a connection at the first request after its session expires.
     let reauthenticate = format!("connections.max.reauth.ms={}", SESSION.as_millis());
     let mut kafka = secured("kafka-4", dir.path(), &[&reauthenticate]);
     every_mechanism(&mut kafka, dir.path(), "SASL_SSL");
@@ -165,7 +165,7 @@ fn every_mechanism(kafka: &mut Peer, dir: &Path, listener: &str) {
     }
 }
 
-/// Nothing is delivered, and why is said; once the password is right, everything is.
+/// Checks that a wrong password is reported, and that delivery resumes once it is corrected.
 fn a_wrong_password(kafka: &mut Peer, dir: &Path, mechanism: &str) {
     let topic = format!("wrong-{mechanism}");
     kafka.tell(&format!("create {topic} 1 1"));
@@ -202,8 +202,8 @@ fn a_wrong_password(kafka: &mut Peer, dir: &Path, mechanism: &str) {
     check(kafka, &topic, &client.close(PATIENCE).unwrap(), 1);
 }
 
-/// Lanes that are always busy are renewed before the broker ends them, so nothing fails and nothing
-/// is sent twice.
+/// Checks that busy connections are renewed before their sessions expire, without failures or
+/// retries.
 fn renewed_in_time(kafka: &mut Peer, dir: &Path, mechanism: &str) {
     let topic = format!("renewed-{mechanism}");
     kafka.tell(&format!("create {topic} 2 1"));

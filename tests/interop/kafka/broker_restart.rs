@@ -33,7 +33,7 @@ fn what_a_dead_process_had_sent_is_there_once_after_a_restart() {
     }
     assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
 
-    // The broker has appended them, as if its answers had been lost with the process.
+    // Append the batches to the broker, as if only its responses had been lost.
     let mut producer = Client::connect(kafka.bootstrap.parse().unwrap());
     let mut next = 0;
     for seen in silent.seen() {

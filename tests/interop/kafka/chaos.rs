@@ -20,7 +20,7 @@ pub const THREADS: u64 = 4;
 /// Each thread's pause after a record, for three to four thousand records per second in total.
 const PACE: Duration = Duration::from_millis(1);
 const BROKERS: u64 = 3;
-/// How long a round of killed brokers goes on.
+/// The duration of a round of broker kills.
 const ROUND: Duration = Duration::from_secs(60);
 pub const DEADLINE: Duration = Duration::from_secs(120);
 
@@ -32,14 +32,14 @@ pub fn open(bootstrap: &str, topic: &str, dir: &Path) -> Client {
     config.set("name", "chaos").unwrap();
     config.set("ring.dir", ring.to_str().unwrap()).unwrap();
     config.set("spool.dir", dir.join("spool").to_str().unwrap()).unwrap();
-    // Small batches, so that some are on their way whenever something is killed.
+    // Small batches ensure that some are in flight at every kill.
     config.set("linger", "1ms").unwrap();
     config.set("ring.full", "block").unwrap();
     config.set("ring.full_deadline", "60s").unwrap();
     Client::start(&config).unwrap()
 }
 
-/// Ends the threads that log when it is dropped, also by a panic.
+/// Stops the logging threads when dropped, including after a panic.
 struct End<'a>(&'a AtomicBool);
 
 impl Drop for End<'_> {
@@ -98,7 +98,7 @@ fn kill_brokers_under_load(kafka: &mut Peer, topic: &str) {
     log_during(&client, "app", note, || {
         let clock = Clock::start();
         let start = clock.moment();
-        // Each one at least once, also on a slow machine.
+        // Kill each broker at least once, even on a slow machine.
         while kills < BROKERS || clock.moment().since(start) < ROUND {
             let broker = kills % BROKERS + 1;
             kafka.tell(&format!("kill {broker}"));
@@ -107,7 +107,7 @@ fn kill_brokers_under_load(kafka: &mut Peer, topic: &str) {
             kills += 1;
         }
     });
-    // Small batches, all to one broker in the end: a busy machine takes minutes. None may stall.
+    // Delivering the small batches can take minutes on a busy machine, so only require progress.
     let mut delivered = 0;
     while let Err(late) = client.flush(DEADLINE / 4) {
         let stats = client.stats();
@@ -141,7 +141,7 @@ fn the_application_is_killed_ten_times() {
             .env(APPLICATION, format!("{} {run} {}", kafka.bootstrap, dir.path().display()))
             .spawn()
             .unwrap();
-        // Killed at another moment each time, once it has logged that much.
+        // Kill it at a different point in each run.
         let wanted = 200 + 150 * (run % 10);
         let has_logged = |thread| accepted_by(dir.path(), run, thread) >= wanted;
         wait_until(|| (0..THREADS).all(has_logged));
@@ -160,7 +160,7 @@ fn the_application_is_killed_ten_times() {
     eprintln!("{} records", arrived.count());
 }
 
-/// Waits for it, [`DEADLINE`] at most.
+/// Waits up to [`DEADLINE`] for the condition.
 #[track_caller]
 pub fn wait_until(condition: impl Fn() -> bool) {
     let clock = Clock::start();
@@ -177,8 +177,7 @@ fn accepted_by(dir: &Path, run: u64, thread: u64) -> u64 {
     file.read_exact_at(&mut bytes, 8 * thread).map_or(0, |()| u64::from_le_bytes(bytes))
 }
 
-/// What [`the_application_is_killed_ten_times`] starts as a process of its own, and kills; without
-/// its variable there is nothing to do.
+/// Not a test: the application that is killed. Without its variable it does nothing.
 #[test]
 fn child_process() {
     let Ok(places) = std::env::var(APPLICATION) else { return };

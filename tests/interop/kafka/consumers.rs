@@ -13,7 +13,7 @@ use crate::support::{ReceiverProcess, lasting_address};
 
 const ALLOWED: [&str; 3] = ["--consumers", "--segment-bytes", "1MiB"];
 
-/// Waits for the next record of a topic, from its end on; says when it does, and what came.
+/// A consumer that waits at the end of a topic, and prints the next record.
 const WAITING: &str = "
 import sys
 from confluent_kafka import Consumer, TopicPartition
@@ -44,7 +44,7 @@ fn every_record_is_read_over_all_files_and_after_a_restart() {
     let (site, address) = (Site::new(), lasting_address());
     let dir = site.receiver_dir(0);
     for part in 0..2 {
-        // The first one was killed.
+        // Each iteration ends by killing its receiver.
         let _receiver = ReceiverProcess::start_at(address, &dir, &ALLOWED);
         ship(&site, address, part * RECORDS / 2..(part + 1) * RECORDS / 2);
     }

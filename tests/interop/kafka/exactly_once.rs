@@ -1,4 +1,4 @@
-//! Coincidences in which a producer can lose, duplicate or misdirect records, against real brokers.
+//! Races in which a producer could lose, duplicate or misdirect records, against real brokers.
 
 use std::ops::Range;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The example of a cluster: `examples/kafka/run.sh` runs to its end, and ends what it started.
+//! Runs `examples/kafka/run.sh`.
 
 use std::process::Command;
 

@@ -14,7 +14,7 @@ const WINDOW: u64 = 5;
 
 #[test]
 fn a_frozen_broker_gets_nothing_new_and_the_others_take_the_load() {
-    // Its leadership is not moved: what must go there waits.
+    // A long session timeout keeps the frozen broker as the leader of its partitions.
     let settings = ["broker.session.timeout.ms=600000", "min.insync.replicas=1"];
     let mut kafka = Peer::kafka("kafka-4", 3, &settings);
     kafka.tell("create frozen 6 1");
@@ -67,7 +67,7 @@ fn a_quota_slows_us_down_and_loses_nothing() {
         let start = clock.moment();
         let count = 800;
         for number in 0..count {
-            // Nothing in it compresses well; 400 bytes each.
+            // Each record has about 400 bytes that compress poorly.
             let noise: String = (0..20u64).map(|n| hash(number * 20 + n)).collect();
             let body = format!("{number} {noise}");
             client.log(Severity::Info, body).unwrap();

@@ -21,7 +21,7 @@ fn records_of_one_key_keep_one_partition_and_their_order() {
     kfake.tell(&format!("create keyed {PARTITIONS}"));
     let dir = tempfile::tempdir().unwrap();
     let client = open(&kfake.bootstrap, "keyed", dir.path());
-    // The first half is sealed when nothing is known of the cluster, most of the rest when all is.
+    // The first half is sealed without metadata, and most of the second half with it.
     for half in 0..2 {
         for number in half * RECORDS / 2..(half + 1) * RECORDS / 2 {
             let key = format!("key-{}", number % KEYS);

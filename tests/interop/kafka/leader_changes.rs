@@ -12,7 +12,7 @@ const BROKERS: u64 = 3;
 fn leaders_move_in_librdkafkas_mock_cluster() {
     let mut mock = Peer::mock(BROKERS as u32);
     mock.tell(&format!("create moved {PARTITIONS}"));
-    // One broker is slow: what it leads must not hold up the rest, nor be lost.
+    // One slow broker must neither block the others nor lose records.
     mock.tell("rtt 2 50");
     // The stored records are not compared, because the mock does not check sequences.
     let command = |partition, broker| format!("leader moved {partition} {}", broker + 1);
@@ -45,7 +45,7 @@ fn move_leaders(peer: &mut Peer, command: impl Fn(u64, u64) -> String) -> u64 {
         || {
             let delivered = || client.stats().sender.delivered;
             for turn in 0..scaled(30, 150) {
-                // A flush of nothing is no proof that anything flows.
+                // A flush with nothing pending would not prove progress.
                 let before = delivered();
                 peer.tell(&command(turn % PARTITIONS, turn % BROKERS));
                 wait_until(|| delivered() > before);

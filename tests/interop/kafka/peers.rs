@@ -51,7 +51,7 @@ impl Peer {
         Self { child, commands, answers, bootstrap }
     }
 
-    /// Has the peer do something and waits until it is done.
+    /// Sends a command, and returns the peer's response.
     pub fn tell(&mut self, command: &str) -> String {
         writeln!(self.commands.as_mut().unwrap(), "{command}").unwrap();
         let mut line = String::new();
@@ -65,7 +65,7 @@ impl Peer {
 
 impl Drop for Peer {
     fn drop(&mut self) {
-        // The end of its input ends it, and what it started.
+        // At the end of its input, the peer stops its children and exits.
         drop(self.commands.take());
         let _ended = self.child.wait();
     }

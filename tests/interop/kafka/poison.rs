@@ -70,7 +70,8 @@ fn check_good(bootstrap: &str, topic: &str, count: u64) {
 fn guilty_records_are_found_and_the_rest_is_delivered() {
     let mut kfake = Peer::kfake(1, &[]);
     let count = scaled(2_000, 10_000);
-    // Old brokers name no records; 32 is tried with other times first.
+    // Old brokers do not identify the invalid records. Code 32 is first retried with other
+    // timestamps.
     for (code, named) in [(87, 1), (87, 0), (2, 0), (32, 0)] {
         let topic = format!("poison{code}named{named}");
         kfake.tell(&format!("create {topic} 2"));
@@ -79,7 +80,7 @@ fn guilty_records_are_found_and_the_rest_is_delivered() {
         let client = open(&kfake.bootstrap, &topic, dir.path(), &[("codec", "none")]);
         (0..count).for_each(|number| client.log(Severity::Info, line(number)).unwrap());
         client.flush(DEADLINE).unwrap();
-        // The reports of the losses travel in batches of their own.
+        // Loss reports are sent in separate batches.
         wait_until(|| client.stats().loss_reports > 0);
         client.flush(DEADLINE).unwrap();
         let stats = client.close(DEADLINE).unwrap();
@@ -178,7 +179,7 @@ fn a_real_broker_refuses_sizes_times_and_records_without_a_key() {
     let keyless: BTreeSet<_> = (0..count).map(|number| text("keyless", number)).collect();
     assert_eq!(dead_letters(dir.path()), keyless);
 
-    // They are listed until the topic takes them.
+    // Dead letters are listed until they are replayed successfully.
     let tool = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
         command.arg("spool").arg(dir.path().join("spool")).arg("--dead-letters");
@@ -222,7 +223,7 @@ fn the_application_is_killed_while_it_finds_the_guilty() {
     for round in 0..scaled(1, 5) {
         let topic = format!("killed{round}");
         kfake.tell(&format!("create {topic} 1"));
-        // So that a kill meets a half-divided batch: each part is answered late.
+        // The broker does not identify the invalid records, so the kills interrupt bisection.
         kfake.tell(&format!("poison 87 0 {GUILTY}"));
         let dir = tempfile::tempdir().unwrap();
         let guilty = (0..APPLICATION_RECORDS).filter(|number| is_guilty(*number)).count();
@@ -249,8 +250,8 @@ fn start(bootstrap: &str, topic: &str, dir: &Path, run: usize) -> Child {
         .unwrap()
 }
 
-/// What [`the_application_is_killed_while_it_finds_the_guilty`] starts as a process of its own, and
-/// kills. Only its first run logs; the others go on with what that one left.
+/// Not a test: the application that is killed. Only the first run logs, and later ones recover its
+/// spool.
 #[test]
 fn child_process() {
     let Ok(places) = std::env::var(APPLICATION) else { return };

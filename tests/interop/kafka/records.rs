@@ -76,7 +76,7 @@ impl Arrived {
         (disorder.filter(|complaint| complaint.contains(" behind ")), numbers)
     }
 
-    /// How many arrived in all.
+    /// Returns the total number of records.
     pub fn count(&self) -> u64 {
         self.by_writer.values().map(|arrived| arrived.len() as u64).sum()
     }

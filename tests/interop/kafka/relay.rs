@@ -1,4 +1,4 @@
-//! A receiver that forwards into a cluster: producers speak to it, consumers read from the cluster.
+//! A relay that forwards to a Kafka cluster.
 
 use std::path::Path;
 
@@ -38,7 +38,7 @@ fn a_relay_into_a_cluster_delivers_each_record_once() {
     }
     let stats = client.close(DEADLINE).unwrap();
     assert_eq!(stats.sender.delivered, count);
-    // Acknowledged is consumable: nothing is waited for.
+    // Acknowledged records must be consumable immediately.
     let arrived = Arrived::new(&consume(&kfake.bootstrap, "relayed"));
     arrived.check("relayed", count);
     assert_eq!(arrived.count(), count);
@@ -69,7 +69,7 @@ fn what_the_cluster_refuses_is_found_by_the_application() {
     let guilty = (0..count).filter(is_guilty).count() as u64;
     assert_eq!(stats.sender.dropped, [("rejected", guilty)], "{stats:?}");
     assert_eq!(stats.sender.delivered, stats.accepted - guilty, "{stats:?}");
-    // Lanes to a receiver keep no order between batches that were sent again.
+    // Retried batches can be reordered across connections to a receiver.
     let (_disorder, numbers) = Arrived::new(&consume(&kfake.bootstrap, "refused")).numbers("good");
     let good: Vec<u64> = (0..count).filter(|number| !is_guilty(number)).collect();
     assert_eq!(numbers, good, "missing 0, duplicated 0");

@@ -18,7 +18,7 @@ const TOPIC: &str = "sequences";
 const ACKS_ALL: i16 = -1;
 const RECORDS: u32 = 10;
 const BATCHES: u64 = 8;
-/// Sequences that are left for the first batches: not a multiple of [`RECORDS`].
+/// The sequences remaining before the limit. It is not a multiple of [`RECORDS`].
 const LEFT: i32 = 34;
 
 /// The batch as it is sent with this sequence.
@@ -31,10 +31,10 @@ fn bound(number: u64, sequence: Sequence) -> Vec<u8> {
     bytes
 }
 
-/// NOT_LEADER_OR_FOLLOWER: the topic was made a moment ago.
+/// NOT_LEADER_OR_FOLLOWER, which a newly created topic returns.
 const NOT_YET: i16 = 6;
 
-/// Error code and offset.
+/// Returns the error code and offset.
 fn produce(client: &mut Client, batch: &[u8]) -> (i16, i64) {
     loop {
         client.send(TOPIC, batch, ACKS_ALL).unwrap();
@@ -69,7 +69,7 @@ fn no_sequence_wraps_and_a_broker_follows_the_bumped_epoch() {
         let before = [(0, end), (0, end + 10), (0, end + 20)];
         let behind = [(1, 0), (1, 10), (1, 20), (1, 30), (1, 40)];
         assert_eq!(numbers, [&before[..], &behind].concat());
-        // A repeat in the new epoch is known for what it is, and gets the batch's offset.
+        // A duplicate in the new epoch is recognized, and gets the original offset.
         for (batch, offset) in sent.iter().skip(before.len()) {
             assert_eq!(produce(&mut client, batch), (0, *offset), "{release}: a repeat");
         }

@@ -82,7 +82,7 @@ fn weaker_acknowledgements(kafka: &mut Peer, dir: &Path) {
     }
 }
 
-/// A topic is created where that is allowed; where not, its records wait until it is there.
+/// Checks that a missing topic is created if allowed, and that its records wait otherwise.
 fn a_topic_that_does_not_exist(kafka: &mut Peer, dir: &Path) {
     let lines = dir.join("lines");
     let none = dir.join("none");

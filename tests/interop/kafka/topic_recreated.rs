@@ -12,7 +12,7 @@ const BEFORE: u32 = 12;
 const AFTER: u32 = 4;
 const KEYS: u64 = 40;
 
-/// Logs numbers with and without keys, and tells what a consumer is to find.
+/// Logs records with and without keys, and returns their texts.
 fn log(client: &Client, numbers: std::ops::Range<u64>) -> BTreeSet<String> {
     let mut logged = BTreeSet::new();
     for number in numbers {
@@ -29,11 +29,11 @@ fn log(client: &Client, numbers: std::ops::Range<u64>) -> BTreeSet<String> {
 fn remake(kafka: &mut Peer) {
     kafka.tell("delete remade");
     kafka.tell(&format!("create remade {AFTER} 1"));
-    // A broker may list it before it lets go of the old one's files, and take records into those.
+    // A broker may list the new topic while it still appends to the old one's files.
     kafka.tell("empty remade");
 }
 
-/// Each once; the key's partition where all of its records were logged for the present count.
+/// Checks that each record arrived once, and in its key's partition.
 fn check(kafka: &Peer, expected: &BTreeSet<String>) {
     let consumed = consume(&kafka.bootstrap, "remade");
     let arrived: BTreeSet<String> =
@@ -66,7 +66,7 @@ fn a_topic_with_fewer_partitions_gets_everything() {
     check(&kafka, &expected);
     client.close(DEADLINE).unwrap();
 
-    // What a dead process had bound to partitions that are gone since.
+    // An orphaned spool has batches assigned to partitions that no longer exist.
     kafka.tell("delete remade");
     kafka.tell(&format!("create remade {BEFORE} 1"));
     kafka.tell("empty remade");

@@ -88,7 +88,7 @@ fn the_start_position_is_saved_before_any_entry_arrives() {
         host.start_configured(&config);
         assert_eq!(arrived(&host, 1), "a");
         host.stop();
-        // As a volatile journal does at a reboot.
+        // A reboot clears a volatile journal.
         fs::remove_dir_all(host.log("")).unwrap();
         write(&host, "web", 2, &["b", "c"]);
         let metrics = host.start_configured(&config);

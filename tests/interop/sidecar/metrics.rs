@@ -40,7 +40,7 @@ fn an_outage_shows_in_the_figures_of_sidecar_and_receiver() {
     expect(figures, &[count("spool_records", 2), count("records_delivered_total", 0), up(0)]);
     expect(figures, &[count("files_open", 1), count("files_unread_bytes", 0)]);
     assert_eq!(http_get(figures, "/ready", "*/*").unwrap(), "ok\n");
-    // As Prometheus asks.
+    // Prometheus sends this Accept header.
     let open_metrics = http_get(figures, "/metrics", "application/openmetrics-text;version=1.0.0");
     assert!(open_metrics.unwrap().ends_with("\n# EOF\n"));
     let arguments = ["--metrics", &of_receiver.to_string()];

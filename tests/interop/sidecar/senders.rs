@@ -108,7 +108,7 @@ fn rsyslog_loses_nothing_by_relp_when_the_sidecar_is_killed() {
         arrived = host.texts(0);
         arrived.iter().cloned().collect::<BTreeSet<_>>().is_superset(&expected)
     });
-    // What was on its way came again: one window of RELP.
+    // At most one RELP window is sent twice.
     assert!(arrived.len() < LINES + 500, "{} lines", arrived.len());
     let record = host.record(&line(7));
     assert_eq!(record["attributes"]["app"], "shop");
@@ -162,7 +162,7 @@ fn curl_comes_again_when_the_spool_has_room() {
     };
     let mut sent = 0;
     wait::until("the spool is full", || {
-        // The one that fills it would wait for its answer.
+        // The request that fills the spool would block, so limit its time.
         let answer = post(sent, &["--max-time", "2"]);
         sent += usize::from(answer.starts_with("204"));
         answer.ends_with("503 1")
@@ -173,7 +173,7 @@ fn curl_comes_again_when_the_spool_has_room() {
     host.stop();
     let number = |text: String| text.split(' ').next().unwrap().parse::<usize>().unwrap();
     let mut numbers: Vec<_> = host.texts(sent + 1).into_iter().map(number).collect();
-    // One may have been stored while its sender no longer waited.
+    // A request may have been stored after curl timed out.
     numbers.dedup();
     assert!(numbers.into_iter().eq(0..=sent), "{sent} were answered");
 }

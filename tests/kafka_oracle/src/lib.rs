@@ -1,9 +1,9 @@
-//! An independent opinion on every byte of `logdrive::internals::outputs::kafka::wire`: the
-//! `kafka-protocol` crate, generated from Kafka's own message definitions.
+//! Checks `logdrive::internals::outputs::kafka::wire` against the `kafka-protocol` crate, which is
+//! generated from Kafka's message definitions.
 //!
-//! Every message that both can write must be the same bytes, and every message that only the
-//! other one can write must be understood. It is a package of its own, outside of the default
-//! members, so that nobody else builds that crate: `cargo test -p kafka-oracle`.
+//! Messages that both can encode must be identical, and logdrive must decode the others. This
+//! package is not a default member, so that normal builds skip that crate: run `cargo test -p
+//! kafka-oracle`.
 
 #[cfg(test)]
 mod requests;
@@ -32,7 +32,7 @@ mod bodies {
         out.to_vec()
     }
 
-    /// Asserts that nothing that was cut short is read as a message.
+    /// Asserts that every truncated message fails to decode.
     pub fn every_prefix_fails<T>(
         bytes: &[u8],
         decode: impl Fn(&mut Reader<'_>) -> Result<T, WireError>,

@@ -16,7 +16,7 @@ use logdrive::internals::outputs::kafka::wire::{
 
 use crate::bodies::{every_prefix_fails, ours, text, theirs};
 
-/// The batch without a codec of the golden vectors.
+/// The uncompressed batch of the golden vectors.
 const BATCH: &[u8] =
     b"\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x50\xff\xff\xff\xff\x02\x23\x49\x78\
     \x74\x00\x00\x00\x00\x00\x01\x00\x00\x01\x8b\xcf\xe5\x68\x00\x00\x00\x01\x8b\xcf\xe5\x68\x05\

@@ -1,4 +1,4 @@
-//! Responses: what logdrive's receiver answers, and what brokers answer to logdrive.
+//! Responses: those of logdrive's receiver, and those that brokers send to logdrive.
 
 use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
